@@ -9,7 +9,7 @@ import { InvariantError } from "../base/assert";
 import { StoreError } from "../base/errors";
 import type { Answer } from "../transport/http/answer";
 import { deniesAccess, requestEvent } from "../transport/http/audit-event";
-import type { RestHandler } from "../transport/http/client-server";
+import type { PathHandler } from "../transport/http/path-handler";
 import { NodeRequest, send } from "../transport/http/node-request";
 import { Problem, problemOf } from "../transport/http/problem";
 import { rawTarget } from "../transport/http/raw-target";
@@ -42,7 +42,7 @@ const unguardedText =
   "REST and console answer every caller on this machine, and so whoever a proxy on it lets through: " +
   "behind nginx or HAProxy, set --admin-token-file";
 
-export class Console implements RestHandler {
+export class Console implements PathHandler {
   readonly #options: ConsoleOptions;
   readonly #sessions: Sessions;
   readonly #permissions: Permissions;
@@ -160,7 +160,7 @@ export class Console implements RestHandler {
     this.#permissions.check(visit.call, page, visit.node.target);
     const request = this.#renderer.request(visit, parameters);
     // Refresh the status of the other members. This does not wait for members that failed to answer last time.
-    await status.refresh(request.call, statusBarOnly.has(page.section) ? stripAgeMsMax : undefined);
+    await status.refresh(statusBarOnly.has(page.section) ? stripAgeMsMax : undefined);
     const content = await page.render(request);
     if (page.audited === true) audit.record(visit.call, requestEvent(visit.node));
     return this.#renderer.page(visit, request, page, content);

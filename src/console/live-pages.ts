@@ -30,7 +30,7 @@ export class LivePages {
     this.#rooms = new LiveRooms({
       bootId: options.bootId,
       render: (target, call) => this.#render(target, call),
-      keepAsking: () => options.services.status.keepAsking(ownCall),
+      keepAsking: () => options.services.status.keepAsking(),
     });
   }
 

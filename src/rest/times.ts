@@ -1,6 +1,5 @@
 /** Converts between revisions and their times. */
 import { Type } from "@sinclair/typebox";
-import type { Call } from "../api/call";
 import { parseTimeMs } from "../base/time";
 import type { Parameter } from "./parameters";
 import { Problem } from "../transport/http/problem";
@@ -36,11 +35,10 @@ export async function revisionOf(
     readonly serializable?: boolean | undefined;
   },
   { history }: ApiServices,
-  call: Call,
 ): Promise<bigint> {
   if (query.time === undefined) return query.revision ?? 0n;
   if (query.revision !== undefined) throw new Problem("bad-parameter", "Give revision or time, not both.");
-  const revision = await history.revisionAt(query.time, query.serializable === true, call);
+  const revision = await history.revisionAt(query.time, query.serializable === true);
   if (revision === undefined) {
     throw new Problem("compacted", "Nothing is known of that time: it lies before all retained history.");
   }
@@ -48,7 +46,7 @@ export async function revisionOf(
 }
 
 /** Returns the time of a revision as text. Undefined if it is not recorded. */
-export function timeText(revision: bigint, { history }: ApiServices, call: Call): string | undefined {
-  const timeMs = history.timeOf(revision, call);
+export function timeText(revision: bigint, { history }: ApiServices): string | undefined {
+  const timeMs = history.timeOf(revision);
   return timeMs === undefined ? undefined : new Date(timeMs).toISOString();
 }

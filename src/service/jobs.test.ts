@@ -19,7 +19,7 @@ describe("jobs", () => {
       context.progress(3, 10);
       return work.promise;
     });
-    expect(jobs.get(id, ownCall)).toMatchObject({
+    expect(jobs.get(id)).toMatchObject({
       kind: "copy",
       state: "running",
       done: 3,
@@ -28,12 +28,12 @@ describe("jobs", () => {
     });
     work.resolve({ bytes: 10 });
     await settle();
-    expect(jobs.get(id, ownCall)).toMatchObject({ state: "done", result: { bytes: 10 }, endedAtMs: 1_001 });
+    expect(jobs.get(id)).toMatchObject({ state: "done", result: { bytes: 10 }, endedAtMs: 1_001 });
     const failing = jobs.start("copy", ownCall, () => Promise.reject(new Error("no room")));
     await settle();
-    expect(jobs.get(failing.id, ownCall)).toMatchObject({ state: "failed", error: "no room" });
-    expect(jobs.list(ownCall).map((job) => job.id)).toEqual([failing.id, id]);
-    expect(jobs.get("other", ownCall)).toBeUndefined();
+    expect(jobs.get(failing.id)).toMatchObject({ state: "failed", error: "no room" });
+    expect(jobs.list().map((job) => job.id)).toEqual([failing.id, id]);
+    expect(jobs.get("other")).toBeUndefined();
   });
 
   test("that are given up say so, unless they came to their end all the same", async () => {
@@ -44,15 +44,15 @@ describe("jobs", () => {
       if (context.canceled) throw new Error("given up");
     });
     const second = jobs.start("b", ownCall, () => finishes.promise);
-    jobs.cancel(first.id, ownCall);
-    jobs.cancel(second.id, ownCall);
+    jobs.cancel(first.id);
+    jobs.cancel(second.id);
     obeys.resolve(undefined);
     finishes.resolve("result");
     await settle();
-    expect(jobs.get(first.id, ownCall)?.state).toBe("canceled");
-    expect(jobs.get(second.id, ownCall)).toMatchObject({ state: "done", result: "result" });
-    expect(jobs.cancel(second.id, ownCall)?.state).toBe("done");
-    expect(jobs.cancel("none", ownCall)).toBeUndefined();
+    expect(jobs.get(first.id)?.state).toBe("canceled");
+    expect(jobs.get(second.id)).toMatchObject({ state: "done", result: "result" });
+    expect(jobs.cancel(second.id)?.state).toBe("done");
+    expect(jobs.cancel("none")).toBeUndefined();
   });
 
   test("are bounded: a fifth waits for nobody, and old ones are forgotten", async () => {
@@ -66,8 +66,8 @@ describe("jobs", () => {
       jobs.start("y", ownCall, () => Promise.resolve());
       await settle();
     }
-    expect(jobs.list(ownCall).length).toBeLessThanOrEqual(257);
-    expect(jobs.get(first!.id, ownCall)).toBeUndefined();
+    expect(jobs.list().length).toBeLessThanOrEqual(257);
+    expect(jobs.get(first!.id)).toBeUndefined();
   });
 });
 

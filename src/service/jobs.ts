@@ -107,17 +107,17 @@ export class Jobs {
     }
   }
 
-  get(id: string, _call: Call): JobView | undefined {
+  get(id: string): JobView | undefined {
     return this.#jobs.get(id)?.view;
   }
 
   /** All remembered jobs, newest first. */
-  list(_call: Call): JobView[] {
+  list(): JobView[] {
     return [...this.#jobs.values()].map(({ view }) => view).toReversed();
   }
 
   /** Cancels a job, unless it has already ended. Returns undefined if there is no job with this id. */
-  cancel(id: string, _call: Call): JobView | undefined {
+  cancel(id: string): JobView | undefined {
     const job = this.#jobs.get(id);
     if (job === undefined) return undefined;
     job.work?.cancel();

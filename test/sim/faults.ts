@@ -1,6 +1,5 @@
 /** Causes faults. The seed decides which kinds occur, when, and for how long. */
 import { create } from "@bufbuild/protobuf";
-import { ownCall } from "../../src/api/plain-call";
 import { newestLevel } from "../../src/base/feature-level";
 import type { MemberId } from "../../src/base/ids";
 import {
@@ -379,7 +378,7 @@ export class Faults {
 
   #transfer(leader: SimulatedHost, to: MemberId): void {
     this.#ask(leader, (host) =>
-      host.services!.maintenance.moveLeader(create(MoveLeaderRequestSchema, { targetID: to }), ownCall),
+      host.services!.maintenance.moveLeader(create(MoveLeaderRequestSchema, { targetID: to })),
     );
   }
 
@@ -466,22 +465,19 @@ export class Faults {
     if (learner !== undefined && draw < 6) {
       this.#count("promote");
       this.#ask(via, (host) =>
-        host.services!.cluster.memberPromote(create(MemberPromoteRequestSchema, { ID: learner }), ownCall),
+        host.services!.cluster.memberPromote(create(MemberPromoteRequestSchema, { ID: learner })),
       );
     } else if (draw < 6 && known < hostsMax && voters.length + learners.length < membersMax) {
       this.#count("add");
       const peerURLs = [`http://m${known + 1}-${rng.below(1_000)}:2380`];
       this.#ask(via, (host) =>
-        host.services!.cluster.memberAdd(
-          create(MemberAddRequestSchema, { peerURLs, isLearner: true }),
-          ownCall,
-        ),
+        host.services!.cluster.memberAdd(create(MemberAddRequestSchema, { peerURLs, isLearner: true })),
       );
     } else if (voters.length > 2 || (learners.length > 0 && draw === 9)) {
       const out = this.#pick(draw === 9 && learners.length > 0 ? learners : voters)!;
       this.#count("remove");
       this.#ask(via, (host) =>
-        host.services!.cluster.memberRemove(create(MemberRemoveRequestSchema, { ID: out }), ownCall),
+        host.services!.cluster.memberRemove(create(MemberRemoveRequestSchema, { ID: out })),
       );
     }
   }

@@ -152,12 +152,12 @@ export function drawnOnce(
 
 /** Plots of one member's requests, latency, CPU and fsync time over the last 15 minutes. */
 export async function memberPlots(
-  { services, call, nowMs }: PageRequest,
+  { services, nowMs }: PageRequest,
   view: ClusterView,
   id: string,
 ): Promise<Html> {
   const span = lastSpan("15m", nowMs);
-  const all = await services.status.series(call);
+  const all = await services.status.series();
   return drawnOnce(id, view, all, span, () => (
     <Plots
       inputs={plotInputs(view, all, span, id, ["methods", "requestP99Ms", "cpuPercent", "fsyncP99Ms"])}

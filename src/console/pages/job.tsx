@@ -47,7 +47,7 @@ export function titleOfJob({ kind }: JobView): string {
 function jobOf({ path, services, call, may }: PageRequest): JobView {
   if (!may.root && plansOf(services).starterOf(path["id"] ?? "") !== call.caller.user)
     throw refuse("permissionDenied");
-  const job = services.jobs.get(path["id"] ?? "", call);
+  const job = services.jobs.get(path["id"] ?? "");
   if (job === undefined) {
     throw new Problem("not-found", "There is no such job on this member.", {
       fix: "Jobs are known to the member that began them, while its process lives.",
@@ -215,7 +215,7 @@ export const cancelJob: Action = {
   permission: "user",
   run(request): Outcome {
     const { id } = jobOf(request);
-    request.services.jobs.cancel(id, request.call);
+    request.services.jobs.cancel(id);
     return {
       kind: "done",
       to: `/ui/jobs/${id}`,

@@ -413,14 +413,14 @@ interface SettingRow extends Setting {
 
 /** The settings of a member, compared with those of the others. Undefined when the member does not answer. */
 async function settingsOf(
-  { services, call }: StoreAccess,
+  { services }: StoreAccess,
   view: ClusterView,
   shown: MemberView,
 ): Promise<readonly SettingRow[] | undefined> {
   const askable = view.members.filter((one) => one.status !== undefined && isFresh(one));
   const answers = await Promise.all(
     askable.map((one) =>
-      services.status.settings(BigInt(`0x${one.id}`), call).then(
+      services.status.settings(BigInt(`0x${one.id}`)).then(
         (settings) => ({ one, settings }),
         () => undefined,
       ),

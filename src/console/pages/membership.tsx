@@ -173,7 +173,7 @@ async function addContent(request: PageRequest): Promise<PageContent> {
   const ready = checked !== undefined && fits;
   const urls = checked?.urls ?? [];
   const preview = ready
-    ? await services.overview.preview({ kind: "add", learner: !voter, peerUrls: urls }, request.call)
+    ? await services.overview.preview({ kind: "add", learner: !voter, peerUrls: urls })
     : undefined;
   const url = urls.join(",");
   const settings = newMemberSettings(view, urls, name, clientUrl);
@@ -316,7 +316,6 @@ const doAddMember: Action = {
     if (wrong !== undefined) throw new Problem("bad-parameter", wrong);
     const { member } = await services.cluster.memberAdd(
       create(MemberAddRequestSchema, { peerURLs: [...urls], isLearner: learner }),
-      request.call,
     );
     const id = hex16(member!.ID);
     // Redirect to the new member's page, which shows its start command. That command needs the member's name and client
@@ -344,10 +343,7 @@ const promoteMember: Page = {
     const shown = memberOf(view, request.path["id"]);
     const name = nameOf(shown);
     const lag = shown.lagEntries;
-    const preview = await request.services.overview.preview(
-      { kind: "promote", id: idOf(shown) },
-      request.call,
-    );
+    const preview = await request.services.overview.preview({ kind: "promote", id: idOf(shown) });
     return {
       title: `Promote ${name}`,
       trail: [...trail, { text: name, href: `/ui/members/${shown.id}` }],
@@ -390,7 +386,7 @@ const doPromoteMember: Action = {
     const { services, path, call } = request;
     const shown = memberOf(services.status.view(call), path["id"]);
     const promotion = create(MemberPromoteRequestSchema, { ID: idOf(shown) });
-    const { members } = await services.cluster.memberPromote(promotion, call);
+    const { members } = await services.cluster.memberPromote(promotion);
     return {
       kind: "done",
       to: `/ui/members/${shown.id}`,
@@ -404,7 +400,7 @@ async function removeContent(request: PageRequest, problem?: string): Promise<Pa
   const view = request.services.status.view(request.call);
   const shown = memberOf(view, request.path["id"]);
   const name = nameOf(shown);
-  const preview = await request.services.overview.preview({ kind: "remove", id: idOf(shown) }, request.call);
+  const preview = await request.services.overview.preview({ kind: "remove", id: idOf(shown) });
   return {
     title: `Remove ${name}`,
     trail: [...trail, { text: name, href: `/ui/members/${shown.id}` }],
@@ -475,7 +471,7 @@ const doRemoveMember: Action = {
       };
     }
     const removal = create(MemberRemoveRequestSchema, { ID: idOf(shown) });
-    const { members } = await services.cluster.memberRemove(removal, request.call);
+    const { members } = await services.cluster.memberRemove(removal);
     return {
       kind: "done",
       to: "/ui/members",
@@ -550,7 +546,7 @@ const doMoveLeader: Action = {
   permission: "root",
   async run({ services, path, call }) {
     const shown = memberOf(services.status.view(call), path["id"]);
-    await services.overview.moveLeader(idOf(shown), call);
+    await services.overview.moveLeader(idOf(shown));
     // `etcdctl move-leader` needs the current leader among its endpoints, so all reachable voters are listed.
     const endpoints = services.status
       .view(call)

@@ -27,7 +27,7 @@ export const metrics: Page = {
       (["5m", "15m"] as const).find((name) => windowsMs[name] >= uptimeMs) ?? "1h",
       nowMs,
     );
-    const all = await services.status.series(call, span.ring);
+    const all = await services.status.series(span.ring);
     const whole = query.has("whole");
     const { range, fromMs, pointMs } = span;
     const toMs = ((span.to + 1) / span.together) * pointMs;

@@ -29,7 +29,7 @@ export const overview: Page = {
   permission: "user",
   live: true,
   async render(request) {
-    const series = await request.services.status.series(request.call);
+    const series = await request.services.status.series();
     const view = request.services.status.view(request.call);
     const self = view.members.find(({ id }) => id === view.self);
     return {

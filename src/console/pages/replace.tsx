@@ -62,7 +62,7 @@ async function beforeRemoval(
   const { services, call } = request;
   const view = services.status.view(call);
   const name = nameOf(old);
-  const preview = await services.overview.preview({ kind: "remove", id: idOf(old) }, call);
+  const preview = await services.overview.preview({ kind: "remove", id: idOf(old) });
   const isSelf = old.id === view.self;
   const field = (label: string, id: keyof Successor) => (
     <TextField
@@ -199,7 +199,7 @@ export const replaceMember: Page = {
     // The leader has confirmed the removal, but this member may not have applied it yet. A linearizable read waits
     // until it has.
     if (query.has("peer") && isListed())
-      await services.cluster.memberList(create(MemberListRequestSchema, { linearizable: true }), call);
+      await services.cluster.memberList(create(MemberListRequestSchema, { linearizable: true }));
     const view = services.status.view(call);
     if (!query.has("peer") || isListed()) {
       const old = memberOf(view, path["id"]);
@@ -240,7 +240,7 @@ export const doReplaceMember: Action = {
         content: { ...(await beforeRemoval(request, old, next, problems)), status: 422 },
       };
     }
-    await services.cluster.memberRemove(create(MemberRemoveRequestSchema, { ID: idOf(old) }), call);
+    await services.cluster.memberRemove(create(MemberRemoveRequestSchema, { ID: idOf(old) }));
     return {
       kind: "done",
       to: address(`/ui/members/${old.id}/replace`, { ...next, old: name }),

@@ -142,7 +142,7 @@ export const endRollback: Action = {
   permission: "write",
   async run({ form, services, call, origin }) {
     const how = form.text("keep") === undefined ? "roll-back" : "keep";
-    await services.history.catchUp(call);
+    await services.history.catchUp();
     const rollback = services.rollbacks
       .list(call)
       .find(({ revision }) => String(revision) === form.text(how));

@@ -31,7 +31,7 @@ export function listOf({ services, call }: PageRequest): ReturnType<typeof servi
   const silent = new Set(
     members.filter(({ id, ageMs }) => id !== self && (ageMs ?? Infinity) > freshMs).map(({ id }) => id),
   );
-  return services.snapshots.list(call, answerTimeoutMs, (id) => silent.has(id));
+  return services.snapshots.list(answerTimeoutMs, (id) => silent.has(id));
 }
 
 /** The name of each member by id. */
@@ -49,7 +49,7 @@ const snapshots: Page = {
     const { snapshots: all, silent } = await listOf(request);
     const names = namesOf(request);
     const view = services.status.view(request.call);
-    const job = services.jobs.get(query.text("job") ?? "", request.call);
+    const job = services.jobs.get(query.text("job") ?? "");
     return {
       title: "Snapshots",
       body: (
@@ -174,8 +174,8 @@ function Moment({ atMs }: { readonly atMs: number }): Html {
   return <time datetime={new Date(atMs).toISOString()}>{momentOf(atMs)}</time>;
 }
 
-async function infoOf({ path, services, call }: PageRequest): Promise<SnapshotInfo> {
-  const info = await services.snapshots.info(path["name"] ?? "", call, answerTimeoutMs);
+async function infoOf({ path, services }: PageRequest): Promise<SnapshotInfo> {
+  const info = await services.snapshots.info(path["name"] ?? "", answerTimeoutMs);
   if (info === undefined)
     throw new Problem("not-found", "There is no such snapshot.", {
       fix: "It may have been deleted; the list shows those that are left.",
@@ -191,7 +191,7 @@ const snapshot: Page = {
   async render(request): Promise<PageContent> {
     const { services, nowMs, query } = request;
     const info = await infoOf(request);
-    const job = services.jobs.get(query.text("job") ?? "", request.call);
+    const job = services.jobs.get(query.text("job") ?? "");
     const names = namesOf(request);
     return {
       title: `Snapshot of revision ${info.revision}`,
@@ -374,7 +374,7 @@ const deleteSnapshot: Action = {
   permission: "root",
   async run(request): Promise<Outcome> {
     const info = await infoOf(request);
-    const deleted = await request.services.snapshots.remove(info.name, request.call);
+    const deleted = await request.services.snapshots.remove(info.name);
     return {
       kind: "done",
       to: "/ui/snapshots",
@@ -395,7 +395,7 @@ const snapshotContent: Page = {
   permission: "root",
   async render(request): Promise<Answer> {
     const info = await infoOf(request);
-    return snapshotFile(request.services, info, request.call, (name) => request.header(name));
+    return snapshotFile(request.services, info, (name) => request.header(name));
   },
 };
 

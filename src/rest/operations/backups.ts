@@ -123,7 +123,7 @@ async function destinationOf(
   backups: ApiServices["backups"],
 ): Promise<string> {
   const given = Buffer.from(request.query.destination ?? []).toString();
-  return given || ((await backups.schedule(request.call())) ?? noSchedule("not-found")).to[0]!;
+  return given || ((await backups.schedule()) ?? noSchedule("not-found")).to[0]!;
 }
 
 export const backupOperations: readonly Operation[] = [
@@ -138,8 +138,8 @@ export const backupOperations: readonly Operation[] = [
     answers: { 200: { description: "Each destination.", content: [{ kind: "json", schema: StatusShape }] } },
     problems: [],
     examples: [{ summary: "How they go", target: "/backups/status", status: 200 }],
-    async handle(request, { backups }) {
-      const { schedule, destinations } = await backups.status(request.call());
+    async handle(_request, { backups }) {
+      const { schedule, destinations } = await backups.status();
       const overdue = destinations.some((one) => one.overdue);
       return json(200, { schedule, overdue, destinations: destinations.map(destinationJson) });
     },
@@ -157,7 +157,7 @@ export const backupOperations: readonly Operation[] = [
     examples: [{ summary: "Backups", target: "/backups", status: 200, after }],
     async handle(request, { backups }) {
       const destination = await destinationOf(request, backups);
-      return json(200, listingJson(destination, await backups.list(destination, request.call())));
+      return json(200, listingJson(destination, await backups.list(destination)));
     },
   }),
   operation({
@@ -172,7 +172,7 @@ export const backupOperations: readonly Operation[] = [
     problems: ["conflict"],
     examples: [{ summary: "Back up now", target: "/backups", status: 202, after }],
     async handle(request, { backups, jobs }) {
-      if ((await backups.schedule(request.call())) === undefined) noSchedule("conflict");
+      if ((await backups.schedule()) === undefined) noSchedule("conflict");
       return accepted(jobs.start("backup", request.call(), (job) => backups.backUp(job)));
     },
   }),
@@ -201,7 +201,7 @@ export const backupOperations: readonly Operation[] = [
       const destination = await destinationOf(request, backups);
       const { series } = request.query;
       // Refuses an invalid or unreadable destination before there is a job.
-      await backups.list(destination, request.call());
+      await backups.list(destination);
       return accepted(
         jobs.start(verifyJobKind, request.call(), (job) => backups.verify(destination, series, job)),
       );
@@ -240,11 +240,7 @@ export const backupOperations: readonly Operation[] = [
     async handle(request, { backups, previews }) {
       const { name, revision, time: timeMs, series } = request.query;
       const point = { name, revision: revision === undefined ? undefined : Number(revision), timeMs, series };
-      const { label, fetch } = await backups.find(
-        await destinationOf(request, backups),
-        point,
-        request.call(),
-      );
+      const { label, fetch } = await backups.find(await destinationOf(request, backups), point);
       return opening(previews.open(label, fetch, request.call()));
     },
   }),
@@ -258,8 +254,7 @@ export const backupOperations: readonly Operation[] = [
     answers: { 200: scheduleAnswer },
     problems: ["not-found"],
     examples: [{ summary: "The schedule", target: "/backups/schedule", status: 200, after }],
-    handle: async (request, { backups }) =>
-      json(200, (await backups.schedule(request.call())) ?? noSchedule("not-found")),
+    handle: async (_request, { backups }) => json(200, (await backups.schedule()) ?? noSchedule("not-found")),
   }),
   operation({
     ...shared,

@@ -85,17 +85,13 @@ function memberJson({ ID, name, peerURLs, clientURLs, isLearner }: Member, leade
   };
 }
 
-async function membersAnswer(
-  { maintenance }: ApiServices,
-  members: readonly Member[],
-  call: Call,
-): Promise<Answer> {
-  const { leader } = await maintenance.status({}, call);
+async function membersAnswer({ maintenance }: ApiServices, members: readonly Member[]): Promise<Answer> {
+  const { leader } = await maintenance.status();
   return json(200, { members: members.map((member) => memberJson(member, leader)) });
 }
 
-async function previewed({ overview }: ApiServices, change: PlannedChange, call: Call): Promise<Answer> {
-  return json(200, { dryRun: true, ...(await overview.preview(change, call)) });
+async function previewed({ overview }: ApiServices, change: PlannedChange): Promise<Answer> {
+  return json(200, { dryRun: true, ...(await overview.preview(change)) });
 }
 
 const firstMember = { given: { id: { operation: "listMembers", at: ["members", 0, "id"] } } } as const;
@@ -139,8 +135,8 @@ export const clusterOperations: readonly Operation[] = [
     },
     problems: [],
     examples: [{ summary: "Status", target: "/status", status: 200 }],
-    async handle(request, { maintenance, store }) {
-      const status = await maintenance.status({}, request.call());
+    async handle(_request, { maintenance, store }) {
+      const status = await maintenance.status();
       const { clusterId, memberId, raftTerm, revision } = status.header!;
       return json(200, {
         clusterId: hex16(clusterId),
@@ -177,9 +173,8 @@ export const clusterOperations: readonly Operation[] = [
       const linearizable = request.query.serializable !== true;
       const { members } = await services.cluster.memberList(
         create(MemberListRequestSchema, { linearizable }),
-        request.call(),
       );
-      return membersAnswer(services, members, request.call());
+      return membersAnswer(services, members);
     },
   }),
   operation({
@@ -220,13 +215,11 @@ export const clusterOperations: readonly Operation[] = [
     ],
     async handle(request, services) {
       const { peerUrls, learner = true } = request.body;
-      if (request.query.dryRun === true)
-        return previewed(services, { kind: "add", learner, peerUrls }, request.call());
+      if (request.query.dryRun === true) return previewed(services, { kind: "add", learner, peerUrls });
       const added = await services.cluster.memberAdd(
         create(MemberAddRequestSchema, { peerURLs: peerUrls, isLearner: learner }),
-        request.call(),
       );
-      const { leader } = await services.maintenance.status({}, request.call());
+      const { leader } = await services.maintenance.status();
       return json(201, {
         id: hex16(added.member!.ID),
         members: added.members.map((member) => memberJson(member, leader)),
@@ -265,13 +258,11 @@ export const clusterOperations: readonly Operation[] = [
     async handle(request, services) {
       const { id: ID } = request.path;
       const { peerUrls } = request.body;
-      if (request.query.dryRun === true)
-        return previewed(services, { kind: "update", id: ID, peerUrls }, request.call());
+      if (request.query.dryRun === true) return previewed(services, { kind: "update", id: ID, peerUrls });
       const updated = await services.cluster.memberUpdate(
         create(MemberUpdateRequestSchema, { ID, peerURLs: peerUrls }),
-        request.call(),
       );
-      return membersAnswer(services, updated.members, request.call());
+      return membersAnswer(services, updated.members);
     },
   }),
   operation({
@@ -296,13 +287,9 @@ export const clusterOperations: readonly Operation[] = [
     ],
     async handle(request, services) {
       const ID = request.path.id;
-      if (request.query.dryRun === true)
-        return previewed(services, { kind: "remove", id: ID }, request.call());
-      const removed = await services.cluster.memberRemove(
-        create(MemberRemoveRequestSchema, { ID }),
-        request.call(),
-      );
-      return membersAnswer(services, removed.members, request.call());
+      if (request.query.dryRun === true) return previewed(services, { kind: "remove", id: ID });
+      const removed = await services.cluster.memberRemove(create(MemberRemoveRequestSchema, { ID }));
+      return membersAnswer(services, removed.members);
     },
   }),
   operation({
@@ -326,13 +313,9 @@ export const clusterOperations: readonly Operation[] = [
     ],
     async handle(request, services) {
       const ID = request.path.id;
-      if (request.query.dryRun === true)
-        return previewed(services, { kind: "promote", id: ID }, request.call());
-      const promoted = await services.cluster.memberPromote(
-        create(MemberPromoteRequestSchema, { ID }),
-        request.call(),
-      );
-      return membersAnswer(services, promoted.members, request.call());
+      if (request.query.dryRun === true) return previewed(services, { kind: "promote", id: ID });
+      const promoted = await services.cluster.memberPromote(create(MemberPromoteRequestSchema, { ID }));
+      return membersAnswer(services, promoted.members);
     },
   }),
   operation({
@@ -361,13 +344,12 @@ export const clusterOperations: readonly Operation[] = [
     ],
     async handle(request, services) {
       const { id: ID } = request.path;
-      if (request.query.dryRun === true) return previewed(services, { kind: "lead", id: ID }, request.call());
+      if (request.query.dryRun === true) return previewed(services, { kind: "lead", id: ID });
       const { members } = await services.cluster.memberList(
         create(MemberListRequestSchema, { linearizable: false }),
-        request.call(),
       );
       if (!members.some((member) => member.ID === ID)) throw refuse("memberNotFound");
-      await services.overview.moveLeader(ID, request.call());
+      await services.overview.moveLeader(ID);
       return json(200, { leader: hex16(ID) });
     },
   }),

@@ -62,8 +62,8 @@ async function history(
     {
       revision: String(found.revision),
       versions: found.versions.map((kv) => ({
-        ...versionJson(kv, keysOnly, timeText(kv.modRevision, services, call)),
-        writer: services.history.writerOf(kv.modRevision, call),
+        ...versionJson(kv, keysOnly, timeText(kv.modRevision, services)),
+        writer: services.history.writerOf(kv.modRevision),
       })),
       more: found.more,
       ...(found.more && last !== undefined ? { before: last.modRevision } : {}),

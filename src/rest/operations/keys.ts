@@ -112,8 +112,7 @@ async function planOf(request: ListRequest, services: ApiServices): Promise<List
     base: create(RangeRequestSchema, {
       key: range.key,
       rangeEnd: range.rangeEnd,
-      revision:
-        cursor === undefined ? await revisionOf(asked, services, request.call()) : BigInt(cursor.revision),
+      revision: cursor === undefined ? await revisionOf(asked, services) : BigInt(cursor.revision),
       keysOnly: asked.keysOnly ?? false,
       serializable: asked.serializable ?? false,
     }),

@@ -208,7 +208,7 @@ async function get(
   const call = request.call();
   const range = { ...emptyRange };
   range.key = request.tail;
-  range.revision = await revisionOf(request.query, services, call);
+  range.revision = await revisionOf(request.query, services);
   range.serializable = request.query.serializable ?? false;
   const answer = await services.kv.getKey(range, call);
   const revision = BigInt(answer.revision);
@@ -223,7 +223,7 @@ async function get(
   if (ifMatch !== undefined && !matches(ifMatch, found.modRevision))
     throw preconditionFailed(revision, found);
   const headers = keyHeaders(revision, found);
-  const time = timeText(found.modRevision, services, call);
+  const time = timeText(found.modRevision, services);
   if (time !== undefined) headers["keelson-time"] = time;
   if (ifNoneMatch !== undefined && matches(ifNoneMatch, found.modRevision)) {
     return { status: 304, headers: { ...headers, "cache-control": "no-cache" } };

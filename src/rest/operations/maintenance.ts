@@ -104,14 +104,14 @@ type NamedRequest = RestRequest<{ name: string }, unknown, unknown>;
 
 /** Returns the snapshot that the path names. */
 async function snapshotOf(request: NamedRequest, { snapshots }: ApiServices): Promise<SnapshotInfo> {
-  const info = await snapshots.info(request.path.name, request.call());
+  const info = await snapshots.info(request.path.name);
   if (info === undefined) throw new Problem("not-found", "There is no such snapshot.");
   return info;
 }
 
 async function download(request: NamedRequest, services: ApiServices): Promise<Answer> {
   const info = await snapshotOf(request, services);
-  return snapshotFile(services, info, request.call(), (name) => request.header(name));
+  return snapshotFile(services, info, (name) => request.header(name));
 }
 
 export const maintenanceOperations: readonly Operation[] = [
@@ -153,7 +153,7 @@ export const maintenanceOperations: readonly Operation[] = [
         return { revision: String(revision) };
       });
       await agreed.promise;
-      return accepted(jobs.get(job.id, request.call()) ?? job);
+      return accepted(jobs.get(job.id) ?? job);
     },
   }),
   operation({
@@ -223,7 +223,7 @@ export const maintenanceOperations: readonly Operation[] = [
     },
     problems: [],
     examples: [{ summary: "Jobs", target: "/jobs", status: 200 }],
-    handle: (request, { jobs }) => json(200, { jobs: jobs.list(request.call()).map(jobJson) }),
+    handle: (_request, { jobs }) => json(200, { jobs: jobs.list().map(jobJson) }),
   }),
   operation({
     id: "getJob",
@@ -238,7 +238,7 @@ export const maintenanceOperations: readonly Operation[] = [
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "How it goes", target: "/jobs/{id}", status: 200, ...startedJob }],
     handle(request, { jobs }) {
-      const job = jobs.get(request.path.id, request.call());
+      const job = jobs.get(request.path.id);
       if (job === undefined) throw noJob();
       return json(200, jobJson(job));
     },
@@ -258,7 +258,7 @@ export const maintenanceOperations: readonly Operation[] = [
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "Give it up", target: "/jobs/{id}", status: 200, ...startedJob }],
     handle(request, { jobs }) {
-      const job = jobs.cancel(request.path.id, request.call());
+      const job = jobs.cancel(request.path.id);
       if (job === undefined) throw noJob();
       return json(200, jobJson(job));
     },
@@ -292,13 +292,9 @@ export const maintenanceOperations: readonly Operation[] = [
     problems: ["member-not-found", "no-space"],
     examples: [{ summary: "Take one here", target: "/snapshots", status: 202 }],
     async handle(request, { snapshots, jobs, maintenance, cluster }) {
-      const call = request.call();
-      const own = (await maintenance.status({}, call)).header!.memberId;
+      const own = (await maintenance.status()).header!.memberId;
       const member = request.body.member === undefined ? own : BigInt(`0x${request.body.member}`);
-      const { members } = await cluster.memberList(
-        create(MemberListRequestSchema, { linearizable: false }),
-        call,
-      );
+      const { members } = await cluster.memberList(create(MemberListRequestSchema, { linearizable: false }));
       if (!members.some(({ ID }) => ID === member))
         throw new Problem("member-not-found", "There is no member with this id.");
       return accepted(
@@ -332,8 +328,8 @@ export const maintenanceOperations: readonly Operation[] = [
     },
     problems: [],
     examples: [{ summary: "Snapshots", target: "/snapshots", status: 200 }],
-    async handle(request, services) {
-      const { snapshots, silent } = await services.snapshots.list(request.call());
+    async handle(_request, services) {
+      const { snapshots, silent } = await services.snapshots.list();
       return json(200, { snapshots: snapshots.map(snapshotJson), silent });
     },
   }),
@@ -446,7 +442,7 @@ export const maintenanceOperations: readonly Operation[] = [
     examples: [{ summary: "Delete the newest", target: "/snapshots/{name}", status: 200, ...newestSnapshot }],
     async handle(request, services) {
       await snapshotOf(request, services);
-      return json(200, { deleted: await services.snapshots.remove(request.path.name, request.call()) });
+      return json(200, { deleted: await services.snapshots.remove(request.path.name) });
     },
   }),
 ];

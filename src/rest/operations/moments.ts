@@ -112,7 +112,7 @@ export const momentOperations: readonly Operation[] = [
     examples: [{ summary: "List them", target: "/moments", status: 200 }],
     async handle(request, { moments, history }) {
       const call = request.call();
-      await history.catchUp(call);
+      await history.catchUp();
       return json(200, {
         moments: moments.list(call).map(momentJson),
         keptBytesMax: String(moments.bytesMax),
@@ -158,7 +158,7 @@ export const momentOperations: readonly Operation[] = [
     async handle(request, { moments, history }) {
       const { cursor, limit = 100, keysOnly = false } = request.query;
       const call = request.call();
-      await history.catchUp(call);
+      await history.catchUp();
       const moment = moments.get(request.path.name, call);
       const { key, rangeEnd } = rangeOf({
         prefix: either(request.query, "prefix") ?? fromBinaryString(moment.prefix),

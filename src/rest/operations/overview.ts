@@ -232,7 +232,7 @@ export const getOverview: Operation = operation({
         view,
         machines,
         compacted,
-        compacted < 0 ? undefined : history.timeOf(BigInt(compacted), call),
+        compacted < 0 ? undefined : history.timeOf(BigInt(compacted)),
         isBackupChecked,
       ),
     );

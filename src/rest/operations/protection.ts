@@ -60,7 +60,7 @@ export const protectionOperations: readonly Operation[] = [
     examples: [{ summary: "List them", target: "/protected", status: 200 }],
     async handle(request, { protection, history }) {
       const call = request.call();
-      await history.catchUp(call);
+      await history.catchUp();
       const prefixes = protection.list(call).map((prefix) => ({
         ...byteField("prefix", fromBinaryString(prefix)),
         confirm: confirmationOf([prefix]),

@@ -152,9 +152,7 @@ export const restoreOperations: readonly Operation[] = [
         throw new Problem("bad-body", 'Give "snapshot" or "before", not both.');
       if (before !== undefined) return opening(await previews.openBefore(before, call));
       const info =
-        snapshot === undefined
-          ? (await snapshots.list(call)).snapshots[0]
-          : await snapshots.info(snapshot, call);
+        snapshot === undefined ? (await snapshots.list()).snapshots[0] : await snapshots.info(snapshot);
       if (info === undefined)
         throw new Problem("not-found", "There is no such snapshot.", {
           fix: "List them with GET /snapshots.",
@@ -203,8 +201,7 @@ export const restoreOperations: readonly Operation[] = [
     },
     problems: [],
     examples: [{ summary: "Previews", target: "/previews", status: 200 }],
-    handle: (request, { previews }) =>
-      json(200, { previews: previews.list(request.call()).map(previewJson) }),
+    handle: (_request, { previews }) => json(200, { previews: previews.list().map(previewJson) }),
   }),
   operation({
     ...ofPreview,
@@ -215,7 +212,7 @@ export const restoreOperations: readonly Operation[] = [
     write: "no",
     answers: { 200: { description: "The preview.", content: previewContent } },
     examples: [{ summary: "Is it open", target: "/previews/{id}", status: 200, ...newestPreview }],
-    handle: (request, { previews }) => json(200, previewJson(previews.get(request.path.id, request.call()))),
+    handle: (request, { previews }) => json(200, previewJson(previews.get(request.path.id))),
   }),
   operation({
     ...ofPreview,
@@ -255,7 +252,7 @@ export const restoreOperations: readonly Operation[] = [
         onlyDiffering: query.differing === true,
         rowsMax: query.limit ?? 100,
       };
-      const { revision, counts, rows, next } = await previews.level(request.path.id, wanted, request.call());
+      const { revision, counts, rows, next } = await previews.level(request.path.id, wanted);
       return json(200, {
         revision: String(revision),
         counts,
@@ -287,7 +284,7 @@ export const restoreOperations: readonly Operation[] = [
     async handle(request, { previews }) {
       const key = either(request.query, "key");
       if (key === undefined) throw new Problem("bad-parameter", "`key` or `key64` is missing.");
-      const found = await previews.key(request.path.id, binary(key), request.call());
+      const found = await previews.key(request.path.id, binary(key));
       if (found === undefined)
         throw new Problem("not-found", "The snapshot does not have this key.", {
           fix: "List its keys with GET /previews/{id}/keys.",
@@ -396,7 +393,7 @@ export const restoreOperations: readonly Operation[] = [
     },
     examples: [{ summary: "Close the newest", target: "/previews/{id}", status: 200, ...newestPreview }],
     handle(request, { previews }) {
-      previews.close(request.path.id, request.call());
+      previews.close(request.path.id);
       return json(200, { deleted: true });
     },
   }),
@@ -416,8 +413,7 @@ export const restoreOperations: readonly Operation[] = [
     },
     problems: [],
     examples: [{ summary: "Restores", target: "/restores", status: 200 }],
-    handle: (request, { restores }) =>
-      json(200, { restores: restores.list(request.call()).map(restoreJson) }),
+    handle: (_request, { restores }) => json(200, { restores: restores.list().map(restoreJson) }),
   }),
   operation({
     ...ofPreview,

@@ -119,7 +119,7 @@ export const rollbackOperations: readonly Operation[] = [
     examples: [{ summary: "List them", target: "/rollbacks", status: 200, after: ["putWithRollback"] }],
     async handle(request, { rollbacks, history }) {
       const call = request.call();
-      await history.catchUp(call);
+      await history.catchUp();
       return json(200, {
         rollbacks: rollbacks.list(call).map(({ key, revision, previousRevision, untilMs }) => ({
           ...byteField("key", fromBinaryString(key)),

@@ -54,7 +54,7 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
     backupSchedule: undefined,
     s3: { endpoint: undefined, region: undefined, credentialsFile: undefined },
   });
-  const { fetch } = await backups.find(destination, point, ownCall);
+  const { fetch } = await backups.find(destination, point);
   return (await fetch(join(root, "fetched"), { ...ownCall, progress() {} })).revision;
 }
 

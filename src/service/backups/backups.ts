@@ -106,7 +106,7 @@ export class Backups {
    * The backup status, with the leader's running backups. Falls back to local state if the leader does not
    * answer.
    */
-  async status(_call: Call): Promise<BackupStatus> {
+  async status(): Promise<BackupStatus> {
     if (this.#stored?.schedule === undefined) return this.local();
     return this.local(await askLeader(this.parts.member, "activity").catch(() => []));
   }
@@ -128,7 +128,7 @@ export class Backups {
   }
 
   /** Reads the schedule with a linearizable read. */
-  async schedule(_call: Call): Promise<BackupSchedule | undefined> {
+  async schedule(): Promise<BackupSchedule | undefined> {
     await this.parts.member.linearizable();
     return this.#stored?.schedule;
   }
@@ -144,7 +144,7 @@ export class Backups {
     call: Call,
   ): Promise<BackupSchedule> {
     const schedule = checkSchedule(input);
-    const known = (await this.schedule(call))?.to ?? [];
+    const known = (await this.schedule())?.to ?? [];
     const destinations = await this.#loadDestinations();
     try {
       await Promise.all(schedule.to.filter((to) => !known.includes(to)).map((to) => destinations.probe(to)));
@@ -157,7 +157,7 @@ export class Backups {
 
   /** Removes the schedule. Existing backups are kept. */
   async removeSchedule(call: Call): Promise<void> {
-    if ((await this.schedule(call)) !== undefined) await this.#store({ schedule: undefined }, call);
+    if ((await this.schedule()) !== undefined) await this.#store({ schedule: undefined }, call);
   }
 
   /**
@@ -206,7 +206,7 @@ export class Backups {
       }
       if (job.canceled) throw refuse("canceled");
       if (member.term !== term) throw refuse("leaderChanged");
-      const running = (await this.status(job)).destinations.findLast((one) => one.running)?.running;
+      const running = (await this.status()).destinations.findLast((one) => one.running)?.running;
       if (running !== undefined) job.progress(running.done, running.total);
     }
   }
@@ -215,7 +215,7 @@ export class Backups {
    * Lists the backups at a destination. The destination need not be in the schedule, so a new cluster can find an old
    * cluster's backups.
    */
-  list(destination: string, _call: Call): Promise<Listing> {
+  list(destination: string): Promise<Listing> {
     return this.#using((destinations) => destinations.list(destination));
   }
 
@@ -223,7 +223,7 @@ export class Backups {
    * Looks up a restore point, after trying to archive the newest log entries. The result's `fetch` function writes the
    * state at that point to a snapshot file. Rejects if the point cannot be restored.
    */
-  async find(destination: string, point: RestorePoint, _call: Call): Promise<FoundPoint> {
+  async find(destination: string, point: RestorePoint): Promise<FoundPoint> {
     const plan = await this.#using((destinations) => this.#plan(destinations, destination, point));
     const destinations = await this.#loadDestinations();
     return {

@@ -51,7 +51,7 @@ export class HistoryService {
   }
 
   /** When a revision was written, exact to a second. Undefined if that time is no longer recorded. */
-  timeOf(revision: bigint, _call: Call): number | undefined {
+  timeOf(revision: bigint): number | undefined {
     return this.#member.state.timeOf(Number(revision));
   }
 
@@ -59,12 +59,12 @@ export class HistoryService {
    * Who wrote a revision, if recorded. Checks no permission, so only use it for a key that the caller may
    * read.
    */
-  writerOf(revision: bigint, _call: Call): Writer | undefined {
+  writerOf(revision: bigint): Writer | undefined {
     return this.#member.state.writerOf(Number(revision));
   }
 
   /** Resolves when this member has applied every write that was acknowledged before this call. */
-  catchUp(_call: Call): Promise<void> {
+  catchUp(): Promise<void> {
     return this.#member.linearizable();
   }
 
@@ -72,7 +72,7 @@ export class HistoryService {
    * The newest revision at `timeMs`, exact to a second. Undefined if `timeMs` is before all recorded times.
    * Rejects with `failedPrecondition` if a clock jump makes the answer uncertain.
    */
-  async revisionAt(timeMs: number, serializable: boolean, _call: Call): Promise<Revision | undefined> {
+  async revisionAt(timeMs: number, serializable: boolean): Promise<Revision | undefined> {
     if (!serializable) await this.#member.linearizable();
     this.#member.consistency.refuseWhenDamaged();
     const { state } = this.#member;

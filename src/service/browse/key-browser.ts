@@ -56,7 +56,7 @@ export class KeyBrowser {
   }
 
   /** Whether a transaction of this size is within the limits of {@link writeInOneStep}. */
-  fitsOneStep(operations: number, bytes: number, _call: Call): boolean {
+  fitsOneStep(operations: number, bytes: number): boolean {
     return operations <= stepOperationsMax && bytes <= this.#member.options.requestBytesMax;
   }
 
@@ -82,7 +82,7 @@ export class KeyBrowser {
    * Waits up to `confirmMs` for this member to catch up with the leader's read index. If this returns false, the pages
    * read next may be stale.
    */
-  async confirm(_call: Call): Promise<boolean> {
+  async confirm(): Promise<boolean> {
     const member = this.#member;
     if (member.leader === 0n) return false;
     const confirmed = member.linearizable().then(

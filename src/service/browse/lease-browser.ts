@@ -79,7 +79,7 @@ export class LeaseBrowser {
   }
 
   /** Asks the leader for the remaining time of each lease. The map is empty if the leader does not answer. */
-  async remainingMs(ids: readonly LeaseId[], _call: Call): Promise<ReadonlyMap<LeaseId, number | undefined>> {
+  async remainingMs(ids: readonly LeaseId[]): Promise<ReadonlyMap<LeaseId, number | undefined>> {
     const { leader, calls } = this.#member;
     if (leader === noMember || ids.length === 0) return new Map();
     try {

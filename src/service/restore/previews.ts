@@ -98,11 +98,11 @@ export class Previews {
   }
 
   /** Lists this member's previews, newest first. */
-  list(_call: Call): Preview[] {
+  list(): Preview[] {
     return Array.from(this.#held.values(), ({ preview }) => preview).toReversed();
   }
 
-  get(id: string, _call: Call): Preview {
+  get(id: string): Preview {
     return this.#find(id).preview;
   }
 
@@ -135,13 +135,13 @@ export class Previews {
    */
   async openBefore(id: string, call: Call): Promise<Preview> {
     const { restores, snapshots } = this.#parts;
-    const { holder, revision } = await restores.findPreviousState(id, call);
+    const { holder, revision } = await restores.findPreviousState(id);
     const fetch: Fetch = async (path, job) => {
       const info = await snapshots.take(holder, partOf(job, 0, 2), false, id);
       try {
         await this.#receive(this.#piecesOf(info, partOf(job, 1, 2)), path);
       } finally {
-        await snapshots.remove(info.name, job).catch(() => {});
+        await snapshots.remove(info.name).catch(() => {});
       }
     };
     return this.open(`the store at revision ${revision}, before a restore`, fetch, call);
@@ -187,7 +187,7 @@ export class Previews {
   async *#piecesOf({ name, bytes }: SnapshotInfo, job: JobContext): AsyncGenerator<Uint8Array> {
     for (let offset = 0; offset < bytes;) {
       if (job.canceled) throw refuse("canceled");
-      const piece = await this.#parts.snapshots.read(name, offset, bytes - offset, job);
+      const piece = await this.#parts.snapshots.read(name, offset, bytes - offset);
       if (piece.length === 0) throw new Error(`the snapshot ${name} is shorter than it was`);
       offset += piece.length;
       job.progress(offset, bytes);
@@ -228,7 +228,7 @@ export class Previews {
   }
 
   /** Lists keys of the snapshot and compares them with this member's local state. Needs no leader. */
-  level(id: string, query: LevelQuery, _call: Call): Promise<Level> {
+  level(id: string, query: LevelQuery): Promise<Level> {
     return this.#use(this.#ready(id), async (snapshot) => {
       await this.#follow(snapshot);
       return snapshot.level(query);
@@ -236,7 +236,7 @@ export class Previews {
   }
 
   /** Reads a key of the snapshot. `key` is a binary string. */
-  async key(id: string, key: string, _call: Call): Promise<KeyValue | undefined> {
+  async key(id: string, key: string): Promise<KeyValue | undefined> {
     const record = await this.#use(this.#ready(id), (snapshot) => snapshot.record(key));
     return record && fromBinary(KeyValueSchema, record);
   }
@@ -252,7 +252,7 @@ export class Previews {
     call: Call,
   ): Promise<JobView> {
     const { member, jobs, kv, restores } = this.#parts;
-    if (wish.kind === "key" && !wish.deleteAdded && (await this.key(id, wish.name, call)) === undefined) {
+    if (wish.kind === "key" && !wish.deleteAdded && (await this.key(id, wish.name)) === undefined) {
       throw new StoreError(GrpcCode.notFound, "the snapshot does not have this key");
     }
     await member.linearizable();
@@ -269,7 +269,7 @@ export class Previews {
     }
     // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored
     // after `seenRevision`, because restored keys keep their old mod revisions.
-    if (restores.list(call).some(({ done }) => done.revision > order.seenRevision)) {
+    if (restores.list().some(({ done }) => done.revision > order.seenRevision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,
         "the store was replaced after that comparison: compare again",
@@ -277,7 +277,7 @@ export class Previews {
     }
     return jobs.start("copy back", call, (job) =>
       this.#use(held, async (snapshot) => {
-        const { changed, deleted, added } = (await this.level(id, countsQuery(order.name), job)).counts;
+        const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
         const hasLease = (lease: bigint) => member.state.lease(lease) !== undefined;
         return copyBack(
           { snapshot, kv, hasLease },
@@ -309,7 +309,7 @@ export class Previews {
   }
 
   /** Closes a preview, or cancels it if it is still being opened. */
-  close(id: string, call: Call): void {
+  close(id: string): void {
     const held = this.#find(id);
     if (held.users > 0 && held.preview.facts !== undefined) {
       throw new StoreError(
@@ -317,7 +317,7 @@ export class Previews {
         "the snapshot is being read: wait for the job, or give it up",
       );
     }
-    this.#parts.jobs.cancel(held.preview.job, call);
+    this.#parts.jobs.cancel(held.preview.job);
     this.#close(held);
   }
 

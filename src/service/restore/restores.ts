@@ -26,12 +26,12 @@ export class Restores {
     this.#coordinator = member.restore.coordinator;
   }
 
-  list(_call: Call): DoneRestore[] {
+  list(): DoneRestore[] {
     return this.#coordinator.list();
   }
 
   /** Summarises the store's current leases and auth state, for comparison with a snapshot. */
-  present(_call: Call): { leases: number; users: number; roles: number; authEnabled: boolean } {
+  present(): { leases: number; users: number; roles: number; authEnabled: boolean } {
     const { state } = this.#member;
     const leases = state.eachLease().reduce((count) => count + 1, 0);
     return {
@@ -50,7 +50,7 @@ export class Restores {
     call: Call,
     prepare: (replace: (path: string, request: RestoreRequest) => Promise<Restored>) => Promise<Restored>,
   ): JobView {
-    if (this.#jobs.list(call).some(({ kind, state }) => kind === jobKind && state === "running")) {
+    if (this.#jobs.list().some(({ kind, state }) => kind === jobKind && state === "running")) {
       throw new StoreError(GrpcCode.failedPrecondition, "another restore is under way");
     }
     return this.#jobs.start(jobKind, call, (job) =>
@@ -65,7 +65,7 @@ export class Restores {
     return this.#coordinator.confirm(id, call.caller);
   }
 
-  findPreviousState(id: string, _call: Call): ReturnType<RestoreCoordinator["findPreviousState"]> {
+  findPreviousState(id: string): ReturnType<RestoreCoordinator["findPreviousState"]> {
     return this.#coordinator.findPreviousState(id);
   }
 }

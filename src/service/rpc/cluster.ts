@@ -3,7 +3,6 @@
  * response headers have no revision.
  */
 import { create } from "@bufbuild/protobuf";
-import type { Call } from "../../api/call";
 import { refuse } from "../../base/errors";
 import type { Member } from "../../member/member";
 import {
@@ -37,7 +36,7 @@ export class ClusterService {
   }
 
   /** Returns the members, sorted by id. */
-  async memberList(request: MemberListRequest, _call: Call): Promise<MemberListResponse> {
+  async memberList(request: MemberListRequest): Promise<MemberListResponse> {
     if (request.linearizable) await this.#member.linearizable();
     return create(MemberListResponseSchema, {
       header: this.#header(),
@@ -46,7 +45,7 @@ export class ClusterService {
   }
 
   /** Adds a member. Its name and client URLs are empty until it has started. */
-  async memberAdd({ peerURLs, isLearner }: MemberAddRequest, _call: Call): Promise<MemberAddResponse> {
+  async memberAdd({ peerURLs, isLearner }: MemberAddRequest): Promise<MemberAddResponse> {
     const peerUrls = checkedPeerUrls(peerURLs);
     const { id, members } = await this.#member.addMember({ peerUrls, isLearner });
     return create(MemberAddResponseSchema, {
@@ -56,18 +55,18 @@ export class ClusterService {
     });
   }
 
-  async memberPromote({ ID }: MemberPromoteRequest, _call: Call): Promise<MemberPromoteResponse> {
+  async memberPromote({ ID }: MemberPromoteRequest): Promise<MemberPromoteResponse> {
     const members = await this.#member.promoteMember(ID);
     return create(MemberPromoteResponseSchema, { header: this.#header(), members: [...members] });
   }
 
-  async memberRemove({ ID }: MemberRemoveRequest, _call: Call): Promise<MemberRemoveResponse> {
+  async memberRemove({ ID }: MemberRemoveRequest): Promise<MemberRemoveResponse> {
     const members = await this.#member.removeMember(ID);
     return create(MemberRemoveResponseSchema, { header: this.#header(), members: [...members] });
   }
 
   /** Changes the peer URLs of a member. Refuses invalid URLs, unlike etcd, which stores them and fails later. */
-  async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, _call: Call): Promise<MemberUpdateResponse> {
+  async memberUpdate({ ID, peerURLs }: MemberUpdateRequest): Promise<MemberUpdateResponse> {
     const members = await this.#member.updateMember(ID, this.#urlsFor(ID, peerURLs));
     return create(MemberUpdateResponseSchema, { header: this.#header(), members: [...members] });
   }

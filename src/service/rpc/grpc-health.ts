@@ -30,12 +30,12 @@ export class HealthService {
     for (const wake of this.#watchers) wake();
   }
 
-  check(request: HealthCheckRequest, _call: Call): HealthCheckResponse {
+  check(request: HealthCheckRequest): HealthCheckResponse {
     if (request.service !== "") throw new StoreError(GrpcCode.notFound, "unknown service");
     return this.#answer("");
   }
 
-  list(_request: unknown, _call: Call): HealthListResponse {
+  list(): HealthListResponse {
     return create(listResponse, { statuses: { "": this.#answer("") } });
   }
 

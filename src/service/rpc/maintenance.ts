@@ -98,7 +98,7 @@ export class MaintenanceService {
    * Reports the status of this member, without asking others, so it works without a quorum. `dbSize` is never
    * 0, because etcdctl divides by it.
    */
-  async status(_request: unknown, _call: Call): Promise<StatusResponse> {
+  async status(): Promise<StatusResponse> {
     const { state, headers, revision, leader, term, options } = this.#member;
     const { commit } = this.#member.status();
     const sizes = state.sizes();
@@ -137,7 +137,7 @@ export class MaintenanceService {
    * Hands leadership over to another member. Only the leader accepts this. As in
    * etcd, the response has no header.
    */
-  async moveLeader({ targetID }: MoveLeaderRequest, _call: Call): Promise<MoveLeaderResponse> {
+  async moveLeader({ targetID }: MoveLeaderRequest): Promise<MoveLeaderResponse> {
     await this.#member.transferLeader(targetID);
     return create(MoveLeaderResponseSchema);
   }
@@ -146,7 +146,7 @@ export class MaintenanceService {
    * Refuses every downgrade, because Keelson supports only one cluster version. Canceling succeeds: no
    * downgrade is ever in progress.
    */
-  downgrade({ action, version }: DowngradeRequest, _call: Call): DowngradeResponse {
+  downgrade({ action, version }: DowngradeRequest): DowngradeResponse {
     switch (action) {
       case DowngradeAction.VALIDATE:
       case DowngradeAction.ENABLE:

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { ownCall } from "../../api/plain-call";
 import { create, createFileRegistry, type DescFile, fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import {
@@ -12,8 +11,7 @@ import { ReflectionService } from "./reflection";
 const reflection = new ReflectionService();
 
 function ask(messageRequest: ServerReflectionRequest["messageRequest"]) {
-  return reflection.answer(create(ServerReflectionRequestSchema, { messageRequest }), ownCall)
-    .messageResponse;
+  return reflection.answer(create(ServerReflectionRequestSchema, { messageRequest })).messageResponse;
 }
 
 function listed(): string[] {

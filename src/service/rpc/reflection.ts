@@ -17,7 +17,7 @@ import {
   ListServiceResponseSchema,
   ServerReflectionResponseSchema,
 } from "../../proto/gen/grpc/reflection_pb";
-import type { Call, ServerStream } from "../../api/call";
+import type { ServerStream } from "../../api/call";
 import { methods } from "../../api/methods";
 
 type Answer = ServerReflectionResponse["messageResponse"];
@@ -50,15 +50,14 @@ export class ReflectionService {
   /** Answers the requests of a stream in order. */
   async serverReflectionInfo(
     stream: ServerStream<typeof ServerReflectionRequestSchema, typeof ServerReflectionResponseSchema>,
-    call: Call,
   ): Promise<void> {
     for await (const request of stream.requests) {
-      if (!stream.send(this.answer(request, call))) await stream.drained();
+      if (!stream.send(this.answer(request))) await stream.drained();
     }
   }
 
   /** Answers one request. For an unknown name the response has an error, and the stream continues. */
-  answer(request: ServerReflectionRequest, _call: Call): ServerReflectionResponse {
+  answer(request: ServerReflectionRequest): ServerReflectionResponse {
     if (this.#services.length === 0) this.#collect();
     return create(ServerReflectionResponseSchema, {
       validHost: request.host,

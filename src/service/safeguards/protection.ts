@@ -42,7 +42,7 @@ export class ProtectionService {
   }
 
   /** The protected prefixes that a client must name in `keelson-confirm` to delete this range. */
-  covering(key: Uint8Array, rangeEnd: Uint8Array, _call: Call): string[] {
+  covering(key: Uint8Array, rangeEnd: Uint8Array): string[] {
     return protectedIn(this.#member.state.records, keyRange(key, rangeEnd));
   }
 

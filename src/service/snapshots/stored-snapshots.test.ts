@@ -65,7 +65,7 @@ test("snapshots of one revision that are ready in the same moment do not take ea
   const taken = await Promise.all([1, 2, 3, 4].map(() => snapshots!.take(1n, work)));
   expect(new Set(taken.map(({ name }) => name)).size).toBe(4);
   for (const { name } of taken) expect(await snapshots!.verify(name, work)).toMatchObject({ sound: true });
-  expect(await snapshots!.own(ownCall)).toHaveLength(4);
+  expect(await snapshots!.own()).toHaveLength(4);
 });
 
 test.each([
@@ -87,9 +87,9 @@ test.each([
   const jobs = new Jobs("j", () => 0);
   const { id } = jobs.start("snapshot", ownCall, (context) => both[0]!.take(on, context));
   await begun.promise;
-  jobs.cancel(id, ownCall);
-  while (jobs.get(id, ownCall)!.state === "running") await Bun.sleep(1);
-  expect(jobs.get(id, ownCall)!.state).toBe("canceled");
+  jobs.cancel(id);
+  while (jobs.get(id)!.state === "running") await Bun.sleep(1);
+  expect(jobs.get(id)!.state).toBe("canceled");
   expect(readdirSync(join(path, ".."))).toEqual([]);
 });
 
@@ -102,11 +102,11 @@ test.each([
   const { name, bytes } = await both[at]!.take(BigInt(at + 1), work);
   const jobs = new Jobs("j", () => 0);
   const { id } = jobs.start("verify", ownCall, (context) => both[0]!.verify(name, context));
-  while (jobs.get(id, ownCall)!.done === 0) await Bun.sleep(0);
-  jobs.cancel(id, ownCall);
-  while (jobs.get(id, ownCall)!.state === "running") await Bun.sleep(0);
-  expect(jobs.get(id, ownCall)!.state).toBe("canceled");
-  expect(jobs.get(id, ownCall)!.done).toBeLessThan(bytes - 32);
+  while (jobs.get(id)!.done === 0) await Bun.sleep(0);
+  jobs.cancel(id);
+  while (jobs.get(id)!.state === "running") await Bun.sleep(0);
+  expect(jobs.get(id)!.state).toBe("canceled");
+  expect(jobs.get(id)!.done).toBeLessThan(bytes - 32);
 });
 
 test("half of a pair of files, as a power cut may leave it, is not listed after the next start", async () => {
@@ -116,9 +116,9 @@ test("half of a pair of files, as a power cut may leave it, is not listed after 
   writeFileSync(join(folder, `${name}.json`), JSON.stringify({ name }));
   const [snapshots] = members(async (path) => copyOf(path, "copy"), [1n]);
   while (readdirSync(folder).length > 0) await Bun.sleep(1);
-  expect(await snapshots!.own(ownCall)).toEqual([]);
+  expect(await snapshots!.own()).toEqual([]);
   const taken = await snapshots!.take(1n, work);
-  const [kept] = await snapshots!.own(ownCall);
+  const [kept] = await snapshots!.own();
   expect(kept).toEqual(taken);
   expect(readFileSync(join(folder, `${taken.name}.snapshot`))).toHaveLength(taken.bytes);
 });

@@ -1,5 +1,4 @@
 /** Snapshots that members keep. Any member can take, list, read, verify and remove snapshots on any other member. */
-import type { Call } from "../../api/call";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { hex16, type MemberId } from "../../base/ids";
 import type { Member } from "../../member/member";
@@ -33,7 +32,7 @@ export class StoredSnapshots {
     }
     if (taken !== undefined && !job.canceled) return taken;
     // The job was canceled too late to stop the snapshot, so remove it.
-    if (taken !== undefined) await this.remove(taken.name, job);
+    if (taken !== undefined) await this.remove(taken.name);
     throw new StoreError(GrpcCode.canceled, "given up; what was taken is removed");
   }
 
@@ -42,7 +41,6 @@ export class StoredSnapshots {
    * `silentNow` returns true are not asked.
    */
   async list(
-    _call: Call,
     timeoutMs?: number,
     silentNow: (member: string) => boolean = () => false,
   ): Promise<{ readonly snapshots: readonly SnapshotInfo[]; readonly silent: readonly string[] }> {
@@ -64,17 +62,17 @@ export class StoredSnapshots {
   }
 
   /** Lists the snapshots of this member only. */
-  own(_call: Call): Promise<readonly SnapshotInfo[]> {
+  own(): Promise<readonly SnapshotInfo[]> {
     return this.#local.list();
   }
 
   /** Returns the properties of a snapshot. Undefined if there is none with this name. */
-  async info(name: string, _call: Call, timeoutMs?: number): Promise<SnapshotInfo | undefined> {
+  async info(name: string, timeoutMs?: number): Promise<SnapshotInfo | undefined> {
     return this.#peer(this.#ownerOf(name)).info(name, timeoutMs);
   }
 
   /** Reads from `offset`. Returns at most `length` bytes, and at most `pieceBytesMax`. */
-  read(name: string, offset: number, length: number, _call: Call): Promise<Uint8Array> {
+  read(name: string, offset: number, length: number): Promise<Uint8Array> {
     return this.#of(this.#ownerOf(name)).read(name, offset, Math.min(length, pieceBytesMax));
   }
 
@@ -83,7 +81,7 @@ export class StoredSnapshots {
   }
 
   /** Removes a snapshot. Returns false if there is none with this name. */
-  remove(name: string, _call: Call): Promise<boolean> {
+  remove(name: string): Promise<boolean> {
     return this.#peer(this.#ownerOf(name)).remove(name);
   }
 

@@ -251,7 +251,7 @@ export class ClusterStatus {
    * Polls each peer whose status is older than a second, and waits up to `refreshWaitMs` for the responses. It does not
    * wait for a peer whose last poll failed, or whose known status is at most `patienceMs` old.
    */
-  async refresh(_call: Call, patienceMs = askEveryMs): Promise<void> {
+  async refresh(patienceMs = askEveryMs): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const ageMs = (id: MemberId): number => nowMs - (this.#heard.get(id)?.atMs ?? Number.NEGATIVE_INFINITY);
     const awaited = this.#others()
@@ -290,7 +290,7 @@ export class ClusterStatus {
   }
 
   /** Asks all members once a second until the returned function is called. */
-  keepAsking(_call: Call): () => void {
+  keepAsking(): () => void {
     this.#lookers++;
     this.#askAll();
     let over = false;
@@ -370,7 +370,7 @@ export class ClusterStatus {
   }
 
   /** Returns each member's time series, by member id. Peers are asked only for their new data points. */
-  async series(_call: Call, ring: RingName = "hour"): Promise<ReadonlyMap<string, Series>> {
+  async series(ring: RingName = "hour"): Promise<ReadonlyMap<string, Series>> {
     const found = new Map([[hex16(this.#member.id), this.#ownSeries(ring)]]);
     await Promise.all(
       this.#others().map(async (id) => {
@@ -418,7 +418,7 @@ export class ClusterStatus {
   }
 
   /** Returns the settings of a member. Rejects like {@link Member.call}. */
-  async settings(id: MemberId, _call: Call): Promise<readonly Setting[]> {
+  async settings(id: MemberId): Promise<readonly Setting[]> {
     const answer = await this.#member.call(id, settingsMethod, nothing, longAnswerTimeoutMs);
     return decodeJson(SettingsShape, answer);
   }

@@ -2,7 +2,6 @@
  * Answers operators' questions about the cluster: which members answer, what a membership change would do,
  * and whether all members have the same data.
  */
-import type { Call } from "../../api/call";
 import { messageOf, type RefusalName, refusals, refuse } from "../../base/errors";
 import { hex16, hexId, type MemberId, noMember } from "../../base/ids";
 import { HashAnswerShape, hashMethod } from "../../member/consistency";
@@ -191,7 +190,7 @@ export class Overview {
    * Makes `to` the leader. Works on any member: a follower forwards the request to the leader. Does nothing if `to`
    * already leads. Throws `noLeader`, or an error of {@link Member.transferLeader}.
    */
-  async moveLeader(to: MemberId, _call: Call): Promise<void> {
+  async moveLeader(to: MemberId): Promise<void> {
     const { leader, id, options } = this.#member;
     if (leader === to) return;
     if (leader === noMember) throw refuse("noLeader");
@@ -201,7 +200,7 @@ export class Overview {
   }
 
   /** Returns the members that answer within a second. */
-  async reachable(_call: Call): Promise<ReadonlySet<MemberId>> {
+  async reachable(): Promise<ReadonlySet<MemberId>> {
     const ids = this.#member.state.members().map(({ ID }) => ID);
     const answers = await Promise.all(
       ids.map((id) =>
@@ -214,9 +213,9 @@ export class Overview {
     return new Set(ids.filter((_, at) => answers[at]));
   }
 
-  async preview(change: PlannedChange, call: Call): Promise<Preview> {
+  async preview(change: PlannedChange): Promise<Preview> {
     const { state, leader } = this.#member;
-    const [reachable, refusal] = await Promise.all([this.reachable(call), this.#refusal(change)]);
+    const [reachable, refusal] = await Promise.all([this.reachable(), this.#refusal(change)]);
     const members = state.members();
     const preview = previewOf(change, members, reachable, leader);
     if (refusal === undefined) return preview;

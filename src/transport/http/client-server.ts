@@ -49,8 +49,6 @@ export interface ClientHttpServerOptions {
   readonly waiting?: WaitingAnswers;
 }
 
-export type RestHandler = PathHandler;
-
 const headerBytesMax = 64 * 1024;
 
 /** Receives connections from a listener. */

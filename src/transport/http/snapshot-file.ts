@@ -1,6 +1,5 @@
 /** Serves a snapshot file for REST and the console. Supports range requests, so that a download can be resumed. */
 import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
-import type { Call } from "../../api/call";
 import type { Answer } from "./answer";
 import { listedTags } from "./etag";
 import { Problem } from "./problem";
@@ -34,7 +33,6 @@ function rangeOf(header: string | undefined, bytes: number): { start: number; en
 export function snapshotFile(
   { snapshots }: Pick<ApiServices, "snapshots">,
   info: SnapshotInfo,
-  call: Call,
   header: (name: string) => string | undefined,
 ): Answer {
   const tag = `"${info.sha256}"`;
@@ -65,7 +63,7 @@ export function snapshotFile(
     },
     body: async (writer) => {
       for (let offset = start; offset <= end;) {
-        const piece = await snapshots.read(info.name, offset, end - offset + 1, call);
+        const piece = await snapshots.read(info.name, offset, end - offset + 1);
         if (piece.length === 0) throw new Error(`the snapshot ${info.name} is shorter than it was`);
         offset += piece.length;
         if (!writer.write(piece)) await writer.drained();

@@ -36,8 +36,8 @@ export const listPage: Page = {
   ...backupsArea,
   path: "/backups/list",
   async render(request) {
-    const { query, services, call } = request;
-    const from = query.text("from")?.trim() || (await services.backups.status(call)).schedule?.to[0];
+    const { query, services } = request;
+    const from = query.text("from")?.trim() || (await services.backups.status()).schedule?.to[0];
     return contentOf(request, from ?? "");
   },
 };
@@ -46,7 +46,7 @@ async function contentOf(request: PageRequest, from: string, refused?: Refused):
   let listing: Listing | undefined;
   let problem: string | undefined;
   try {
-    if (from !== "") listing = await request.services.backups.list(from, request.call);
+    if (from !== "") listing = await request.services.backups.list(from);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     problem = error.message;
@@ -220,7 +220,7 @@ export const openPoint: Action = {
       (field) => form.text(field)?.trim() || undefined,
     );
     try {
-      const { label, fetch } = await services.backups.find(from, { ...pointOf(point), name, series }, call);
+      const { label, fetch } = await services.backups.find(from, { ...pointOf(point), name, series });
       return { kind: "done", to: `/ui/restore/${services.previews.open(label, fetch, call).id}` };
     } catch (error) {
       if (!(error instanceof StoreError || error instanceof BackupError)) throw error;

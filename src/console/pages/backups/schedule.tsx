@@ -25,7 +25,7 @@ export const schedulePage: Page = {
   ...backupsArea,
   path: "/backups/schedule",
   async render(request) {
-    const { schedule, version } = await request.services.backups.status(request.call);
+    const { schedule, version } = await request.services.backups.status();
     return {
       ...formOf(request, schedule ?? suggested, version),
       ...(schedule && { actions: <LinkButton href="/ui/backups/stop">Stop backups</LinkButton> }),

@@ -24,10 +24,10 @@ export const statusPage: Page = {
   path: "/backups",
   live: true,
   async render(request) {
-    const { services, call, query, origin, nowMs } = request;
-    const { schedule, destinations } = await services.backups.status(call);
+    const { services, query, origin, nowMs } = request;
+    const { schedule, destinations } = await services.backups.status();
     if (schedule === undefined) return { title: "Backups", body: <NoSchedule /> };
-    const job = services.jobs.get(query.text("job") ?? "", call);
+    const job = services.jobs.get(query.text("job") ?? "");
     return {
       title: "Backups",
       actions: (

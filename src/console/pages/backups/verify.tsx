@@ -39,9 +39,9 @@ export const verificationPage: Page = {
   path: "/backups/verification",
   live: true,
   render(request) {
-    const { query, services, call, origin } = request;
+    const { query, services, origin } = request;
     const from = query.text("from") ?? "";
-    const job = services.jobs.get(query.text("job") ?? "", call);
+    const job = services.jobs.get(query.text("job") ?? "");
     if (job?.kind !== verifyJobKind) {
       throw new Problem("not-found", "This member has no such verification.", {
         fix: "Start a new one under Backups. Results are lost when the member restarts.",

@@ -48,9 +48,9 @@ export function PastBanner({
   }) => string;
 }): Html {
   const { services, nowMs } = request;
-  const timeMs = services.history.timeOf(BigInt(revision), request.call);
+  const timeMs = services.history.timeOf(BigInt(revision));
   const compacted = services.store.compactedRevision;
-  const oldestMs = services.history.timeOf(BigInt(Math.max(1, compacted)), request.call);
+  const oldestMs = services.history.timeOf(BigInt(Math.max(1, compacted)));
   const earlier =
     timeMs === undefined ? [] : steps.filter(({ ms }) => oldestMs !== undefined && timeMs - ms >= oldestMs);
   return (
@@ -84,7 +84,7 @@ export function PastBanner({
 
 /** Shown when the leader could not confirm that the data is up to date. */
 export function StaleNotice({ request }: { readonly request: PageRequest }): Html {
-  const timeMs = request.services.history.timeOf(BigInt(request.services.store.revision), request.call);
+  const timeMs = request.services.history.timeOf(BigInt(request.services.store.revision));
   return (
     <NoticeBox tone="warn" title="No leader answers: this is what this member holds" role="status">
       <p>

@@ -60,7 +60,7 @@ export const comparePage: Page = {
   async render(request): Promise<PageContent> {
     const { query, services } = request;
     const prefix = prefixOf(query);
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     const oldest = String(Math.max(1, services.store.compactedRevision));
     const from =
       query.text("from") ||
@@ -100,7 +100,7 @@ export const comparePage: Page = {
 };
 
 async function resultOf(request: PageRequest, sides: Sides): Promise<Html> {
-  const { services, call, query } = request;
+  const { services, query } = request;
   const { prefix, before, after } = sides;
   const start = queryBytes(query, "start") ?? emptyBytes;
   const found = await differencesOf(request, sides, toBinaryString(start), rowsMax, effortMs(request));
@@ -112,7 +112,7 @@ async function resultOf(request: PageRequest, sides: Sides): Promise<Html> {
         (revision === 1 ? (
           "the empty store"
         ) : (
-          <ExactTime atMs={services.history.timeOf(BigInt(revision), call)} nowMs={request.nowMs} />
+          <ExactTime atMs={services.history.timeOf(BigInt(revision))} nowMs={request.nowMs} />
         ))
       }
     >
@@ -243,7 +243,7 @@ export const previewUndo: Action = {
   permission: "read",
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;
-    const fresh = await services.browser.confirm(call);
+    const fresh = await services.browser.confirm();
     const prefix = formBytes(form, "below") ?? emptyBytes;
     const before = orThrow(await sideOf(request, prefix, form.text("from") ?? ""));
     const after = orThrow(await sideOf(request, prefix, form.text("to") ?? ""));

@@ -15,10 +15,8 @@ import { prefixRange, type Range } from "./store";
 const wordOf = (prefix: string): string => plainLine(fromBinaryString(prefix)).trim() || "all keys";
 
 /** Returns the protected prefixes that would be affected if `ranges` were deleted. The prefixes are binary strings. */
-export function protectedIn({ services, call }: PageRequest, ranges: readonly Range[]): string[] {
-  return [
-    ...new Set(ranges.flatMap(({ key, rangeEnd }) => services.protection.covering(key, rangeEnd, call))),
-  ];
+export function protectedIn({ services }: PageRequest, ranges: readonly Range[]): string[] {
+  return [...new Set(ranges.flatMap(({ key, rangeEnd }) => services.protection.covering(key, rangeEnd)))];
 }
 
 /**

@@ -60,7 +60,7 @@ async function formContent(
 ): Promise<PageContent> {
   const { prefix, search } = selection;
   const form = "form" in request ? request.form : undefined;
-  const fresh = await request.services.browser.confirm(request.call);
+  const fresh = await request.services.browser.confirm();
   const count = search === undefined ? await countSelected(request, selection, 0) : undefined;
   const label = isOneKey(selection)
     ? "New key"
@@ -126,7 +126,7 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
   });
   if (to.length === 0) return refused("Type at least one character.");
   if (Buffer.compare(to, prefix) === 0) return refused("This is where they are.");
-  const fresh = await services.browser.confirm(request.call);
+  const fresh = await services.browser.confirm();
   const { revision } = services.store;
   if ((await countSelected(request, selection, revision)) > importKeysMax) throw tooManyKeys();
   // Collects the source and target keys of a rename. If a key is both a source and a target, the rename is refused,

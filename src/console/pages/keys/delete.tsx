@@ -60,7 +60,7 @@ interface Plan {
 
 async function planOfHits(request: PageRequest, hits: Selection, revision: number): Promise<Plan> {
   const { services, call } = request;
-  const fresh = await services.browser.confirm(call);
+  const fresh = await services.browser.confirm();
 
   const found = await hitsOf(request, hits, revision);
   const first = found.items.slice(0, shownKeys).map(({ key }) => ({
@@ -89,7 +89,7 @@ async function deleteHits(request: PageRequest, hits: Selection, revision: numbe
 
 async function planOf(request: PageRequest, targets: Targets): Promise<Plan> {
   const { services } = request;
-  const fresh = await services.browser.confirm(request.call);
+  const fresh = await services.browser.confirm();
   const { revision } = services.store;
   let count = 0;
   const first: { key: Uint8Array; valueBytes: number }[] = [];
@@ -264,7 +264,7 @@ export const deleteKeysPage: Page = {
     const { query } = request;
     const selection = selectionOf(query);
     if (selection.search !== undefined) {
-      await request.services.browser.confirm(request.call);
+      await request.services.browser.confirm();
       const revision = scanRevision(request);
       const progress = await hitsOf(request, selection, revision, undefined, effortMs(request));
       return progress.done

@@ -62,7 +62,7 @@ export const editKey: Page = {
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const key = keyOf(query);
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     const { kv } = await getKey(request, key);
     if (kubernetesPart(key) === "secret" && kv !== undefined && !query.has("show")) {
       return {
@@ -298,7 +298,7 @@ export const previewValue: Action = {
       return { kind: "page", content: newContent(request, new Uint8Array(0), wrong) };
     }
     const draft = draftOf(request);
-    await services.browser.confirm(request.call);
+    await services.browser.confirm();
     const { kv } = await getKey(request, draft.key);
     if ((kv?.modRevision ?? 0n) !== draft.base) {
       // Somebody has changed the key while the form was open.
@@ -428,7 +428,7 @@ export const reviseValue: Action = {
   bodyBytesMax: formBytesMax,
   async run(request): Promise<Outcome> {
     const draft = draftOf(request);
-    const fresh = await request.services.browser.confirm(request.call);
+    const fresh = await request.services.browser.confirm();
     const { kv } = await getKey(request, draft.key);
     return { kind: "page", content: editContent(request, draft.key, kv, fresh, draft) };
   },
@@ -464,7 +464,7 @@ export const saveValue: Action = {
   async run(request): Promise<Outcome> {
     const draft = draftOf(request);
     const { services } = request;
-    await services.browser.confirm(request.call);
+    await services.browser.confirm();
     const before = await getKey(request, draft.key);
     if ((before.kv?.modRevision ?? 0n) === draft.base && isSame(draft, before.kv)) {
       return { kind: "page", content: await previewContent(request, draft, before.kv) };

@@ -38,7 +38,7 @@ export const keyHistory: Page = {
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const key = keyOf(query);
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     const before = query.number("before");
     const { revision, versions, more } = await services.history.history(
       key,
@@ -190,14 +190,12 @@ function columnsOf(
     {
       head: "When",
       priority: 1,
-      cell: ({ modRevision }) => (
-        <ExactTime atMs={history.timeOf(modRevision, request.call)} nowMs={request.nowMs} />
-      ),
+      cell: ({ modRevision }) => <ExactTime atMs={history.timeOf(modRevision)} nowMs={request.nowMs} />,
     },
     {
       head: "Who",
       bare: true,
-      cell: ({ modRevision }) => <WriterName writer={history.writerOf(modRevision, request.call)} />,
+      cell: ({ modRevision }) => <WriterName writer={history.writerOf(modRevision)} />,
     },
     {
       head: "What",
@@ -291,7 +289,7 @@ export const restoreKey: Page = {
     const { services, query } = request;
     const key = keyOf(query);
     const rev = query.number("rev") ?? 0;
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     const [then, now] = await Promise.all([getKey(request, key, rev), getKey(request, key)]);
     if (then.kv === undefined) throw new Problem("key-not-found", "The key did not exist at that revision.");
     const same = now.kv !== undefined && Buffer.from(now.kv.value).equals(then.kv.value);

@@ -24,7 +24,7 @@ export const importKeysPage: Page = {
   permission: "read",
   allows: writesSome,
   async render(request): Promise<PageContent> {
-    return importContent(request, await request.services.browser.confirm(request.call));
+    return importContent(request, await request.services.browser.confirm());
   },
 };
 
@@ -85,7 +85,7 @@ export const previewImport: Action = {
   async run(request): Promise<Outcome> {
     const { form, services } = request;
     const file = form.file("file");
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     if (file === undefined || file.bytes.length === 0) {
       return { kind: "page", content: importContent(request, fresh, "Choose a file that is not empty.") };
     }

@@ -214,7 +214,7 @@ function columnsOf(
       bare: true,
       cell: (line) =>
         revisions.get(line) !== undefined && (
-          <ExactTime atMs={services.history.timeOf(BigInt(revisions.get(line)!), call)} nowMs={nowMs} />
+          <ExactTime atMs={services.history.timeOf(BigInt(revisions.get(line)!))} nowMs={nowMs} />
         ),
     },
     lines.some((line) => line.kind === "key" && line.row.lease !== 0n) && {

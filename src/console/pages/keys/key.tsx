@@ -57,7 +57,7 @@ export const keyPage: Page = {
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const key = keyOf(query);
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     const revision = orThrow(await askedRevision(request, boundsOf(key, true)));
     const { revision: now, kv } = await getKey(request, key, revision ?? 0);
     const off = refusalOf(revision, fresh);
@@ -238,7 +238,7 @@ function About({
 }): Html {
   const { history } = request.services;
   const when = (revision: bigint): Html => {
-    const timeMs = history.timeOf(revision, request.call);
+    const timeMs = history.timeOf(revision);
     return (
       <>
         <span class="figure">{revision}</span>
@@ -260,7 +260,7 @@ function About({
       </Fact>
       <Fact label="Changed at revision">{when(kv.modRevision)}</Fact>
       <Fact label="Changed by">
-        <WriterName writer={history.writerOf(kv.modRevision, request.call)} />
+        <WriterName writer={history.writerOf(kv.modRevision)} />
       </Fact>
       <Fact label="Created at revision">{when(kv.createRevision)}</Fact>
       <Fact label="Lease" help={leaseWords(kv, left)}>
@@ -356,7 +356,7 @@ export const keyValue: Page = {
   async render(request) {
     const { services, query } = request;
     const key = keyOf(query);
-    await services.browser.confirm(request.call);
+    await services.browser.confirm();
     const revision = orThrow(await askedRevision(request, boundsOf(key, true)));
     const { kv } = await getKey(request, key, revision ?? 0);
     if (kv === undefined) throw new Problem("key-not-found", "The key does not exist at that revision.");

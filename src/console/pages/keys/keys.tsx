@@ -72,7 +72,7 @@ export const keys: Page = {
   allows: readsSome,
   async render(request): Promise<PageContent> {
     const { services, query, may } = request;
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     const revision = await askedRevision(request, boundsOf(prefixOf(query)));
     if (revision instanceof Problem) {
       return {

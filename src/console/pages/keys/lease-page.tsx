@@ -25,11 +25,11 @@ export function leasePage(
     live: true,
     async render(request) {
       const { browser } = request.services;
-      const fresh = await browser.confirm(request.call);
+      const fresh = await browser.confirm();
       return content(request, {
         leases: browser.leases,
         staleNotice: !fresh && <StaleNotice request={request} />,
-        timesOf: (ids) => browser.leases.remainingMs(fresh ? ids : [], request.call),
+        timesOf: (ids) => browser.leases.remainingMs(fresh ? ids : []),
       });
     },
   };

@@ -64,7 +64,7 @@ function Holder({
 }): Html {
   if (key === undefined) return <span class="unknown">not known</span>;
   const { revision } = services.browser.scans.stamp(keyBounds(key), call);
-  return <WriterName writer={services.history.writerOf(BigInt(revision), call)} />;
+  return <WriterName writer={services.history.writerOf(BigInt(revision))} />;
 }
 
 const list = leasePage("/leases", "leases", async (request, { leases, staleNotice, timesOf }) => {
@@ -229,7 +229,7 @@ async function revokeContent(request: PageRequest, hasGrown = false): Promise<Pa
     call,
   } = request;
   const id = idOf(request);
-  const fresh = await browser.confirm(call);
+  const fresh = await browser.confirm();
   const lease = browser.leases.get(id, rowsMax, call);
   return {
     title: `Revoke lease ${hex16(id)}?`,
@@ -278,7 +278,7 @@ const revoke: Action = {
   async run(request): Promise<Outcome> {
     const { services, call, form } = request;
     const ID = idOf(request);
-    await services.browser.confirm(call);
+    await services.browser.confirm();
     const lease = services.browser.leases.get(ID, 0, call);
     if (lease === undefined || lease.keyCount > Number(form.text("count")))
       return { kind: "page", content: await revokeContent(request, true) };

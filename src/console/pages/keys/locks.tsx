@@ -152,12 +152,12 @@ function QueueTable({
               </span>
             ),
           },
-          { head: "Client", cell: (kv) => <WriterName writer={history.writerOf(kv.createRevision, call)} /> },
+          { head: "Client", cell: (kv) => <WriterName writer={history.writerOf(kv.createRevision)} /> },
           { head: "Fencing revision", numeric: true, cell: (kv) => kv.createRevision },
           {
             head: "Queued",
             priority: 3,
-            cell: (kv) => <ExactTime atMs={history.timeOf(kv.createRevision, call)} nowMs={nowMs} />,
+            cell: (kv) => <ExactTime atMs={history.timeOf(kv.createRevision)} nowMs={nowMs} />,
           },
           { head: "Lease", priority: 3, cell: (kv) => <LeaseLink request={request} id={kv.lease} /> },
           {

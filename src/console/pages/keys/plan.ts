@@ -93,7 +93,7 @@ export async function planWrites(
       throw new Problem("too-large", "This is more than 64 MiB at once.", { fix: "Take it in parts." });
     }
     const write = { base: kv?.modRevision ?? 0n, ...wanted };
-    if (!access.services.browser.fitsOneStep(2, sizeOf(write), access.call)) {
+    if (!access.services.browser.fitsOneStep(2, sizeOf(write))) {
       throw new Problem(
         "too-large",
         `The key ${plainLine(key, 80)} with its value of ${countOf(value?.length ?? 0)} bytes is too large for one request.`,

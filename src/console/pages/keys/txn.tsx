@@ -187,7 +187,7 @@ async function refusalOf(request: PostRequest, rows: readonly Row[]): Promise<Pa
       status: 422,
       above: <NoticeBox tone="warn" role="alert" title={title} />,
     });
-  if (!(await services.browser.confirm(call)))
+  if (!(await services.browser.confirm()))
     return contentOf(request, rows, {
       status: 503,
       above: <StaleNotice request={{ ...request, target: "/ui/txn" }} />,

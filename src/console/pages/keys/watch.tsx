@@ -69,7 +69,7 @@ export const watchPage: Page = {
   async render(request): Promise<PageContent> {
     const { query, services, origin } = request;
     const { prefix, exact, only, search, href, bounds } = watchedOf(query);
-    const fresh = await services.browser.confirm(request.call);
+    const fresh = await services.browser.confirm();
     const sinceText = query.text("since") ?? "";
     const since = query.number("after") ?? (await revisionOfText(request, sinceText));
     const filter = (
@@ -257,7 +257,6 @@ async function rowsOf(
 function EventTable({
   request: {
     services: { history },
-    call,
     nowMs,
     query,
   },
@@ -276,8 +275,7 @@ function EventTable({
         {
           head: "When",
           bare: true,
-          cell: ({ revision }) =>
-            revision && <ExactTime atMs={history.timeOf(revision, call)} nowMs={nowMs} />,
+          cell: ({ revision }) => revision && <ExactTime atMs={history.timeOf(revision)} nowMs={nowMs} />,
         },
         { head: "Revision", numeric: true, cell: ({ revision }) => revision },
         { head: "What", bare: true, cell: ({ kind }) => kind && <Tag>{kind}</Tag> },
@@ -285,7 +283,7 @@ function EventTable({
         {
           head: "Who",
           priority: 3,
-          cell: ({ revision }) => revision && <WriterName writer={history.writerOf(revision, call)} />,
+          cell: ({ revision }) => revision && <WriterName writer={history.writerOf(revision)} />,
         },
         { head: "Difference", bare: true, cell: ({ difference }) => difference },
       ]}

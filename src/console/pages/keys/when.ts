@@ -28,7 +28,7 @@ export async function revisionOfText(
       });
     }
     try {
-      revision = await history.revisionAt(timeMs, true, call);
+      revision = await history.revisionAt(timeMs, true);
     } catch (error) {
       if (!(error instanceof StoreError) || error.code !== GrpcCode.failedPrecondition) throw error;
       return new Problem("conflict", "The revision of that time is unknown.", { fix: error.message });

@@ -83,9 +83,9 @@ function guardedJson(writes: readonly Write[]): object {
   };
 }
 
-function isOneStep({ services, call }: PageRequest, { writes, to }: Work): boolean {
+function isOneStep({ services }: PageRequest, { writes, to }: Work): boolean {
   const operations = writes.length * (writes[0]?.source === undefined ? 1 : 2);
-  return to !== undefined && services.browser.fitsOneStep(operations, sizeOfAll(writes), call);
+  return to !== undefined && services.browser.fitsOneStep(operations, sizeOfAll(writes));
 }
 
 export function planContent(request: PageRequest, plan: WritePlan, about: About): PageContent {

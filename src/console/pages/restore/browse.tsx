@@ -33,7 +33,7 @@ export const browsePage: Page = {
   ...forRoot,
   path: "/restore/:id",
   async render(request): Promise<PageContent | Answer> {
-    const { services, query, call } = request;
+    const { services, query } = request;
     const preview = previewOf(request);
     const prefix = prefixOf(request);
     const here = parameter("prefix", prefix);
@@ -47,7 +47,7 @@ export const browsePage: Page = {
       onlyDiffering: view.differing,
       rowsMax,
     };
-    const { revision, counts, rows, next } = await services.previews.level(preview.id, wanted, call);
+    const { revision, counts, rows, next } = await services.previews.level(preview.id, wanted);
     const isTop = prefix.length === 0;
     const reason = counts.changed + counts.deleted + counts.added === 0 ? "No key differs" : undefined;
     return {
@@ -203,7 +203,7 @@ export function Holdings({
   readonly counts: Counts;
 }): Html {
   const now = {
-    ...request.services.restores.present(request.call),
+    ...request.services.restores.present(),
     keys: counts.same + counts.changed + counts.added,
   };
   const shown = (value: number | boolean) =>

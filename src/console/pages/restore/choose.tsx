@@ -94,7 +94,7 @@ export const choosePage: Page = {
 };
 
 function Opened({ request }: { readonly request: PageRequest }): Html {
-  const previews = request.services.previews.list(request.call).filter(({ error }) => error === undefined);
+  const previews = request.services.previews.list().filter(({ error }) => error === undefined);
   if (previews.length === 0) return <></>;
   const hrefOf = (one: Preview) => previewHref(one, "", parameter("prefix", prefixOf(request)));
   return (
@@ -148,7 +148,7 @@ export const openSnapshot: Action = {
     const { form, services, call } = request;
     const before = form.text("before");
     if (before !== undefined) return opened(await services.previews.openBefore(before, call), request);
-    const info = await services.snapshots.info(form.text("snapshot") ?? "", call);
+    const info = await services.snapshots.info(form.text("snapshot") ?? "");
     if (info === undefined)
       throw new Problem("not-found", "There is no such snapshot.", { fix: "Choose another." });
     return opened(services.previews.openKept(info, call), request);
@@ -176,7 +176,7 @@ export const closeSnapshot: Action = {
   path: "/restore/:id/close",
   personal: true,
   run(request): Outcome {
-    request.services.previews.close(previewOf(request).id, request.call);
+    request.services.previews.close(previewOf(request).id);
     return { kind: "done", to: home.href };
   },
 };

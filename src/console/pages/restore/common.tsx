@@ -15,8 +15,8 @@ import { parameter, queryBytes } from "../keys/list-url";
 export const forRoot = { section: "restore", permission: "root" } as const;
 export const home = { text: "Restore", href: "/ui/restore" } as const;
 
-export function previewOf({ services, path, call }: PageRequest): Preview {
-  return services.previews.get(path["id"] ?? "", call);
+export function previewOf({ services, path }: PageRequest): Preview {
+  return services.previews.get(path["id"] ?? "");
 }
 
 export function prefixOf({ query }: PageRequest): Uint8Array {

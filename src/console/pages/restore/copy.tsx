@@ -33,10 +33,10 @@ export const snapshotKeyPage: Page = {
   ...forRoot,
   path: "/restore/:id/key",
   async render(request): Promise<PageContent> {
-    const { services, query, call } = request;
+    const { services, query } = request;
     const preview = previewOf(request);
     const key = keyOf(query);
-    const old = await services.previews.key(preview.id, toBinaryString(key), call);
+    const old = await services.previews.key(preview.id, toBinaryString(key));
     const { kv: now, revision } = await getKey(request, key);
     const head = { title: plainLine(key, 120), trail: trailOf(preview, parentOf(key)) };
     const present = now !== undefined && <a href={keyHref(key)}>Show it as it is now</a>;
@@ -117,7 +117,6 @@ export const snapshotValue: Page = {
     const found = await request.services.previews.key(
       previewOf(request).id,
       toBinaryString(keyOf(request.query)),
-      request.call,
     );
     if (found === undefined)
       throw new Problem("key-not-found", "The snapshot does not have this key.", {
@@ -139,11 +138,7 @@ export const copyPage: Page = {
     const preview = previewOf(request);
     const prefix = prefixOf(request);
     const query = { ...countsQuery(toBinaryString(prefix)), onlyDiffering: true, rowsMax: shownKeysMax };
-    const { revision, counts, rows, next } = await request.services.previews.level(
-      preview.id,
-      query,
-      request.call,
-    );
+    const { revision, counts, rows, next } = await request.services.previews.level(preview.id, query);
     const chosen = { ...byteField("prefix", prefix), revision: String(revision) };
     return {
       title: `Copy ${prefix.length === 0 ? "all keys" : plainLine(prefix, 80)} back?`,

@@ -35,9 +35,9 @@ export const progressPage: Page = {
   path: "/restore/:id/progress",
   live: true,
   render(request): PageContent {
-    const { services, query, call, nowMs } = request;
+    const { services, query, nowMs } = request;
     const preview = previewOf(request);
-    const job = services.jobs.get(query.text("job") ?? preview.job, call);
+    const job = services.jobs.get(query.text("job") ?? preview.job);
     const said = job && words[job.kind];
     if (job === undefined || said === undefined)
       throw new Problem("not-found", "There is no such job on this member.", {
@@ -154,7 +154,7 @@ export const cancelWork: Action = {
   run(request): Outcome {
     const preview = previewOf(request);
     const job = request.form.text("job") ?? preview.job;
-    request.services.jobs.cancel(job, request.call);
+    request.services.jobs.cancel(job);
     return { kind: "done", to: previewHref(preview, "/progress", { job }) };
   },
 };

@@ -19,11 +19,7 @@ async function replaceContent(
   withUsers = false,
   problem?: string,
 ): Promise<PageContent> {
-  const { counts } = await request.services.previews.level(
-    previewOf(request).id,
-    countsQuery(""),
-    request.call,
-  );
+  const { counts } = await request.services.previews.level(previewOf(request).id, countsQuery(""));
   const preview = previewOf(request);
   const facts = preview.facts!;
   return {
@@ -129,7 +125,7 @@ export const replaceStore: Action = {
 
 /** Shows a notice for each unconfirmed restore. Members keep the old database until the restore is confirmed. */
 export function Unconfirmed({ request }: { readonly request: PageRequest }): Html {
-  const waiting = request.services.restores.list(request.call).filter(({ confirmed }) => !confirmed);
+  const waiting = request.services.restores.list().filter(({ confirmed }) => !confirmed);
   return (
     <>
       {waiting.map(({ id, source, done }) => (
@@ -168,7 +164,7 @@ export const confirmPage: Page = {
   path: "/restores/:id/confirm",
   render(request): PageContent {
     const found = request.services.restores
-      .list(request.call)
+      .list()
       .find(({ id, confirmed }) => id === request.path["id"] && !confirmed);
     if (found === undefined)
       throw new Problem("not-found", "No such restore waits.", {

@@ -38,8 +38,8 @@ export function Counting(): Html {
 }
 
 /** Shows the progress of a running compaction or defragmentation. */
-export function Progress({ request: { services, call, query } }: { readonly request: PageRequest }): Html {
-  const job = services.jobs.get(query.text("job") ?? "", call);
+export function Progress({ request: { services, query } }: { readonly request: PageRequest }): Html {
+  const job = services.jobs.get(query.text("job") ?? "");
   return (
     <Live id="progress" as="div" class="space-progress" still>
       {services.space.isCompacting ? (
@@ -168,7 +168,7 @@ async function consequences(request: PageRequest, revision: number): Promise<Htm
   const moments = services.moments.list(call).filter((moment) => moment.revision < revision && !moment.lost);
   const reach = (oldest: number) => {
     // Revision 1 is the empty store and has no timestamp, so use revision 2 instead.
-    const atMs = services.history.timeOf(BigInt(Math.max(2, oldest)), call);
+    const atMs = services.history.timeOf(BigInt(Math.max(2, oldest)));
     return (
       <>
         {`revision ${oldest}`}
