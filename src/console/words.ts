@@ -4,7 +4,7 @@ import { freshMs } from "../service/status/verdict";
 import type { Tone } from "./components/state";
 import { shellQuoted } from "./components/values";
 import { isSecure, memberFlags, type Model } from "./member-flags";
-import { countOf, shortened, spanOf, written } from "./text";
+import { countOf, shortened, spanOf, written } from "../base/format";
 import { plainLine } from "./values/visible";
 import { isLoopbackUrl } from "../base/loopback";
 

@@ -1,5 +1,5 @@
 /** Formats figures, and escapes text from servers and files. */
-import { bytesOf, millisecondsOf, piecesOf, spanOf, written } from "../../console/text";
+import { bytesOf, millisecondsOf, piecesOf, spanOf, written } from "../../base/format";
 
 const escapes: Readonly<Record<string, string>> = { "U+0009": "\\t", "U+000A": "\\n", "U+000D": "\\r" };
 

@@ -13,7 +13,7 @@ import { stageNames } from "../../base/trace";
 import type { Child, Html } from "../html";
 import { clockOf } from "../plot-span";
 import { address } from "../query";
-import { bytesOf, countOf, type Measured, millisecondsOf, plural, spanOf, written } from "../text";
+import { bytesOf, countOf, type Measured, millisecondsOf, plural, spanOf, written } from "../../base/format";
 import { nameOf, plainText } from "../words";
 import { formats } from "./plot";
 import { State } from "./state";

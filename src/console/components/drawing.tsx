@@ -6,7 +6,7 @@
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { lagWarningMs } from "../../service/status/verdict";
 import type { Html } from "../html";
-import { countOf, millisecondsOf, plural, spanOf, written } from "../text";
+import { countOf, millisecondsOf, plural, spanOf, written } from "../../base/format";
 import { isFresh, nameOf, shortName } from "../words";
 
 const laneHeight = 52;

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Components that display numbers, times, ids, keys and shell commands. */
 import type { Child, Html } from "../html";
-import { type Measured, piecesOf, shortened, spanOf, written } from "../text";
+import { type Measured, piecesOf, shortened, spanOf, written } from "../../base/format";
 import { Button } from "./button";
 
 /** A number with its unit. The unit is greyed out. */

@@ -12,7 +12,7 @@ import type { Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { rangeNames, ranges } from "../plot-span";
 import { address, type Query } from "../query";
-import { bytesOf, countOf, plural, spanOf, written } from "../text";
+import { bytesOf, countOf, plural, spanOf, written } from "../../base/format";
 import { nameOf, plainText, shortName } from "../words";
 
 const windows = ["1m", ...rangeNames] as const;

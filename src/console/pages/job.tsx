@@ -10,7 +10,7 @@ import { State, type Tone } from "../components/state";
 import { Amount, Commands, Fact, Facts, Meter } from "../components/values";
 import type { Html } from "../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
-import { countOf, millisecondsOf } from "../text";
+import { countOf, millisecondsOf } from "../../base/format";
 import { curl } from "./keys/commands";
 import { plansOf } from "./keys/plan";
 import { refuse } from "../../base/errors";

@@ -13,7 +13,7 @@ import { Amount, Commands, Fact, Facts, Mono, shellQuoted, Time } from "../compo
 import type { Child, Html } from "../html";
 import { memberFlags, type Model, modelOf } from "../member-flags";
 import type { Page, StoreAccess } from "../page";
-import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../text";
+import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../../base/format";
 import { isFresh, lagOf, listenUrls, nameOf, plainText, roleOf } from "../words";
 import { Feed, followerOf, isSilent, MemberStateWords, tripTo } from "./members";
 import type { LogLine } from "../../service/status/recent-log";

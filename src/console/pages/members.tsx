@@ -11,7 +11,7 @@ import { type Column, Table } from "../components/table";
 import { Amount, Meter } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page } from "../page";
-import { bytesOf, countOf, millisecondsOf, plural } from "../text";
+import { bytesOf, countOf, millisecondsOf, plural } from "../../base/format";
 import {
   isFresh,
   freeName,

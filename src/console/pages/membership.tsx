@@ -17,7 +17,7 @@ import { type Command, Commands, shellQuoted } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../page";
 import { address } from "../query";
-import { countOf, plural } from "../text";
+import { countOf, plural } from "../../base/format";
 import { clientUrlOf, freeName, isFresh, nameOf } from "../words";
 import { memberOf } from "./member";
 import { JoinCommands } from "../components/join";

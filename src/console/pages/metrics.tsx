@@ -11,7 +11,7 @@ import { Commands } from "../components/values";
 import type { Page } from "../page";
 import { clockOf, rangeNames, ranges, spanIn } from "../plot-span";
 import { address } from "../query";
-import { spanOf, written } from "../text";
+import { spanOf, written } from "../../base/format";
 
 export const metrics: Page = {
   path: "/metrics",

@@ -13,7 +13,7 @@ import type { Column } from "../components/table";
 import { Amount, Commands, Fact, Facts, Meter, Mono, Time } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
-import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../text";
+import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../../base/format";
 import { isFresh, nameOf, nameOfId, plainText, releaseOf } from "../words";
 import { FullIn } from "./space/forecast";
 import { GrowButton, lagColumn, memberCell, MembersTable, unknown } from "./members";

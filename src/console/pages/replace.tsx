@@ -19,7 +19,7 @@ import { Commands } from "../components/values";
 import type { Html } from "../html";
 import type { Action, Page, PageContent, PageRequest } from "../page";
 import { address, type Query } from "../query";
-import { plural } from "../text";
+import { plural } from "../../base/format";
 import { isFresh, lagOf, nameOf, plainText } from "../words";
 import { memberOf } from "./member";
 import { Feed, MemberStateWords } from "./members";

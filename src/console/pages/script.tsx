@@ -5,7 +5,7 @@ import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
 import { Commands } from "../components/values";
 import type { Action, Page } from "../page";
-import { plural } from "../text";
+import { plural } from "../../base/format";
 
 export const script: Page = {
   path: "/script",

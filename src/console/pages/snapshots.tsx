@@ -13,7 +13,7 @@ import { Amount, Commands, Fact, Facts, Mono, Time } from "../components/values"
 import type { Html } from "../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
-import { bytesOf, countOf, plural } from "../text";
+import { bytesOf, countOf, plural } from "../../base/format";
 import { plainText } from "../words";
 import { JobFacts, titleOfJob } from "./job";
 import { curl } from "./keys/commands";

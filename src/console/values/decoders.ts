@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 
 import { utf8Text } from "../../base/bytes";
-import { countOf } from "../text";
+import { countOf } from "../../base/format";
 import { isJson, jsonLayout } from "./json-layout";
 import { messageOf } from "../../base/errors";
 import { isKubernetes, type Manager, readObject } from "./kubernetes/object";

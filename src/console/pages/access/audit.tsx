@@ -9,7 +9,7 @@ import { type Column, Table } from "../../components/table";
 import { TextField } from "../../components/text-field";
 import type { Page } from "../../page";
 import { address } from "../../query";
-import { plural } from "../../text";
+import { plural } from "../../../base/format";
 import { plainText } from "../../words";
 
 const kinds = [

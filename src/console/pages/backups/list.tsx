@@ -13,7 +13,7 @@ import { Table } from "../../components/table";
 import { Amount, Commands, shellQuoted } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf } from "../../text";
+import { bytesOf } from "../../../base/format";
 import { backupsArea, trail, VerifyButton } from "./status";
 
 const rowsMax = 500;

@@ -12,7 +12,7 @@ import { Commands, Fact, Facts, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageRequest } from "../../page";
 import { address } from "../../query";
-import { bytesOf, written } from "../../text";
+import { bytesOf, written } from "../../../base/format";
 import { JobFacts } from "../job";
 import { curl } from "../keys/commands";
 

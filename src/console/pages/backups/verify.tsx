@@ -12,7 +12,7 @@ import { Commands, Fact, Facts, Meter, shellQuoted } from "../../components/valu
 import type { Html } from "../../html";
 import type { Action, Page } from "../../page";
 import { address } from "../../query";
-import { countOf } from "../../text";
+import { countOf } from "../../../base/format";
 import { curl } from "../keys/commands";
 import { backupsArea, trail } from "./status";
 

@@ -12,7 +12,7 @@ import type { Html } from "../../html";
 import { pacer } from "../../../api/pacer";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
-import { countOf, plural } from "../../text";
+import { countOf, plural } from "../../../base/format";
 import { importKeysMax } from "../../values/import-file";
 import { plainLine } from "../../values/visible";
 import { StaleNotice } from "./banners";

@@ -8,7 +8,7 @@ import { Checkbox, Field, Form, TextInput } from "../../components/form";
 import { Bytes, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { Query } from "../../query";
-import { plural } from "../../text";
+import { plural } from "../../../base/format";
 import { importKeysMax } from "../../values/import-file";
 import { fieldText, plainLine } from "../../values/visible";
 import { StaleNotice } from "./banners";

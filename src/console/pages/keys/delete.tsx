@@ -12,7 +12,7 @@ import { Form } from "../../components/form";
 import { Amount, Bytes, Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf, plural } from "../../text";
+import { bytesOf, countOf, plural } from "../../../base/format";
 import { plainLine } from "../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { bytesParameter, commands, confirmOption, curl, curlKey, etcdctl } from "./commands";

@@ -4,7 +4,7 @@ import { DiffView } from "../../components/content";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 import { pacer } from "../../../api/pacer";
-import { bytesOf, plural, written } from "../../text";
+import { bytesOf, plural, written } from "../../../base/format";
 import type { Changes, Value } from "../../values/value-difference";
 import { briefDifference, valueDifference } from "../../values/value-work";
 import { kubernetesPart } from "./store";

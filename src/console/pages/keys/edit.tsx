@@ -15,7 +15,7 @@ import { Bytes, Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { address } from "../../query";
-import { countOf, plural } from "../../text";
+import { countOf, plural } from "../../../base/format";
 import { editableText, lineEndsOf, valueOfText } from "../../values/edited-text";
 import { lineDiff } from "../../values/value-work";
 import { fieldText, plainLine } from "../../values/visible";

@@ -10,7 +10,7 @@ import { LinkButton } from "../../components/button";
 import { Commands, Fact, Facts } from "../../components/values";
 import type { Page, PageContent, PageRequest } from "../../page";
 
-import { plural } from "../../text";
+import { plural } from "../../../base/format";
 import { StaleNotice } from "./banners";
 import { bytesParameter, commands, curl, etcdctl } from "./commands";
 import { prefixHref } from "./list-url";

@@ -15,7 +15,7 @@ import { Tag } from "../../components/state";
 import { Amount, Bytes, type Command, Commands, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf } from "../../text";
+import { bytesOf, countOf } from "../../../base/format";
 
 import { StaleNotice } from "./banners";
 import { commands, curl, curlKey, etcdctl } from "./commands";

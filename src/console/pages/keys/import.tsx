@@ -5,7 +5,7 @@ import { Button } from "../../components/button";
 import { Checkbox, Field, Form } from "../../components/form";
 import { type Command, Commands, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { countOf, plural } from "../../text";
+import { countOf, plural } from "../../../base/format";
 import { importKeysMax } from "../../values/import-file";
 import { readUploadedKeys } from "../../values/uploaded-keys";
 import { plainLine } from "../../values/visible";

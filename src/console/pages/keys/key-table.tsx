@@ -9,7 +9,7 @@ import { type Column, Table } from "../../components/table";
 import { Amount, Bytes, ExactTime } from "../../components/values";
 import type { Child, Html } from "../../html";
 import type { PageRequest } from "../../page";
-import { bytesOf, countOf } from "../../text";
+import { bytesOf, countOf } from "../../../base/format";
 import { plainLine } from "../../values/visible";
 import { Marked } from "./hits";
 import { LeaseLink } from "./links";

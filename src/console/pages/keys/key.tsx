@@ -11,7 +11,7 @@ import { Icon } from "../../components/icon";
 import { Amount, Bytes, Commands, CopyButton, Fact, Facts, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf, spanOf, written } from "../../text";
+import { bytesOf, countOf, spanOf, written } from "../../../base/format";
 import { decodeValue } from "../../values/value-work";
 import { naturalView, viewNames, viewTitles, type ViewName } from "../../values/decoders";
 import { plainLine } from "../../values/visible";

@@ -14,7 +14,7 @@ import type { Html } from "../../html";
 import { pacer } from "../../../api/pacer";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
-import { plural } from "../../text";
+import { plural } from "../../../base/format";
 import { plainLine } from "../../values/visible";
 import { PastBanner, refusalOf, StaleNotice } from "./banners";
 import { argumentOf, bytesParameter, commands, curl, etcdctl } from "./commands";

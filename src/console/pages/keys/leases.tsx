@@ -16,7 +16,7 @@ import { Commands, Fact, Facts, Meter } from "../../components/values";
 import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { countOf, plural, spanOf, written } from "../../text";
+import { countOf, plural, spanOf, written } from "../../../base/format";
 import { StaleNotice } from "./banners";
 import { commands, curl, etcdctl } from "./commands";
 import { leasePage } from "./lease-page";

@@ -14,7 +14,7 @@ import type { Html } from "../../html";
 import { pacer } from "../../../api/pacer";
 import type { PageRequest } from "../../page";
 import { address } from "../../query";
-import { countOf } from "../../text";
+import { countOf } from "../../../base/format";
 import { plainLine } from "../../values/visible";
 import { commands, etcdctl } from "./commands";
 import { leasePage } from "./lease-page";

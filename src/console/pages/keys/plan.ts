@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { Problem } from "../../../transport/http/problem";
 import type { ConsoleServices, StoreAccess } from "../../page";
 import { plainLine } from "../../values/visible";
-import { countOf } from "../../text";
+import { countOf } from "../../../base/format";
 import { singleWrites, sizeOf, type Write } from "./batch";
 import { getKey } from "./store";
 import { pacer } from "../../../api/pacer";

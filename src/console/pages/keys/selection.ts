@@ -11,7 +11,7 @@ import { base64UrlDecode } from "../../../transport/http/raw-target";
 import { pacer } from "../../../api/pacer";
 import type { StoreAccess } from "../../page";
 import { address, type Query } from "../../query";
-import { countOf } from "../../text";
+import { countOf } from "../../../base/format";
 import { importKeysMax } from "../../values/import-file";
 import { plainLine } from "../../values/visible";
 import { boundsOf } from "./following";

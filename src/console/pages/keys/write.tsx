@@ -13,7 +13,7 @@ import { Tag } from "../../components/state";
 import { Amount, Bytes, Commands, Fact, Facts } from "../../components/values";
 
 import type { Action, Outcome, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf, plural } from "../../text";
+import { bytesOf, countOf, plural } from "../../../base/format";
 import { plainLine } from "../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { BatchWriter, singleWrites, sizeOf, txnOf, type Write } from "./batch";

@@ -18,7 +18,7 @@ import { Table } from "../../components/table";
 import { Amount, Bytes, Commands, Fact, Facts, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, written } from "../../text";
+import { bytesOf, written } from "../../../base/format";
 import { plainLine } from "../../values/visible";
 import { plainText } from "../../words";
 import { curlJson } from "../curl-json";

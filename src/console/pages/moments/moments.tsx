@@ -13,7 +13,7 @@ import { Table } from "../../components/table";
 import { Amount, Bytes, Commands, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, written } from "../../text";
+import { bytesOf, written } from "../../../base/format";
 import { curlJson } from "../curl-json";
 import { curl } from "../keys/commands";
 import { revisionOfText } from "../keys/when";

@@ -9,7 +9,7 @@ import { Table } from "../../components/table";
 import { Bytes, Commands, Mono } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
-import { bytesOf, written } from "../../text";
+import { bytesOf, written } from "../../../base/format";
 import { curl } from "../keys/commands";
 import { base64Url, formBytes, parameter } from "../keys/list-url";
 import { listOf, momentOf, namesOf } from "../snapshots";

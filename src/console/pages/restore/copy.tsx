@@ -15,7 +15,7 @@ import { Amount, Commands, Fact, Facts } from "../../components/values";
 import { pageHeaders } from "../../headers";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, plural } from "../../text";
+import { bytesOf, plural } from "../../../base/format";
 import { lineDiff } from "../../values/value-work";
 import { plainLine } from "../../values/visible";
 import { HiddenSecret } from "../keys/banners";

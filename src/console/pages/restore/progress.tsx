@@ -10,7 +10,7 @@ import { Live } from "../../components/live";
 import { Bytes, Meter, Mono } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent } from "../../page";
-import { plural, spanOf, written } from "../../text";
+import { plural, spanOf, written } from "../../../base/format";
 import { parameter } from "../keys/list-url";
 import { forRoot, home, prefixOf, previewHref, previewOf } from "./common";
 

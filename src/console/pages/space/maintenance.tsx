@@ -13,7 +13,7 @@ import { WatchingClients } from "../../components/watchers";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
-import { bytesOf, countOf, plural, written } from "../../text";
+import { bytesOf, countOf, plural, written } from "../../../base/format";
 import { curlJson } from "../curl-json";
 import { curl, etcdctl } from "../keys/commands";
 import { revisionOfText } from "../keys/when";

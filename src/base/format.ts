@@ -1,5 +1,5 @@
 /** Formats numbers and bytes for people. */
-import { utf8Text } from "../base/bytes";
+import { utf8Text } from "./bytes";
 
 const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"] as const;
 
