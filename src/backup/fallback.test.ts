@@ -1,9 +1,11 @@
 import { expect, test } from "bun:test";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDir } from "../../test/tools/server";
 import { checkSnapshot } from "../storage/snapshot-file";
 import { restoreWithFallback } from "./fallback";
 import { fetchSnapshot } from "./fetch";
+import { download, UnusableBackup } from "./replay";
 import { planRestore, type RestorePoint } from "./restore-plan";
 import { pathOf } from "./segment";
 import { TestCluster } from "./test-support";
@@ -59,6 +61,21 @@ test("every kind of point is restored from the previous backup and the log, with
   expect(await restored({})).toMatchObject({ revision: 6, backup: names[2], warnings: { length: 2 } });
   damage(`${names[2]}.db`);
   await expect(restored({})).rejects.toThrow("has no intact earlier backup");
+});
+
+test("a download creates its file before it can fail, so that none appears after the clean-up", async () => {
+  const { cluster, names, damage } = await history("off");
+  const { backup } = planRestore("/memory", await cluster.contents(), {});
+  damage(`${names[0]}.db`);
+  for (let attempt = 0; attempt < 20; attempt++) {
+    const path = join(folder, `download-${attempt}`);
+    // A small file can be read and rejected faster than another thread opens the target.
+    let existedAtFirstChunk: boolean | undefined;
+    const progress = () => void (existedAtFirstChunk ??= existsSync(path));
+    const failure = await download(cluster.store, backup, path, progress).catch((error: unknown) => error);
+    expect(failure).toBeInstanceOf(UnusableBackup);
+    expect(existedAtFirstChunk).toBe(true);
+  }
 });
 
 test("a damaged manifest is bridged by the log too", async () => {

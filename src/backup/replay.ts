@@ -1,7 +1,7 @@
 /** Rebuilds the state at a restore point. Downloads a backup, then replays the archived log entries on top of it. */
 import type { Database } from "bun:sqlite";
-import { createWriteStream, rmSync } from "node:fs";
-import { pipeline } from "node:stream/promises";
+import { rmSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { create } from "@bufbuild/protobuf";
 import { decodeCommand } from "../member/requests/command-codec";
 import type { ReportProgress } from "../ports";
@@ -50,18 +50,18 @@ export async function download(
   path: string,
   progress: ReportProgress,
 ): Promise<void> {
-  await pipeline(
-    async function* () {
-      let bytes = 0;
-      for await (const chunk of readChecked(store, `${backup.name}.db`, backup)) {
-        progress((bytes += chunk.length), backup.bytes);
-        yield chunk;
-      }
-    },
-    createWriteStream(path, { flags: "wx", mode: 0o600, flush: true }),
-  ).catch((error: unknown) => {
+  // Not a write stream: that opens in the background, and could create the file after the caller has cleaned up.
+  await using file = await open(path, "wx", 0o600);
+  try {
+    let bytes = 0;
+    for await (const chunk of readChecked(store, `${backup.name}.db`, backup)) {
+      progress((bytes += chunk.length), backup.bytes);
+      await file.writeFile(chunk);
+    }
+  } catch (error) {
     throw isDamage(error) ? new UnusableBackup(error.message) : error;
-  });
+  }
+  await file.sync();
 }
 
 /**
