@@ -3,10 +3,12 @@
 import accessText from "../../../web/docs/access.md" with { type: "text" };
 import alarmsText from "../../../web/docs/alarms.md" with { type: "text" };
 import clustersText from "../../../web/docs/clusters.md" with { type: "text" };
+import commandsText from "../../../web/docs/commands.md" with { type: "text" };
 import configurationText from "../../../web/docs/configuration.md" with { type: "text" };
 import diagnosisText from "../../../web/docs/diagnosis.md" with { type: "text" };
 import doesNotStartText from "../../../web/docs/does-not-start.md" with { type: "text" };
 import etcdText from "../../../web/docs/etcd.md" with { type: "text" };
+import flagsText from "../../../web/docs/flags.md" with { type: "text" };
 import fullDisksText from "../../../web/docs/full-disks.md" with { type: "text" };
 import guaranteesText from "../../../web/docs/guarantees.md" with { type: "text" };
 import importExportText from "../../../web/docs/import-export.md" with { type: "text" };
@@ -95,6 +97,8 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
   ["terminal", { text: markdown(terminalText), about: "keelson ctl, history and diff, completion." }],
   ["diagnosis", { text: markdown(diagnosisText), about: "Why it is slow; status, top, doctor and sql." }],
   ["does-not-start", { text: markdown(doesNotStartText), about: "Messages, their causes and what to do." }],
+  ["commands", { text: markdown(commandsText), about: "Every command with its flags and examples." }],
+  ["flags", { text: markdown(flagsText), about: "Every flag of the server with its default." }],
 ]);
 
 const shortcuts: readonly { readonly keys: readonly string[]; readonly does: string }[] = [
