@@ -199,18 +199,14 @@ export class Applier {
     this.#long?.proposal?.reject(refuse("stopped"));
   }
 
-  #moved({ revision, fromRevision, compactedRevision, leases: granted, auth, isLast }: MoveBatch): void {
+  #migrated({ revision, fromRevision, compactedRevision, auth, isLast }: MoveBatch): void {
     const { state, hub, leases, host } = this.#parts;
     if (revision > fromRevision) hub.reset(state.history);
     if (compactedRevision > 0n) {
       hub.compacted(state.compactedRevision);
       host.compacted();
     }
-    for (const { id, ttlSeconds } of granted) {
-      if (ttlSeconds > 0n) leases.granted(id, Number(ttlSeconds));
-      else leases.revoked(id);
-    }
-    // Clients could not renew leases in this cluster during the live migration. So restart all TTLs when it ends.
+    // The lessor was suspended during the migration, so all TTLs start now.
     if (isLast && leases.term !== undefined) leases.promote(leases.term, leaseSourceOf(state));
     if (auth === undefined) return;
     // The migration has replaced all users, so their simple tokens must become invalid. Report the change as an
@@ -246,8 +242,8 @@ export class Applier {
       case "compaction":
         hub.compacted(result.compactedRevision);
         return host.compacted();
-      case "move":
-        return result.batch && this.#moved(result.batch);
+      case "migration":
+        return result.batch && this.#migrated(result.batch);
       case "member-update":
         return host.configurationChanged();
       case "publish":

@@ -42,11 +42,13 @@ function revokeExpired(id: LeaseId, term: Term): Command["operation"] {
 export function lessorOf(
   { electionTimeoutMs, leaseCheckpoints }: MemberOptions,
   clock: Clock,
+  isSuspended: () => boolean,
   propose: (operation: Command["operation"], onlyInTerm: Term) => void,
 ): Lessor {
   return new Lessor({
     clock,
     electionTimeoutMs,
+    isSuspended,
     expired(ids, term) {
       for (const id of ids) propose(revokeExpired(id, term), term);
     },

@@ -23,7 +23,7 @@ import { refusalOfOperation } from "./auth/authorize";
 import type { ClusterTable } from "./cluster-table";
 import type { StoredResults } from "./idempotency/stored-results";
 import type { LeaseTable } from "./lease/lease-table";
-import { type Migration, moveIn } from "./migration";
+import { type Migration, applyMigrationStep } from "./migration";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
 import type { Moments } from "./safeguards/moments";
@@ -151,7 +151,7 @@ function applyOperation(
       );
       return refused(store, "recordChanged");
     case "moveIn":
-      return moveIn(context, operation.value);
+      return applyMigrationStep(context, operation.value);
     case "record":
       return changeRecord(context, operation.value);
     case "nameMoment": {

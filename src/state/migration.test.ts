@@ -27,7 +27,7 @@ function send(
 ): string {
   const { result } = apply(state, {
     case: "moveIn",
-    value: { source: 7n, step: BigInt(state.move.step), data, ...more },
+    value: { source: 7n, step: BigInt(state.migration.step), data, ...more },
   });
   return result.kind === "refused" ? result.name : "taken";
 }

@@ -94,7 +94,7 @@ export class Migration {
   }
 }
 
-export function* moveIn(context: MigrationContext, request: MoveInRequest): Steps<ApplyResult> {
+export function* applyMigrationStep(context: MigrationContext, request: MoveInRequest): Steps<ApplyResult> {
   const { store, migration } = context;
   const { data, part, hasMore } = request;
   const refused = (name: RefusalName): ApplyResult => ({ kind: "refused", name, revision: store.revision });
@@ -102,7 +102,7 @@ export function* moveIn(context: MigrationContext, request: MoveInRequest): Step
   const checksum = Bun.hash.crc32(data, Bun.hash.crc32(`${request.source} ${part}`));
   const step = Number(request.step) + 1;
   if (step === stored.step && checksum === stored.checksum)
-    return { kind: "move", revision: store.revision, batch: undefined };
+    return { kind: "migration", revision: store.revision, batch: undefined };
   const isOtherSource = request.source === 0n || (stored.source !== 0n && stored.source !== request.source);
   if (isOtherSource || step !== stored.step + 1 || (part > 0 && part !== stored.parts))
     return refused("moveOutOfStep");
@@ -121,7 +121,7 @@ export function* moveIn(context: MigrationContext, request: MoveInRequest): Step
   migration.progress.set({ step, checksum, parts: hasMore ? part + 1 : 0, bytes: hasMore ? bytes : 0 });
   if (batch?.isLast === true) migration.source.remove();
   else if (stored.source === 0n) migration.source.set(request.source);
-  return { kind: "move", revision: store.revision, batch };
+  return { kind: "migration", revision: store.revision, batch };
 }
 
 function decode(bytes: Uint8Array): MoveBatch | undefined {

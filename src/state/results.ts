@@ -76,7 +76,7 @@ export type ApplyResult =
   /** A named record was changed. `version` is its new version, or 0 if it was deleted. */
   | { readonly kind: "record"; readonly revision: Revision; readonly version: number }
   /** One step of a migration (`state/migration.ts`). `batch` is the imported data, which may span many revisions. */
-  | { readonly kind: "move"; readonly revision: Revision; readonly batch: MoveBatch | undefined }
+  | { readonly kind: "migration"; readonly revision: Revision; readonly batch: MoveBatch | undefined }
   | { readonly kind: "configuration"; readonly revision: Revision }
   /** The empty entry with which a leader opens its term. */
   | { readonly kind: "nothing"; readonly revision: Revision };

@@ -551,7 +551,7 @@ export class StateMachine {
   get isMigrating(): boolean {
     return this.#now.migration.isRunning;
   }
-  get move(): { readonly source: bigint; readonly step: number } {
+  get migration(): { readonly source: bigint; readonly step: number } {
     return this.#now.migration.status();
   }
   /** Users, roles and permissions. Do not cache the result: a snapshot may replace the state. */

@@ -19,10 +19,13 @@ export interface LeaseParts {
 
 export function assembleLeases(member: Host, core: Core, requests: RequestParts): LeaseParts {
   const { state, view } = core;
-  const lessor = lessorOf(core.options, core.clock, (operation, term) => {
-    // During a migration into this cluster, only the source cluster expires leases.
-    if (!state.isMigrating) void requests.proposeQuietly(operation, term);
-  });
+  // During a migration into this cluster, only the source cluster expires leases.
+  const lessor = lessorOf(
+    core.options,
+    core.clock,
+    () => state.isMigrating,
+    (operation, term) => void requests.proposeQuietly(operation, term),
+  );
   const renewals = new LeaseRenewals({
     ...core,
     lessor,

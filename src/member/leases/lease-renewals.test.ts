@@ -3,10 +3,12 @@
  * measures their time (`rules.md`).
  */
 import { expect, test } from "bun:test";
-import { create } from "@bufbuild/protobuf";
+import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { Cluster, peerUrl } from "../../../test/sim/cluster";
 import { refuse } from "../../base/errors";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import { MoveBatchSchema, MoveInRequestSchema } from "../../proto/gen/keelson/move_pb";
+import { encodeInt64, encodeRecord } from "../../state/mvcc/record";
 import type { Member } from "../member";
 
 const id = 77n;
@@ -264,4 +266,30 @@ test("L10 no checkpoint between the clearing of one and the renewal that needs i
   expect(cluster.clock.settle(answer)).toBe(1_200);
   cluster.clock.run(100);
   expect(leftUnderNext(cluster)).toBeGreaterThan(1_190);
+});
+
+test("L16 during a migration, every stored lease is renewed and has its full TTL; it expires only afterwards", () => {
+  const cluster = new Cluster(3, 1).start();
+  const { clock } = cluster;
+  const leader = cluster.leader();
+  const follower = cluster.followers()[0]!;
+  const placeholder = 78n;
+  let step = 0n;
+  const migrate = (batch: MessageInitShape<typeof MoveBatchSchema>) => {
+    const data = toBinary(MoveBatchSchema, create(MoveBatchSchema, batch));
+    const value = create(MoveInRequestSchema, { source: 5n, step: step++, data });
+    clock.settle(leader.write({ case: "moveIn", value }));
+  };
+  const record = encodeRecord(Buffer.from("a"), 2, 2, 1, Buffer.from("v"), encodeInt64(placeholder));
+  migrate({ fromRevision: 1n, revision: 2n, records: [record], subs: [0], leases: [{ id, ttlSeconds: 3n }] });
+  clock.run(10_000);
+  expect(clock.settle(renewed(follower))).toBe(3);
+  expect(clock.settle(follower.leaseTimeToLive(id))).toEqual({ grantedTtlSeconds: 3, remainingSeconds: 3 });
+  expect(clock.settle(renewed(follower, placeholder))).toBeGreaterThan(0);
+  expect(clock.settle(renewed(follower, 79n))).toBe(0);
+  migrate({ fromRevision: 2n, revision: 2n, isLast: true });
+  clock.run(2_900);
+  expect(follower.state.lease(id)).toBeDefined();
+  clock.run(3_000);
+  expect(follower.state.lease(id)).toBeUndefined();
 });

@@ -514,6 +514,6 @@ test("every rule of lease expiry is named by a test, and every named rule exists
   const declared = [...rules.matchAll(/^- (L\d+)\./gm)].map((match) => match[1]!);
   const titles = [...source.matchAll(/\btest\(\s*"([^"]+)/g)].map((match) => match[1]!).join(" ");
   const named = new Set([...titles.matchAll(/\bL\d+\b/g)].map(([id]) => id));
-  expect(declared).toHaveLength(15);
+  expect(declared).toHaveLength(16);
   expect([...named].sort()).toEqual([...declared].sort());
 });

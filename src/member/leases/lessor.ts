@@ -66,6 +66,8 @@ export interface LessorOptions {
   readonly expired: (ids: readonly LeaseId[], term: Term) => void;
   /** Proposes a LeaseCheckpoint that is valid only in `term`. Absent if lease checkpoints are disabled. */
   readonly checkpoint?: (checkpoints: readonly LeaseCheckpoint[], term: Term) => void;
+  /** While this returns true, every stored lease has its full TTL. Call {@link Lessor.promote} when that ends. */
+  readonly isSuspended?: () => boolean;
 }
 
 /**
@@ -110,7 +112,6 @@ interface Lease {
 
 /** A new leader's progress in loading the leases from the state and setting their deadlines. */
 interface Recovery {
-  readonly source: LeaseSource;
   readonly remaining: Iterator<LeaseTiming>;
   readonly promotedAtMs: number;
   readonly spread: DeadlineSpread;
@@ -125,8 +126,10 @@ export class Lessor {
   readonly #electionTimeoutMs: number;
   readonly #expired: LessorOptions["expired"];
   readonly #checkpoint: LessorOptions["checkpoint"];
+  readonly #isSuspended: () => boolean;
 
   #term: Term | undefined;
+  #source: LeaseSource | undefined;
   #recovery: Recovery | undefined;
   readonly #leases = new LeaseShards<Lease>();
   readonly #deadlines = new DeadlineHeap<Lease>();
@@ -148,6 +151,7 @@ export class Lessor {
     this.#electionTimeoutMs = options.electionTimeoutMs;
     this.#expired = options.expired;
     this.#checkpoint = options.checkpoint;
+    this.#isSuspended = options.isSuspended ?? (() => false);
   }
 
   /** True between {@link promote} and {@link demote}. */
@@ -178,11 +182,11 @@ export class Lessor {
   promote(term: Term, source: LeaseSource): void {
     this.demote();
     this.#term = term;
+    this.#source = source;
     const nowMs = this.#clock.monotonicMs();
     this.#tokens = revokesBurstMax;
     this.#tokensAtMs = nowMs;
     this.#recovery = {
-      source,
       remaining: source.all(),
       promotedAtMs: nowMs,
       spread: new DeadlineSpread(nowMs),
@@ -217,7 +221,7 @@ export class Lessor {
   #find(id: LeaseId): Lease | undefined {
     const lease = this.#leases.get(id);
     if (lease !== undefined || this.#recovery === undefined) return lease;
-    const timing = this.#recovery.source.get(id);
+    const timing = this.#source?.get(id);
     return timing === undefined ? undefined : this.#recover(this.#recovery, timing);
   }
 
@@ -226,6 +230,7 @@ export class Lessor {
     this.#cancelScan?.();
     this.#cancelScan = undefined;
     this.#term = undefined;
+    this.#source = undefined;
     this.#recovery = undefined;
     for (const lease of this.#awaited) resolveWaiting(lease, "notLeader");
     this.#awaited.clear();
@@ -288,6 +293,7 @@ export class Lessor {
   /** Restarts the TTL of a lease. */
   renew(id: LeaseId): Renewal {
     if (this.#term === undefined) return "notLeader";
+    if (this.#isSuspended()) return this.ttlSeconds(id) ?? "unknown";
     const lease = this.#find(id);
     if (lease === undefined) return "unknown";
     const nowMs = this.#clock.monotonicMs();
@@ -303,13 +309,17 @@ export class Lessor {
    * unknown or this member does not lead.
    */
   remainingMs(id: LeaseId): number | undefined {
+    if (this.#isSuspended()) {
+      const ttlSeconds = this.ttlSeconds(id);
+      return ttlSeconds === undefined ? undefined : ttlSeconds * 1_000;
+    }
     const lease = this.#find(id);
     return lease === undefined ? undefined : Math.max(0, lease.deadlineMs - this.#clock.monotonicMs());
   }
 
   /** The granted TTL. Undefined if the lease is unknown or this member does not lead. */
   ttlSeconds(id: LeaseId): number | undefined {
-    return this.#find(id)?.ttlSeconds;
+    return (this.#isSuspended() ? this.#source?.get(id) : this.#find(id))?.ttlSeconds;
   }
 
   /**
@@ -364,6 +374,7 @@ export class Lessor {
   #scheduleScan(): void {
     this.#cancelScan = this.#clock.after(scanIntervalMs, () => {
       this.#scheduleScan();
+      if (this.#isSuspended()) return;
       const nowMs = this.#clock.monotonicMs();
       this.#collectExpired(nowMs);
       this.#proposeRevokes(nowMs);

@@ -26,7 +26,7 @@ export class MigrationService {
     if (request.source === 0n) await member.linearizable();
     else if (await member.reachesLevel(recordsLevel)) await this.#step(request, call);
     else throw refuse("olderMembers");
-    const { source, step } = member.state.move;
+    const { source, step } = member.state.migration;
     return create(MoveInResponseSchema, { source, step: BigInt(step), revision: BigInt(member.revision) });
   }
 
@@ -36,7 +36,11 @@ export class MigrationService {
   async #step(request: MoveInRequest, call: Call): Promise<void> {
     const who = { caller: call.caller, remote: call.remote };
     const begins = !this.#member.state.isMigrating;
-    const { batch, revision } = await this.#member.write({ case: "moveIn", value: request }, "move", call);
+    const { batch, revision } = await this.#member.write(
+      { case: "moveIn", value: request },
+      "migration",
+      call,
+    );
     const what = [begins && "begins", batch?.auth && "replaces users and roles", batch?.isLast && "ends"]
       .filter(Boolean)
       .join(", ");
