@@ -4,7 +4,7 @@ import { wasRefused } from "../../client/grpc-client";
 import { hexId } from "../../base/ids";
 import { EtcdTarget, markOf } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
-import { KeelsonTarget } from "./keelson-target";
+import { type BatchLimits, KeelsonTarget } from "./keelson-target";
 import { answerOf, type Store } from "./store";
 import type { Display, Target } from "./target";
 
@@ -13,6 +13,7 @@ export async function chooseTarget(
   store: Store,
   overwrites: boolean,
   display: Display,
+  limits?: BatchLimits,
 ): Promise<Target> {
   // Only root may list users. So this checks that we have the root role on both clusters, before anything is written.
   for (const side of [source, store]) await side.call("userList", {});
@@ -34,12 +35,12 @@ export async function chooseTarget(
       );
     }
     display.say(`going on with the move that reached revision ${revision}`);
-    return new KeelsonTarget(store, clusterId, found, display);
+    return new KeelsonTarget(store, clusterId, found, display, limits);
   }
   const isCopy = revision > 1 && (await hadSameKeys(source, store, revision));
   if (isCopy) display.say(`the target has the source's revision ${revision}; going on from there`);
   if (found !== undefined && (isCopy || revision === 1))
-    return new KeelsonTarget(store, clusterId, found, display);
+    return new KeelsonTarget(store, clusterId, found, display, limits);
   const mark = markOf(clusterId);
   if (isCopy) return new EtcdTarget(store, source, mark, revision, display);
   if (!overwrites && !(await store.leaseIds()).has(mark)) {

@@ -54,10 +54,10 @@ async function lastPutOf(source: Store, store: Store, revision: Revision): Promi
   if (last >= revision) return last;
   // Later puts are visible only in the history, because their keys were deleted again.
   using follower = new Follower(store, last);
-  for (let seen = last, heardAtMs = performance.now(); seen < revision;) {
-    if (performance.now() > heardAtMs + callTimeoutMs) return revision;
+  for (let seen = last, heardAtMs = store.clock.monotonicMs(); seen < revision;) {
+    if (store.clock.monotonicMs() > heardAtMs + callTimeoutMs) return revision;
     for (const changes of await follower.take(callTimeoutMs)) {
-      [seen, heardAtMs] = [Number(changes[0]!.modRevision), performance.now()];
+      [seen, heardAtMs] = [Number(changes[0]!.modRevision), store.clock.monotonicMs()];
       if (changes.some(({ version }) => version > 0n)) last = seen;
     }
   }

@@ -1,9 +1,9 @@
 /**
  * Watches all keys of the source cluster. Delivers each revision once, complete and in order, even across reconnects.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Revision } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import { sleep } from "./ports";
 import { allKeys, callTimeoutMs, isTransient, type Store } from "./store";
 
 /** The changes of one revision. A delete has version 0. */
@@ -53,9 +53,9 @@ export class Follower {
   async take(waitMs: number): Promise<Changes[]> {
     if (this.#queue.length === 0 && this.#failure === undefined) {
       const { promise, resolve } = Promise.withResolvers<void>();
-      const timer = setTimeout((this.#arrived = resolve), waitMs);
+      const cancel = this.#source.clock.after(waitMs, (this.#arrived = resolve));
       await promise;
-      clearTimeout(timer);
+      cancel();
     }
     if (this.#failure !== undefined) throw this.#failure;
     this.#queuedBytes = 0;
@@ -65,7 +65,7 @@ export class Follower {
 
   async #run(): Promise<void> {
     const signal = AbortSignal.any([this.#source.signal, this.#ended.signal]);
-    for (let refusals = 0; ; await sleep(retryMs, undefined, { signal })) {
+    for (let refusals = 0; ; await sleep(this.#source.clock, retryMs, signal)) {
       // This call waits until the source is reachable, and renews an expired token.
       await this.#source.revision();
       const before = this.#received;

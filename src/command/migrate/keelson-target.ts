@@ -5,11 +5,10 @@ import type { ClusterId, LeaseId, Revision } from "../../base/ids";
 import { MoveBatchSchema, type MoveInResponse } from "../../proto/gen/keelson/move_pb";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { encodeInt64, encodeRecord, encodeTombstone, parseRecord } from "../../state/mvcc/record";
-import type { EtcdDatabase } from "../../storage/etcd-files/database";
 import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
 import type { Store } from "./store";
-import type { Display, Target } from "./target";
+import type { Display, SourceSnapshot, Target } from "./target";
 
 type Batch = Omit<MessageInitShape<typeof MoveBatchSchema>, "$typeName">;
 
@@ -19,12 +18,15 @@ interface Row {
   readonly record: Uint8Array;
 }
 
-/**
- * Key versions are sent in batches. A batch ends at the first revision boundary after `batchBytes`. A batch larger than
- * `partBytes` is split into several requests.
- */
-const batchBytes = 512 * 1024;
-const partBytes = 768 * 1024;
+/** How key versions are sent. */
+export interface BatchLimits {
+  /** A batch ends at the first revision boundary after this many bytes. */
+  readonly batchBytes: number;
+  /** A larger batch is split into several requests. */
+  readonly partBytes: number;
+}
+
+const batchLimits: BatchLimits = { batchBytes: 512 * 1024, partBytes: 768 * 1024 };
 const rowOverheadBytes = 64;
 const batchLeases = 2_000;
 /** `#missedDeletes` numbers its tombstones from this sub revision. Real transactions have lower sub revisions. */
@@ -40,6 +42,7 @@ export class KeelsonTarget implements Target {
     readonly source: ClusterId,
     found: MoveInResponse,
     readonly display: Display,
+    readonly limits = batchLimits,
   ) {
     this.revision = Number(found.revision);
     this.#step = found.step;
@@ -51,7 +54,7 @@ export class KeelsonTarget implements Target {
     return this.#send({});
   }
 
-  async copy(snapshot: () => Promise<EtcdDatabase>): Promise<void> {
+  async copy(snapshot: () => Promise<SourceSnapshot>): Promise<void> {
     const database = await snapshot();
     const { bolt, compactedRevision } = database;
     await this.grant(new Map(database.leases().map(({ id, ttlSeconds }) => [id, ttlSeconds])));
@@ -76,7 +79,7 @@ export class KeelsonTarget implements Target {
    * deletes away, so their real revisions are unknown. The tombstones get the target's next revision instead. That
    * revision becomes unreadable when `copy` compacts the target as far as the source.
    */
-  async #missedDeletes(database: EtcdDatabase): Promise<Row[]> {
+  async #missedDeletes(database: SourceSnapshot): Promise<Row[]> {
     const main = this.revision + 1;
     const kept = new Set<string>();
     for (const row of database.rows()) {
@@ -132,7 +135,7 @@ export class KeelsonTarget implements Target {
   }
 
   async #sendRows(rows: Iterable<Row>, compactedRevision: Revision, sent: () => void): Promise<void> {
-    for (const batch of batchesOf(rows)) {
+    for (const batch of batchesOf(rows, this.limits.batchBytes)) {
       const revision = batch.at(-1)!.main;
       const withKeys = batch.filter(({ record }) => record.length > 0);
       await this.#send({
@@ -151,7 +154,7 @@ export class KeelsonTarget implements Target {
     const batch = create(MoveBatchSchema, { fromRevision, revision: fromRevision, ...fields });
     const bytes = toBinary(MoveBatchSchema, batch);
     for (let part = 0, at = 0; at < bytes.length; part++, this.#step++) {
-      const data = bytes.subarray(at, (at += partBytes));
+      const data = bytes.subarray(at, (at += this.limits.partBytes));
       await this.store.call("moveIn", {
         source: this.source,
         step: this.#step,
@@ -164,8 +167,20 @@ export class KeelsonTarget implements Target {
   }
 }
 
+/** Ends a migration whose source is lost, so that the target accepts writes with the data that it has. */
+export async function releaseTarget(
+  store: Store,
+  display: Display,
+): Promise<{ readonly revision: Revision; readonly keys: number }> {
+  const found = await store.callIfKnown("moveIn", {});
+  if (!found?.source) throw new Error("--to: no move keeps it from taking writes");
+  const keys = await store.count();
+  await new KeelsonTarget(store, found.source, found, display).finish();
+  return { revision: Number(found.revision), keys };
+}
+
 /** Yields the database's key versions newer than `revision`. Inserts `added` as the last changes of `revision + 1`. */
-function* rowsAfter(database: EtcdDatabase, revision: Revision, added: Row[]): Generator<Row, void> {
+function* rowsAfter(database: SourceSnapshot, revision: Revision, added: Row[]): Generator<Row, void> {
   for (const row of database.rows()) {
     if (row.main > revision + 1 && added.length > 0) yield* added.splice(0);
     if (row.main > revision) yield row;
@@ -173,7 +188,7 @@ function* rowsAfter(database: EtcdDatabase, revision: Revision, added: Row[]): G
   yield* added;
 }
 
-function* batchesOf(rows: Iterable<Row>): Generator<Row[], void> {
+function* batchesOf(rows: Iterable<Row>, batchBytes: number): Generator<Row[], void> {
   const batch: Row[] = [];
   let bytes = 0;
   for (const row of rows) {

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { Move } from "./live-migration";
+import { systemClock } from "../../member/system";
+import { LiveMigration } from "./live-migration";
 import type { Store } from "./store";
 import type { Display, Target } from "./target";
 
@@ -9,6 +10,7 @@ test("a user who is added to a frozen source while the hashes are compared comes
   const users: string[] = [];
   const copied: unknown[] = [];
   const store = {
+    clock: systemClock,
     signal: AbortSignal.abort(),
     client: { options: {}, stream: () => new Promise(() => {}) },
     isFrozen: async () => true,
@@ -36,18 +38,17 @@ test("a user who is added to a frozen source while the hashes are compared comes
   const display: Display = {
     say() {},
     async during(line, work) {
-      if (line.startsWith("taking a snapshot")) return snapshot as never;
       if (line.startsWith("comparing")) users.push("alice");
       return work(() => {});
     },
   };
   const options = {
-    workDirectory: "",
+    takeSnapshot: async () => snapshot as never,
     freezesSource: true,
     display,
     following() {},
     isToldToCutOver: () => true,
   };
-  await new Move(store, store, target, options).run();
+  await new LiveMigration(store, store, target, options).run();
   expect(copied).toEqual(["alice"]);
 });

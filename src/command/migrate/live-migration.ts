@@ -4,23 +4,24 @@ import { isSecure } from "../../client/server-address";
 import { messageOf } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
-import type { EtcdDatabase } from "../../storage/etcd-files/database";
+import type { Progress } from "../../storage/snapshot-file";
 import { compare, type Comparison, HashesDiffer } from "./compare";
 import { FellBehind, Follower } from "./follower";
-import { compactionAfter, hasSameAuth, takeSnapshot, ttlsOf } from "./source";
+import { timeout } from "./ports";
+import { compactionAfter, hasSameAuth, ttlsOf } from "./source";
 import { answerOf, callTimeoutMs, type Store } from "./store";
-import type { Display, Target } from "./target";
+import type { Display, SourceSnapshot, Target } from "./target";
 
 export interface LiveMigrationOptions {
-  readonly workDirectory: string;
   readonly freezesSource: boolean;
   readonly display: Display;
+  takeSnapshot(progress: Progress): Promise<SourceSnapshot>;
   /** Called once, when the target has caught up. */
   following(): void;
   isToldToCutOver(): boolean;
 }
 
-export interface Moved extends Comparison {
+export interface MigrationResult extends Comparison {
   /** The last revision of the source. */
   readonly revision: Revision;
   readonly keys: number;
@@ -41,7 +42,7 @@ const upkeepIntervalMs = 10_000;
  */
 const copiesMax = 3;
 
-export class Move {
+export class LiveMigration {
   #auth: AuthContents | undefined;
   /** The source's leases that have already been granted on the target. */
   #leases = new Set<LeaseId>();
@@ -58,7 +59,7 @@ export class Move {
     readonly options: LiveMigrationOptions,
   ) {}
 
-  async run(): Promise<Moved> {
+  async run(): Promise<MigrationResult> {
     const { source, store, target } = this;
     const wasFrozen = (this.#isFrozen = await source.isFrozen());
     let isFinishing = false;
@@ -76,7 +77,8 @@ export class Move {
       // If this run froze the source, unfreeze it. But leave it frozen once `target.finish()` has been called, because
       // both clusters could otherwise accept writes.
       if (this.#isFrozen && !wasFrozen && !isFinishing) {
-        source.signal = AbortSignal.timeout(callTimeoutMs);
+        using deadline = timeout(source.clock, callTimeoutMs);
+        source.signal = deadline.signal;
         this.#isFrozen = await source.freeze(false).then(
           () => false,
           () => true,
@@ -85,6 +87,10 @@ export class Move {
       const frozen = this.#isFrozen ? ". The source is frozen; keelson ctl alarm disarm thaws it" : "";
       throw new Error(messageOf(error) + advice + frozen, { cause: error });
     }
+  }
+
+  #nowMs(): number {
+    return this.source.clock.monotonicMs();
   }
 
   async #copyAndFollow(): Promise<Comparison> {
@@ -105,19 +111,19 @@ export class Move {
 
   async #copy(): Promise<void> {
     using opened = new DisposableStack();
-    let taken: EtcdDatabase | undefined;
+    let taken: SourceSnapshot | undefined;
     const snapshot = async () => (taken ??= opened.use(await this.#snapshot()));
     // Users and roles are copied first, so that the keys are never on the target without access control.
     await this.#copyAuth(async () => (await snapshot()).auth());
     await this.target.begin();
     await this.target.copy(snapshot);
-    this.#upkeep = { atMs: performance.now(), revision: this.target.revision };
+    this.#upkeep = { atMs: this.#nowMs(), revision: this.target.revision };
   }
 
-  #snapshot(): Promise<EtcdDatabase> {
-    const { display, workDirectory } = this.options;
-    return display.during("taking a snapshot of the source", (progress) =>
-      takeSnapshot(this.source, workDirectory, progress),
+  #snapshot(): Promise<SourceSnapshot> {
+    const { options } = this;
+    return options.display.during("taking a snapshot of the source", (progress) =>
+      options.takeSnapshot(progress),
     );
   }
 
@@ -145,9 +151,9 @@ export class Move {
   async #follow(): Promise<Comparison | undefined> {
     const { source, target, options } = this;
     using follower = new Follower(source, target.revision);
-    let changedAtMs = performance.now();
+    let changedAtMs = this.#nowMs();
     for (let hasWarned = false; ;) {
-      const askedAtMs = performance.now();
+      const askedAtMs = this.#nowMs();
       const before = target.revision;
       const goal = await source.revision();
       if (goal < before) throw new Error(`--from: its revision has gone back from ${before} to ${goal}`);
@@ -155,14 +161,14 @@ export class Move {
       // Without this minimum, `source.revision()` would be called after every write.
       for (
         let heardAtMs = askedAtMs;
-        target.revision < goal || (!this.#isFrozen && performance.now() < askedAtMs + pollMs);
+        target.revision < goal || (!this.#isFrozen && this.#nowMs() < askedAtMs + pollMs);
       ) {
-        if (await this.#applyNext(follower)) heardAtMs = changedAtMs = performance.now();
-        else if (performance.now() > heardAtMs + callTimeoutMs) return undefined;
+        if (await this.#applyNext(follower)) heardAtMs = changedAtMs = this.#nowMs();
+        else if (this.#nowMs() > heardAtMs + callTimeoutMs) return undefined;
       }
       // Clients cannot write during the cut-over, so it must be short. If this round of catching up took longer than
       // `quietMs`, do another round first.
-      if (performance.now() > askedAtMs + quietMs) continue;
+      if (this.#nowMs() > askedAtMs + quietMs) continue;
       this.#copies = 0;
       if (!this.#hasCaughtUp) options.following();
       this.#hasCaughtUp = true;
@@ -180,7 +186,7 @@ export class Move {
         );
         hasWarned = true;
       }
-      if (target.revision > before) changedAtMs = performance.now();
+      if (target.revision > before) changedAtMs = this.#nowMs();
     }
   }
 
@@ -193,7 +199,7 @@ export class Move {
       await this.#grant(named);
       await this.target.apply(revisions);
     }
-    if (performance.now() >= this.#upkeep.atMs + upkeepIntervalMs && !this.#isFrozen) await this.#keepUp();
+    if (this.#nowMs() >= this.#upkeep.atMs + upkeepIntervalMs && !this.#isFrozen) await this.#keepUp();
     return revisions.length > 0;
   }
 
@@ -217,13 +223,13 @@ export class Move {
     if (compacted !== undefined && compacted <= revision)
       await target.compact((this.#compactedRevision = compacted));
     const perSecond = Math.ceil(
-      (1_000 * (revision - this.#upkeep.revision)) / (performance.now() - this.#upkeep.atMs),
+      (1_000 * (revision - this.#upkeep.revision)) / (this.#nowMs() - this.#upkeep.atMs),
     );
     if (perSecond > 0)
       this.options.display.say(
         `at revision ${revision}, ${(await source.revision()) - revision} behind, ${perSecond} revisions/s`,
       );
-    this.#upkeep = { atMs: performance.now(), revision };
+    this.#upkeep = { atMs: this.#nowMs(), revision };
   }
 
   /** Compares both clusters, then syncs leases and users. Returns undefined if the source was written to meanwhile. */

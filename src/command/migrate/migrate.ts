@@ -13,8 +13,9 @@ import { printFacts, progressOf, reportFlags } from "../framework/report";
 import { memberFlags, newMemberOf } from "../snapshot/member-flags";
 import { chooseTarget } from "./choose-target";
 import { migrateDirectory } from "./from-directory";
-import { KeelsonTarget } from "./keelson-target";
-import { Move } from "./live-migration";
+import { releaseTarget } from "./keelson-target";
+import { LiveMigration } from "./live-migration";
+import { takeSnapshot } from "./source";
 import { Store } from "./store";
 import type { Display } from "./target";
 import { convertToEtcd } from "./to-etcd";
@@ -179,8 +180,8 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   using cleanUp = new DisposableStack();
   cleanUp.defer(() => ended.abort());
   const freezesSource = flags.freezeSource === true;
-  const move = new Move(source, store, target, {
-    workDirectory: flags.workDir ?? tmpdir(),
+  const migration = new LiveMigration(source, store, target, {
+    takeSnapshot: (progress) => takeSnapshot(source, flags.workDir ?? tmpdir(), progress),
     freezesSource,
     display,
     isToldToCutOver: () => isTold,
@@ -193,7 +194,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
       );
     },
   });
-  printFacts(flags, await move.run());
+  printFacts(flags, await migration.run());
   say("done: the hashes are equal. Point the clients at the target");
 }
 
@@ -227,11 +228,7 @@ async function release(call: MigrateCall): Promise<void> {
     await connectionOf("--to", targetFlagsOf(flags), say),
     new AbortController().signal,
   );
-  const found = await store.callIfKnown("moveIn", {});
-  if (!found?.source) throw new Error("--to: no move keeps it from taking writes");
-  const keys = await store.count();
-  await new KeelsonTarget(store, found.source, found, displayOf(call)).finish();
-  printFacts(flags, { revision: Number(found.revision), keys });
+  printFacts(flags, await releaseTarget(store, displayOf(call)));
   say(
     "the target takes writes now. It was not compared, and lacks what the source wrote after this revision",
   );

@@ -7,13 +7,14 @@ import type { AuthContents } from "../../state/auth/auth-table";
 import { EtcdDatabase } from "../../storage/etcd-files/database";
 import { checkDigest, type Progress } from "../../storage/snapshot-file";
 import { workFolderIn } from "../snapshot/verify";
+import { timeout } from "./ports";
 import {
   allKeys,
   callTimeoutMs,
   hashTimeoutMs,
   inParallel,
   isTransient,
-  patienceMs,
+  unavailableMsMax,
   type Store,
 } from "./store";
 
@@ -67,7 +68,10 @@ async function download(source: Store, path: string, progress: Progress): Promis
   const signal = AbortSignal.any([source.signal, stalled.signal]);
   const stream = await source.client.stream("snapshot", {}, { signal, timeoutMs: hashTimeoutMs });
   const file = openSync(path, "w");
-  const timer = setTimeout(() => stalled.abort(new Error("the snapshot has stopped coming")), patienceMs);
+  const timer = setTimeout(
+    () => stalled.abort(new Error("the snapshot has stopped coming")),
+    unavailableMsMax,
+  );
   try {
     let bytes = 0;
     for await (const { blob, remainingBytes } of stream) {
@@ -110,7 +114,8 @@ export async function ttlsOf(source: Store, ids: Iterable<LeaseId>): Promise<Lea
  */
 export async function compactionAfter(source: Store, known: Revision): Promise<Revision | undefined> {
   const revision = BigInt(Math.max(1, known));
-  const signal = AbortSignal.any([source.signal, AbortSignal.timeout(callTimeoutMs)]);
+  using deadline = timeout(source.clock, callTimeoutMs);
+  const signal = AbortSignal.any([source.signal, deadline.signal]);
   const isReadable = await source.client
     .call("range", { key: allKeys.key, countOnly: true, revision }, { signal })
     .then(

@@ -1,8 +1,6 @@
 /** A client for a running cluster of etcd or Keelson that is the source or the target of a migration. */
-import { setTimeout as sleep } from "node:timers/promises";
 import {
   type ClientOptions,
-  GrpcClient,
   type Login,
   type MethodName,
   type RequestOf,
@@ -13,16 +11,24 @@ import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import { freezeMemberId } from "../../base/migration-freeze";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../proto/gen/etcd/rpc_pb";
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmType,
+  type ResponseHeader,
+} from "../../proto/gen/etcd/rpc_pb";
+import type { Clock } from "../../ports";
+import { sleep, type StoreClient, systemPorts } from "./ports";
 
 export const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 /** How long calls are retried when a cluster becomes unavailable, as in an election or a restart. */
-export const patienceMs = 30_000;
+export const unavailableMsMax = 30_000;
 export const callTimeoutMs = 20_000;
 /** The timeout for HashKV and Snapshot. It is long because they read the whole store. */
 export const hashTimeoutMs = 600_000;
 const retryMs = 200;
+/** A proxy may send every call to another member, so the attempts to list leases at one member are limited. */
+const leaseListsMax = 5;
 const pageBytes = 4 * 1024 ** 2;
 const pageKeysMax = 10_000;
 /** The alarm that blocks writes to the source. */
@@ -49,8 +55,10 @@ export function isTransient(error: unknown): boolean {
 }
 
 export class Store {
-  readonly client: GrpcClient;
+  readonly client: StoreClient;
+  readonly clock: Clock;
   #hasAnswered = false;
+  #failedCalls = 0;
   /**
    * The credentials to try, in order. The target has two: its own, and the source's. Its own may stop working when the
    * migration replaces the target's users with those of the source.
@@ -63,9 +71,11 @@ export class Store {
     /** Aborting this signal cancels all calls to the cluster. */
     public signal: AbortSignal,
     otherLogin?: Login,
+    ports = systemPorts,
   ) {
     const logins = (this.#logins = [options.login, otherLogin].filter((login) => login !== undefined));
-    this.client = new GrpcClient({
+    this.clock = ports.clock;
+    this.client = ports.connect({
       ...options,
       get login() {
         return logins[0];
@@ -83,15 +93,16 @@ export class Store {
     request: RequestOf<Name>,
     timeoutMs = callTimeoutMs,
   ): Promise<ResponseOf<Name>> {
-    const { signal } = this;
-    for (const untilMs = performance.now() + patienceMs; ; await sleep(retryMs)) {
+    const { signal, clock } = this;
+    for (const untilMs = clock.monotonicMs() + unavailableMsMax; ; await sleep(clock, retryMs)) {
       try {
         const response = await this.client.call(name, request, { timeoutMs, signal });
         this.#hasAnswered = true;
         return response;
       } catch (error) {
+        this.#failedCalls++;
         if (wasRefused(error, "authFailed") && this.#logins.length > 1) this.#logins.shift();
-        else if (!this.#hasAnswered || !isTransient(error) || performance.now() > untilMs)
+        else if (!this.#hasAnswered || !isTransient(error) || clock.monotonicMs() > untilMs)
           throw this.failure(error);
       }
     }
@@ -127,13 +138,17 @@ export class Store {
 
   /** The current revision, read linearizably: it includes every write acknowledged so far. */
   async revision(): Promise<Revision> {
+    return Number((await this.#currentHeader()).revision);
+  }
+
+  async #currentHeader(): Promise<ResponseHeader> {
     try {
-      return Number((await this.call("range", { key: allKeys.key, countOnly: true })).header!.revision);
+      return (await this.call("range", { key: allKeys.key, countOnly: true })).header!;
     } catch (error) {
       // etcd may refuse reads under the CORRUPT alarm that `freeze` raised, so ask Status instead. The revision in
       // Status is up to date, because `isFrozen` has just sent a request through Raft.
       if (!wasRefused(answerOf(error), "corrupt") || !(await this.isFrozen())) throw error;
-      return Number((await this.call("status", {})).header!.revision);
+      return (await this.call("status", {})).header!;
     }
   }
 
@@ -160,10 +175,18 @@ export class Store {
     }
   }
 
+  /**
+   * etcd lists leases from local state, so a linearizable read makes the member catch up first. Both calls are repeated
+   * if the list may come from another member, or from one that has restarted since.
+   */
   async leaseIds(): Promise<Set<LeaseId>> {
-    // etcd lists leases from local state, so make the member catch up first.
-    await this.revision();
-    return new Set((await this.call("leaseLeases", {})).leases.map(({ ID }) => ID));
+    for (let attempt = 1; ; attempt++) {
+      const { memberId } = await this.#currentHeader();
+      const failedCalls = this.#failedCalls;
+      const { header, leases } = await this.call("leaseLeases", {});
+      const isCurrent = header?.memberId === memberId && failedCalls === this.#failedCalls;
+      if (isCurrent || attempt === leaseListsMax) return new Set(leases.map(({ ID }) => ID));
+    }
   }
 
   /**

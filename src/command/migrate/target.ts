@@ -1,10 +1,17 @@
 /** The interface of a migration's target cluster. */
 import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
-import type { EtcdDatabase } from "../../storage/etcd-files/database";
+import type { EtcdDatabase, EtcdRow } from "../../storage/etcd-files/database";
 import type { Progress } from "../../storage/snapshot-file";
 import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
+
+/** What a migration reads from a snapshot of the source. */
+export interface SourceSnapshot
+  extends Pick<EtcdDatabase, "compactedRevision" | "leases" | "auth">, Disposable {
+  readonly bolt: Pick<EtcdDatabase["bolt"], "bytes" | "readBytes">;
+  rows(): Iterable<EtcdRow>;
+}
 
 /** The messages and progress output of a migration. */
 export interface Display {
@@ -25,7 +32,7 @@ export interface Target extends Disposable {
   /** Marks the target, so that a later run recognizes the unfinished migration. */
   begin(): Promise<void>;
   /** Does the initial copy, up to a revision from which a watch on the source can continue. */
-  copy(snapshot: () => Promise<EtcdDatabase>): Promise<void>;
+  copy(snapshot: () => Promise<SourceSnapshot>): Promise<void>;
   /** Applies source revisions. The leases that they refer to must already be granted. */
   apply(revisions: readonly Changes[]): Promise<void>;
   /** Grants leases on the target. They do not expire before {@link finish}. */

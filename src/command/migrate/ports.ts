@@ -1,0 +1,43 @@
+/** How a live migration reaches time and the two clusters. The simulator replaces both. */
+import { type ClientOptions, GrpcClient } from "../../client/grpc-client";
+import { systemClock } from "../../member/system";
+import type { Clock } from "../../ports";
+
+export interface StoreClient extends Pick<GrpcClient, "options" | "call" | "stream" | "close"> {
+  at(endpoint: string): Pick<GrpcClient, "call">;
+}
+
+export interface MigrationPorts {
+  readonly clock: Clock;
+  connect(options: ClientOptions): StoreClient;
+}
+
+export const systemPorts: MigrationPorts = {
+  clock: systemClock,
+  connect: (options) => new GrpcClient(options),
+};
+
+/** Rejects with the reason of `signal` when that is aborted. */
+export function sleep(clock: Clock, durationMs: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const abort = (): void => {
+      cancel();
+      reject(signal?.reason);
+    };
+    const cancel = clock.after(durationMs, () => {
+      signal?.removeEventListener("abort", abort);
+      resolve();
+    });
+    signal?.addEventListener("abort", abort, { once: true });
+  });
+}
+
+/** Like `AbortSignal.timeout`. Dispose of it, or its timer keeps the process alive. */
+export function timeout(clock: Clock, durationMs: number): Disposable & { readonly signal: AbortSignal } {
+  const controller = new AbortController();
+  const cancel = clock.after(durationMs, () =>
+    controller.abort(new DOMException("The operation timed out.", "TimeoutError")),
+  );
+  return { signal: controller.signal, [Symbol.dispose]: cancel };
+}
