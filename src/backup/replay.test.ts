@@ -1,12 +1,14 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { create } from "@bufbuild/protobuf";
+import { create, toBinary } from "@bufbuild/protobuf";
 import { scratchDir } from "../../test/tools/server";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
   RangeRequestSchema,
 } from "../proto/gen/etcd/rpc_pb";
+import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
+import { encodeRecord } from "../state/mvcc/record";
 import { SeededRng } from "../base/rng";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";
@@ -126,4 +128,26 @@ test("writes are judged by the users and the auth revision of the backup", async
     });
   await runner.tick();
   expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), revision: 2 });
+});
+
+test("a revision inside a batch of a migration is refused, with the next one that can be restored", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  await runner.tick();
+  const records = [2, 3].map((main) =>
+    encodeRecord(Buffer.from("a"), 2, main, main - 1, Buffer.from("v"), undefined),
+  );
+  const batch = create(MoveBatchSchema, {
+    fromRevision: 1n,
+    revision: 3n,
+    records,
+    subs: [0, 0],
+    isLast: true,
+  });
+  cluster.apply({
+    operation: { case: "moveIn", value: { source: 5n, data: toBinary(MoveBatchSchema, batch) } },
+  });
+  await runner.archive(false);
+  await expect(restored(cluster, { revision: 2 })).rejects.toThrow("the next one that can be restored is 3");
+  expect(await restored(cluster, { revision: 3 })).toMatchObject({ revision: 3 });
 });

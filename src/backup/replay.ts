@@ -110,13 +110,13 @@ export async function replayOnto(
   const state = StateMachine.open(database);
   observe(state);
   if (plan.segments.length > 0) await replay(state, store, plan, progress, observe);
-  if (state.revision !== (plan.point.revision ?? state.revision)) {
-    throw new BackupError(
-      "missing",
-      `${store.destination} cannot restore revision ${plan.point.revision}: its archived log breaks off at revision ${state.revision}`,
-    );
-  }
-  return state;
+  const { revision = state.revision } = plan.point;
+  if (state.revision === revision) return state;
+  const reason =
+    state.revision > revision
+      ? `a migration imported it in one batch with later revisions; the next one that can be restored is ${state.revision}`
+      : `its archived log breaks off at revision ${state.revision}`;
+  throw new BackupError("missing", `${store.destination} cannot restore revision ${revision}: ${reason}`);
 }
 
 /**
