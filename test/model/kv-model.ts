@@ -148,6 +148,11 @@ export class KvModel {
     this.revision = this.compacted = revision;
   }
 
+  /** Adds a version of another store, with its revision. */
+  adopt(version: ModelVersion): void {
+    this.#write(version);
+  }
+
   #write(version: ModelVersion): void {
     this.versions.push(version);
     this.#index(version);

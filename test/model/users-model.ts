@@ -5,6 +5,7 @@
 import type { RefusalName } from "../../src/base/errors";
 import { hardeningLevel } from "../../src/base/feature-level";
 import type { AuthChange, Command } from "../../src/proto/gen/keelson/command_pb";
+import type { AuthContents } from "../../src/state/auth/auth-table";
 
 export class UsersModel {
   enabled = false;
@@ -45,6 +46,18 @@ export class UsersModel {
     this.#takeFrom(snapshot);
     this.revision = revision;
     this.#changed();
+  }
+
+  /** Takes the users and roles of a migration's source. */
+  replace({ enabled, revision, users, roles }: AuthContents, level: number): void {
+    const source = new UsersModel();
+    source.enabled = enabled;
+    // Unlike a restore, a migration keeps the revision of the source if that is higher.
+    source.revision = revision - 1n;
+    for (const user of users) source.#users.set(Buffer.from(user.name).toString(), new Set(user.roles));
+    for (const role of roles)
+      source.#roles.set(Buffer.from(role.name).toString(), role.keyPermission.length > 0);
+    this.restore(source, level);
   }
 
   #takeFrom(other: UsersModel): void {

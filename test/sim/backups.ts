@@ -21,13 +21,27 @@ import { SimulatedFolder } from "./backup-folder";
 import { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";
 import { type FolderCopy, RestoreJudge } from "./restore-judge";
-import type { Simulation } from "./simulation";
+import type { SimulationOptions } from "./options";
+import type { Referee } from "./referee";
+import type { Truth } from "./truth";
 import { claim } from "./violation";
 
 const destination = "/backups";
 const meanFaultPauseMs = 2_000;
 const copiesMax = 2;
 const patienceMs = 90_000;
+
+/** What backups need from the run. */
+interface Simulation {
+  readonly options: SimulationOptions;
+  readonly clock: VirtualClock;
+  readonly truth: Truth;
+  readonly referee: Pick<Referee, "leader">;
+  trace(host: SimulatedHost | undefined, what: string): void;
+  fail(error: unknown): void;
+  pass(durationMs: number, until: () => boolean): boolean;
+  begin(host: SimulatedHost, ask: (host: SimulatedHost) => Promise<unknown>): unknown;
+}
 
 export class SimulatedBackups {
   readonly judge: RestoreJudge;

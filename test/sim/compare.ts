@@ -1,11 +1,18 @@
 /** Compares the result of an entry on a member with that of the model. */
+import type { Revision } from "../../src/base/ids";
 import type { ResponseOp, TxnResponse } from "../../src/proto/gen/etcd/rpc_pb";
 import { toBinary } from "@bufbuild/protobuf";
 import { type KeyValue, KeyValueSchema } from "../../src/proto/gen/etcd/kv_pb";
 import type { ApplyResult } from "../../src/state/results";
-import type { ModelOpAnswer, ModelTxn } from "../model/kv-model";
+import type { ModelOpAnswer, ModelResult, ModelTxn } from "../model/kv-model";
 import { latin1 } from "./replies";
-import type { Outcome } from "./truth";
+
+/** The result of an entry in the model. */
+export type Outcome =
+  | ModelResult
+  /** The revoke of an expired lease from another term. It has no effect. */
+  | { readonly kind: "ignored"; readonly revision: Revision }
+  | { readonly kind: "configuration"; readonly revision: Revision };
 
 /** A member reads the key-values of a response only if a client awaits the result there. */
 export type ObservedResult = ApplyResult & { readonly isAwaited?: boolean };

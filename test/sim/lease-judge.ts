@@ -3,6 +3,7 @@
  * expires in the end, and clients are told the truth about them.
  */
 import type { LeaseId, Term } from "../../src/base/ids";
+import { leaseTtlSecondsMax } from "../../src/base/limits";
 import type { Lessor, LeaseTiming, Renewal } from "../../src/member/leases/lessor";
 import type { Rng } from "../../src/base/rng";
 import type { SimulatedHost } from "./host";
@@ -11,6 +12,8 @@ import { claim } from "./violation";
 
 interface Known {
   readonly ttlMs: number;
+  /** A migration may change the TTL of a lease, while a client is being told the former one. */
+  readonly formerTtlsMs?: readonly number[];
   /** When the grant was first applied on any member. */
   readonly grantedAtMs: number;
   /** When the newest acknowledged grant or renewal was sent. */
@@ -49,7 +52,7 @@ export class LeaseJudge {
   /** The longest time that any current lease can exist without renewals. */
   get longestMs(): number {
     let longest = 0;
-    for (const { ttlMs } of this.#known.values()) longest = Math.max(longest, ttlMs);
+    for (const id of this.leftOver()) longest = Math.max(longest, this.#known.get(id)!.ttlMs);
     return longest;
   }
   get living(): number {
@@ -90,7 +93,7 @@ export class LeaseJudge {
     const known = this.#known.get(id);
     if (known === undefined || ttlSeconds < 0) return;
     claim(
-      grantedTtlSeconds * 1_000 === known.ttlMs,
+      [known.ttlMs, ...(known.formerTtlsMs ?? [])].includes(grantedTtlSeconds * 1_000),
       () => `P15: lease ${id}: granted TTL ${grantedTtlSeconds}`,
     );
   }
@@ -140,6 +143,16 @@ export class LeaseJudge {
     this.#ids = [...this.#known.keys()];
   }
 
+  /** Called when a step of a migration is first applied. The TTLs count from the last step. */
+  imported(atMs: number): void {
+    this.restored(atMs);
+    for (const [id, known] of this.#known) {
+      const ttlMs = this.#truth.model.leases.get(id)!.granted * 1_000;
+      const formerTtlsMs = [...new Set([known.ttlMs, ...(known.formerTtlsMs ?? [])])];
+      this.#known.set(id, { ...known, ttlMs, formerTtlsMs, acknowledgedAtMs: atMs });
+    }
+  }
+
   /**
    * Called when a leader begins to expire leases. Each lease then has its full TTL
    * or the rest from its checkpoint.
@@ -181,8 +194,13 @@ export class LeaseJudge {
     );
   }
 
-  /** Returns the leases that still exist. There must be none after a time without renewals. */
+  /**
+   * Returns the leases that still exist. There must be none after a time without renewals, except for the
+   * placeholders of a migration that was released.
+   */
   leftOver(): LeaseId[] {
-    return [...this.#known.keys()].filter((id) => this.#truth.model.leases.has(id));
+    return [...this.#known.keys()].filter(
+      (id) => (this.#truth.model.leases.get(id)?.granted ?? Infinity) < leaseTtlSecondsMax,
+    );
   }
 }

@@ -126,6 +126,8 @@ export interface SimulationOptions {
   readonly hashChecks: boolean;
   /** Whether backups are taken and the log is archived, to a destination with faults of its own. */
   readonly backups: boolean;
+  /** Whether the run begins with a live migration into the cluster. */
+  readonly migration: boolean;
   readonly workload: WorkloadOptions;
 }
 
@@ -226,6 +228,11 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     safeguards: new SeededRng(seed).fork(93).below(3) === 0,
     hashChecks: new SeededRng(seed).fork(195).below(4) === 0,
     backups,
+    // The check of the whole history and the first release know no migration.
+    migration:
+      !recordsHistory(seed) &&
+      (faults.upgrade === undefined || olderLevelOf({ seed }) === recordsLevel) &&
+      new SeededRng(seed).fork(9325).below(2) === 0,
     workload: {
       operationsPerSecond: 320 + rng.below(60),
       clients: pick([16, 32, 64, 128]),
@@ -248,6 +255,6 @@ export function recordsHistory(seed: number): boolean {
 }
 
 /** The feature level of the earlier release from which this seed upgrades: 0.1.0 or 0.2.0. */
-export function olderLevelOf({ seed }: SimulationOptions): number {
+export function olderLevelOf({ seed }: Pick<SimulationOptions, "seed">): number {
   return seed % 3 === 0 ? recordsLevel : firstLevel;
 }

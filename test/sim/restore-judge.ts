@@ -77,8 +77,10 @@ export class RestoreJudge {
       const { fromRevision, untilRevision } = spans[rng.below(spans.length)]!;
       const revision = fromRevision + rng.below(untilRevision - fromRevision + 1);
       const restored = await restore({ revision });
+      // A migration imports many revisions with one entry. The cluster was never at those in between.
+      const wasSkipped = !this.truth.steps.some((step) => step?.result.revision === revision);
       claim(
-        restored === revision,
+        restored === revision || (wasSkipped && String(restored).includes("a migration imported it")),
         () => `backups: revision ${revision} is listed, but a restore gives ${restored}`,
       );
       this.counts["restored by revision"]++;

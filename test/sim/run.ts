@@ -148,7 +148,7 @@ async function runSeeds(): Promise<number> {
     console.log(
       `\n${all.length} seeds, ${failed.length} failed; ${Math.round(sum.virtualMs / 1_000)} virtual seconds in ` +
         `${wallSeconds.toFixed(0)} s: ${speed.toFixed(1)} per second of one core, ${rate.toFixed(0)} client operations ` +
-        "per virtual second",
+        `per virtual second; ${totals["migration: completed"] ?? 0} migrations completed`,
     );
   }
   return failed.length === 0 ? 0 : 1;

@@ -21,6 +21,7 @@ import { frequentHashChecks, HashChecks } from "./hash-checks";
 import { SimulatedHost } from "./host";
 import { LeaseJudge } from "./lease-judge";
 import { Links } from "./links";
+import { SimulatedMigration } from "./migration/migration";
 import { finalChecks, hashesAgree } from "./final-checks";
 import { type Operation, Operations, Shown } from "./operations";
 import {
@@ -110,6 +111,7 @@ export class Simulation {
   readonly #backups: SimulatedBackups | undefined;
   readonly #restores: SimulatedRestores | undefined;
   readonly #hashChecks: HashChecks | undefined;
+  #migration: SimulatedMigration | undefined;
   /** The host whose event is being handled. */
   #current: SimulatedHost | undefined;
   #failure: { readonly error: unknown; readonly atMs: number } | undefined;
@@ -655,6 +657,7 @@ export class Simulation {
           )
             this.leases.grantApplied(by.member.leases, result.id, result.ttlSeconds);
           if (step !== undefined) this.#stepped(step);
+          this.#migration?.applied(by, state, result, step !== undefined);
         }),
       configurationApplied: (_state, index, _term, change, isMade) =>
         this.#guarded(() => {
@@ -702,11 +705,11 @@ export class Simulation {
     try {
       for (const host of this.hosts) this.startHost(host);
       this.#warmUp();
+      if (this.options.migration) this.#migrate();
+      else this.#load();
       this.faults.start();
-      if (this.#hasUsers) this.users.start();
-      else if (this.options.safeguards && this.#recorder === undefined) this.safeguards.start();
+      if (!this.options.migration) this.#startAdministrators();
       this.#backups?.start();
-      this.#restores?.start();
       this.watchers.start();
       this.#compareHashes();
       this.#pass(this.options.seconds * 1_000 - this.clock.monotonicMs());
@@ -806,7 +809,27 @@ export class Simulation {
       () => this.referee.leader() !== undefined && this.truth.appliedIndex > this.options.voters,
     );
     claim(there, "P21: no leader appeared in a cluster without faults");
-    this.#load();
+  }
+
+  #migrate(): void {
+    this.#migration = new SimulatedMigration({
+      options: this.options,
+      clock: this.clock,
+      truth: this.truth,
+      leases: this.leases,
+      serving: () => this.#serving(),
+      began: () => this.#load(),
+      ended: () => this.#startAdministrators(),
+      trace: (what) => this.trace(undefined, `migration: ${what}`),
+      fail: (error) => this.fail(error),
+    });
+    this.#migration.start();
+  }
+
+  #startAdministrators(): void {
+    if (this.#hasUsers) this.users.start();
+    else if (this.options.safeguards && this.#recorder === undefined) this.safeguards.start();
+    this.#restores?.start();
   }
 
   #compareHashes(): void {
@@ -822,6 +845,7 @@ export class Simulation {
   #heal(): void {
     this.trace(undefined, "everything heals");
     this.faults.stop();
+    this.#migration?.stopFaults();
     this.#restores?.stop();
     this.#backups?.stopFaults();
     this.links.options = {
@@ -844,6 +868,7 @@ export class Simulation {
     this.#mustCome("every member serves", () =>
       this.#belonging().every(({ services }) => services !== undefined),
     );
+    this.#mustCome("the end of the migration", () => this.#migration?.isDone ?? true);
     for (const host of this.#belonging()) this.#mustWrite(host);
     this.#loaded = false;
     this.users.stop();
@@ -956,6 +981,7 @@ export class Simulation {
     add("hash check", this.#hashChecks?.counts ?? {});
     add("backup", { ...this.#backups?.counts, ...this.#backups?.judge.counts });
     add("restore", this.#restores?.counts ?? {});
+    add("migration", { ...this.#migration?.counts, ...this.truth.migration.counts });
     add("watch", this.watchers.counts);
     add("lease", this.leases.counts);
     add("history", this.#judged);

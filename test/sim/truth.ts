@@ -10,20 +10,14 @@ import type { Command } from "../../src/proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../src/state/results";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import type { Truth as CheckerTruth } from "../../src/watch/test-support/checker";
-import { KvModel, type ModelResult, type ModelVersion, modelRecord } from "../model/kv-model";
+import { KvModel, type ModelVersion, modelRecord } from "../model/kv-model";
+import { MigrationModel } from "../model/migration-model";
 import { RestoresModel } from "../model/restores-model";
 import { SafeguardsModel } from "../model/safeguards-model";
 import { UsersModel } from "../model/users-model";
-import { differenceOf, type ObservedResult } from "./compare";
+import { differenceOf, type ObservedResult, type Outcome } from "./compare";
 import { claim } from "./violation";
 import { latin1 } from "./replies";
-
-/** The result of an entry in the model. */
-export type Outcome =
-  | ModelResult
-  /** The revoke of an expired lease from another term. It has no effect. */
-  | { readonly kind: "ignored"; readonly revision: Revision }
-  | { readonly kind: "configuration"; readonly revision: Revision };
 
 export interface Step {
   readonly index: LogIndex;
@@ -45,6 +39,7 @@ export class Truth implements CheckerTruth {
   readonly safeguards = new SafeguardsModel(this.model);
   readonly users = new UsersModel();
   readonly restores = new RestoresModel(this.safeguards, this.users);
+  readonly migration = new MigrationModel(this.model, this.users);
   /** The revisions that were written while guest had no permission. */
   readonly hiddenFromGuest = new Set<Revision>();
   /** The changes of all revisions in order, for the watch checker. A restore skips revisions. */
@@ -130,6 +125,8 @@ export class Truth implements CheckerTruth {
     const before = this.model.versions.length;
     const outcome = (command && this.restores.apply(index, command)) ?? this.#outcome(term, command);
     const written = this.model.versions.slice(before);
+    // A migration publishes no changes. Watchers read its revisions from the stored history.
+    if (command?.operation.case === "moveIn") this.#imported(index, written.splice(0));
     const difference = differenceOf(outcome, result);
     claim(
       difference === undefined,
@@ -148,6 +145,21 @@ export class Truth implements CheckerTruth {
       if (!this.users.guestMayWrite) this.hiddenFromGuest.add(revision);
     }
     return step;
+  }
+
+  #imported(index: LogIndex, versions: readonly ModelVersion[]): void {
+    for (const [revision, ofRevision] of Map.groupBy(versions, ({ main }) => main)) {
+      const changes = ofRevision.map((version) => ({
+        type: version.version === 0 ? ("delete" as const) : ("put" as const),
+        key: version.key,
+        revision,
+        sub: version.sub,
+        created: version.version === 1,
+        record: Buffer.from(modelRecord(version), "latin1"),
+      }));
+      this.log.push({ revision, changes });
+      this.#indexOfRevision.set(revision, index);
+    }
   }
 
   /** P2: log time is part of the state, so it must be the same on all members, whatever release they run. */
@@ -174,6 +186,8 @@ export class Truth implements CheckerTruth {
   #outcome(term: Term, command: Command | undefined): Outcome {
     const { model } = this;
     if (command === undefined) return { kind: "other", revision: model.revision };
+    const migrated = this.migration.apply(command);
+    if (migrated !== undefined) return migrated;
     const { operation } = command;
     if (operation.case === "alarm" && this.users.refusalOf(command) === undefined) {
       const { action, alarm } = operation.value;

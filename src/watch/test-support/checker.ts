@@ -250,7 +250,7 @@ export class StreamChecker {
       if (revision < watched.floor) continue;
       if (revision > limit) return undefined;
       const changes =
-        all.length !== 1
+        all.length > 1
           ? all.filter((change) => wants(watched.request, change))
           : wants(watched.request, all[0]!)
             ? all

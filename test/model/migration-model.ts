@@ -1,0 +1,96 @@
+/** An obvious model of a live migration into the store, in front of the models of the keys and the users. */
+import { equals, fromBinary } from "@bufbuild/protobuf";
+import { toBinaryString } from "../../src/base/bytes";
+import type { RefusalName } from "../../src/base/errors";
+import { leaseTtlSecondsMax } from "../../src/base/limits";
+import { KeyValueSchema } from "../../src/proto/gen/etcd/kv_pb";
+import type { Command } from "../../src/proto/gen/keelson/command_pb";
+import {
+  type MoveBatch,
+  MoveBatchSchema,
+  type MoveInRequest,
+  MoveInRequestSchema,
+} from "../../src/proto/gen/keelson/move_pb";
+import type { KvModel, ModelResult } from "./kv-model";
+import type { UsersModel } from "./users-model";
+
+const writes: ReadonlySet<Command["operation"]["case"]> = new Set([
+  "put",
+  "putWithRollback",
+  "endRollback",
+  "deleteRange",
+  "txn",
+  "compaction",
+  "leaseGrant",
+  "leaseRevoke",
+]);
+
+export class MigrationModel {
+  readonly counts = { batches: 0, "parts of batches": 0, "repeated steps": 0, "refused writes": 0 };
+  isRunning = false;
+  #last: MoveInRequest | undefined;
+  #parts: Uint8Array[] = [];
+
+  constructor(
+    readonly keys: KvModel,
+    readonly users: UsersModel,
+  ) {}
+
+  /** Returns undefined if the migration has no say in the result of this command. */
+  apply(command: Command): ModelResult | undefined {
+    const { operation, version } = command;
+    let name: RefusalName | undefined;
+    if (operation.case === "moveIn") {
+      name = this.users.refusalOf(command) ?? this.#step(operation.value, version);
+    } else if (this.isRunning && writes.has(operation.case)) {
+      name = "movingIn";
+      this.counts["refused writes"]++;
+    } else return undefined;
+    const { revision } = this.keys;
+    return name === undefined ? { kind: "other", revision } : { kind: "refused", name, revision };
+  }
+
+  #step(request: MoveInRequest, level: number): RefusalName | undefined {
+    if (this.#last !== undefined && equals(MoveInRequestSchema, request, this.#last)) {
+      this.counts["repeated steps"]++;
+      return undefined;
+    }
+    if (request.step !== (this.#last?.step ?? -1n) + 1n) return "moveOutOfStep";
+    if (request.part > 0 && request.part !== this.#parts.length) return "moveOutOfStep";
+    const parts = [...this.#parts.slice(0, request.part), request.data];
+    const batch = request.hasMore ? undefined : fromBinary(MoveBatchSchema, Buffer.concat(parts));
+    if (batch !== undefined && Number(batch.fromRevision) !== this.keys.revision) return "moveOutOfStep";
+    this.#last = request;
+    this.#parts = request.hasMore ? parts : [];
+    this.isRunning = batch?.isLast !== true;
+    this.counts[batch === undefined ? "parts of batches" : "batches"]++;
+    if (batch !== undefined) this.#import(batch, level);
+    return undefined;
+  }
+
+  #import(batch: MoveBatch, level: number): void {
+    const { keys } = this;
+    const grant = (id: bigint, granted: number) => keys.leases.set(id, { granted, remaining: granted });
+    for (const { id, ttlSeconds } of batch.leases) {
+      if (ttlSeconds > 0n) grant(id, Number(ttlSeconds));
+      else if (keys.leased(id).length === 0) keys.leases.delete(id);
+    }
+    for (const [at, record] of batch.records.entries()) {
+      const { key, value, lease, modRevision, createRevision, version } = fromBinary(KeyValueSchema, record);
+      if (lease !== 0n && !keys.leases.has(lease)) grant(lease, leaseTtlSecondsMax);
+      keys.adopt({
+        key: toBinaryString(key),
+        value: toBinaryString(value),
+        lease,
+        main: Number(modRevision),
+        sub: batch.subs[at]!,
+        create: Number(createRevision),
+        version: Number(version),
+      });
+    }
+    keys.revision = Number(batch.revision);
+    if (batch.compactedRevision > 0n)
+      keys.compacted = Math.max(keys.compacted, Number(batch.compactedRevision));
+    if (batch.auth !== undefined) this.users.replace(batch.auth, level);
+  }
+}
