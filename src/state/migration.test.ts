@@ -4,7 +4,8 @@ import fc from "fast-check";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { openStateDatabase } from "../storage/sqlite";
-import { encodeInt64, encodeRecord, encodeTombstone } from "./mvcc/record";
+import { encodeInt64 } from "../proto/wire";
+import { encodeRecord, encodeTombstone } from "./mvcc/record";
 import { StateMachine } from "./state-machine";
 import { apply, bytes, compact, hashOf, put, rangeOf, remove } from "./test-support";
 

@@ -1,4 +1,5 @@
 /** Reads the few fields of a WatchResponse that are needed, without decoding the rest. */
+import { readVarint, varintEnd } from "../../proto/wire";
 
 interface ReadWatchResponse {
   readonly created: boolean;
@@ -22,13 +23,10 @@ function eachField(
 ): void {
   let at = start;
   const varint = (): number => {
-    let value = 0;
-    for (let factor = 1; at < end; factor *= 128) {
-      const byte = bytes[at++]!;
-      value += (byte & 0x7f) * factor;
-      if (byte < 0x80) return value;
-    }
-    throw new Error("an answer of the server is cut short");
+    const from = at;
+    at = varintEnd(bytes, from, end);
+    if (at > end) throw new Error("an answer of the server is cut short");
+    return readVarint(bytes, from, at);
   };
   while (at < end) {
     const tag = varint();

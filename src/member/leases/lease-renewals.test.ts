@@ -8,7 +8,8 @@ import { Cluster, peerUrl } from "../../../test/sim/cluster";
 import { refuse } from "../../base/errors";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { MoveBatchSchema, MoveInRequestSchema } from "../../proto/gen/keelson/move_pb";
-import { encodeInt64, encodeRecord } from "../../state/mvcc/record";
+import { encodeInt64 } from "../../proto/wire";
+import { encodeRecord } from "../../state/mvcc/record";
 import type { Member } from "../member";
 
 const id = 77n;

@@ -32,7 +32,7 @@ import {
   StatusResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { EncodedMessage } from "../../proto/encoded-message";
-import { encodeInt64 } from "../../state/mvcc/record";
+import { encodeInt64 } from "../../proto/wire";
 import type { HashAnswer } from "../../state/mvcc/hash-kv";
 import type { PinnedSnapshot } from "../../ports";
 import type { Call, ServerStream } from "../../api/call";

@@ -5,7 +5,7 @@
 import type { Statement } from "bun:sqlite";
 import type { LeaseId } from "../../base/ids";
 import { DamagedStateError } from "../database/damage";
-import { encodeInt64 } from "../mvcc/record";
+import { encodeInt64 } from "../../proto/wire";
 import type { Journal } from "../database/position";
 import { type RowSum, rowChecksum } from "../../base/row-sum";
 

@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import { encodeInt64 } from "../../proto/wire";
 import {
-  encodeInt64,
   encodeRecord,
   encodeTombstone,
   isTombstone,

@@ -7,8 +7,6 @@ import { assert } from "../../base/assert";
 import { emptyBytes } from "../../base/bytes";
 import { readVarint, readVarint64, varintEnd, varintSize, writeVarint } from "../../proto/wire";
 
-export { encodeInt64 } from "../../proto/wire";
-
 const keyTag = 0x0a;
 const createTag = 0x10;
 const modTag = 0x18;

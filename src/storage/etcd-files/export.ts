@@ -12,7 +12,7 @@ import { checked, type Setting } from "../../state/database/bulk-settings";
 import { DamagedStateError } from "../../state/database/damage";
 import { decodeStored, type KeyedKind, keyOf, owns, type ValueKind } from "../../state/database/kinds";
 import { bumpsKind } from "../../state/mvcc/bumps";
-import { encodeInt64 } from "../../state/mvcc/record";
+import { encodeInt64 } from "../../proto/wire";
 import { Journal } from "../../state/database/position";
 import { storedKinds } from "../../state/stored-kinds";
 import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
