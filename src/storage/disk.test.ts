@@ -147,6 +147,8 @@ test("a directory may lie in one that this process cannot read", async () => {
   `;
   const child = Bun.spawn([process.execPath, "-e", source], { stdout: "pipe" });
   expect(await new Response(child.stdout).text()).toBe("made\n");
+  // Only root can remove a folder that it cannot list.
+  chmodSync(parent, 0o700);
 });
 
 test("a real disk that is full says ENOSPC when space is reserved", () => {

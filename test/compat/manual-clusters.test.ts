@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse as parseYaml } from "yaml";
 import { parseCommandLine } from "../../src/config/parse";
-import { asRoot, ensureDebianProgram } from "../tools/install";
+import { asRoot, ensureDebianProgram, which } from "../tools/install";
 import { manualBlock, manualPath } from "../tools/manual";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
 
@@ -167,7 +167,8 @@ function onThreeMachines(commands: readonly (readonly string[])[], folder: strin
     return `${[...keelsonCommand(), ...own].join(" ")} > m${at + 1}.log 2>&1 &`;
   });
   const inside = [
-    "trap 'kill $(jobs -p); wait' EXIT",
+    // The members run as root. The user who runs the tests must be able to remove their files.
+    `trap 'kill $(jobs -p); wait; ${which("chown")} -R ${process.getuid?.()} .' EXIT`,
     "ip link set lo up",
     "for n in 1 2 3; do ip address add 10.0.0.$n/32 dev lo; done",
     `PATH=${manualPath()}`,

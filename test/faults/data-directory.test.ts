@@ -63,5 +63,7 @@ test.skipIf(calibrating)(
     const server = await startKeelson({ dataDir, flags: ["--wal-dir", logDir], wrapper });
     await put(server, "key");
     expect((await server.stop()).code).toBe(0);
+    // Only root can remove a folder that it cannot list.
+    chmodSync(parent, 0o700);
   },
 );

@@ -1,5 +1,6 @@
 /** Runs test files in one `bun test` process, and removes their temporary files if they pass. */
-import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, readFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { repositoryDir } from "./install";
@@ -59,7 +60,9 @@ export async function runTestProcess({ name, files, flags, env, quiet }: TestPro
     console.log(`kept for inspection: ${scratch}`);
   } else {
     // A server that was just killed may still finish a write.
-    rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
+    await rm(scratch, { recursive: true, force: true, maxRetries: 5 }).catch((error: unknown) =>
+      refuse(`left files that cannot be removed: ${String(error)}`),
+    );
   }
   return tally;
 }
