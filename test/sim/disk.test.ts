@@ -20,6 +20,15 @@ async function withUnsyncedWrite(seed = 1): Promise<SimulatedDisk> {
 }
 
 describe("a power cut", () => {
+  test("does not tear the Buffer that was written", async () => {
+    const disk = await withUnsyncedWrite();
+    const written = Buffer.alloc(2048, 3);
+    for (let offset = 0; offset < 8; offset++) disk.open(path, "open").write(offset, written);
+    disk.cutPower();
+    disk.restart(() => "torn-random");
+    expect(written).toEqual(Buffer.alloc(2048, 3));
+  });
+
   test("may undo the rename of a directory until both parents are synced", async () => {
     const namesAfterSyncing = async (parents: readonly string[]) => {
       const names = new Set<string>();

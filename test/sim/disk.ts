@@ -356,7 +356,7 @@ export class SimulatedDisk implements Disk {
       this.#afterStep();
     };
     return {
-      write: (offset, bytes) => change({ kind: "write", offset, bytes: bytes.slice() }),
+      write: (offset, bytes) => change({ kind: "write", offset, bytes: new Uint8Array(bytes) }),
       read: (offset, length) => {
         use();
         return inode.current.copy(offset, offset + length);

@@ -19,6 +19,10 @@ function grantsLeases({ workload }: SimulationOptions): boolean {
   return workload.weights.leaseGrant > 0;
 }
 
+function restoresOften({ faults, voters }: SimulationOptions): boolean {
+  return (faults.restore ?? Infinity) <= 6_000 && faults.upgrade === undefined && voters > 1;
+}
+
 export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "answer-before-sync",
@@ -500,6 +504,71 @@ export const plantedBugs: readonly PlantedBug[] = [
         file: "src/member/snapshots/transfers.ts",
         find: "Math.max(log.firstIndex, raft.status().startIndex + 1)",
         replace: "log.firstIndex",
+      },
+    ],
+  },
+  {
+    name: "restore-timeout-called-refusal",
+    what: "a coordinator whose entry has timed out reports that the store was not replaced",
+    seed: 159,
+    needs: restoresOften,
+    patches: [
+      {
+        file: "src/member/restore/coordinator.ts",
+        find: "if (restore === undefined) throw unchanged(failure);",
+        replace: 'if (restore === undefined || failure !== "") throw unchanged(failure);',
+      },
+    ],
+  },
+  {
+    name: "staged-file-released-early",
+    what: "the staged file is removed when the leader's log has lost the entry, although other logs have it",
+    seed: 156,
+    needs: restoresOften,
+    patches: [
+      {
+        file: "src/member/restore/cleanup.ts",
+        find: " && progress.firstLoggedIndex > index",
+        replace: "",
+      },
+    ],
+  },
+  {
+    name: "cleanup-trusts-stale-state",
+    what: "after a restart, the files of a restore look orphaned and are removed",
+    seed: 23,
+    needs: restoresOften,
+    patches: [
+      {
+        file: "src/member/restore/cleanup.ts",
+        find: "      await member.linearizable();\n      for (const file",
+        replace: "      for (const file",
+      },
+    ],
+  },
+  {
+    name: "restored-database-not-synced",
+    what: "the name of the restored database is not synced before the previous one is moved away",
+    seed: 1,
+    needs: (options) => restoresOften(options) && options.faults.powerCut !== undefined,
+    patches: [
+      {
+        file: "src/member/restore/restorer.ts",
+        find: "await disk.syncDirectoryLater(dirname(path));",
+        replace: "",
+      },
+    ],
+  },
+  {
+    name: "leases-frozen-after-restore",
+    what: "the leader does not expire leases again after a restore",
+    seed: 1,
+    needs: (options) => restoresOften(options) && grantsLeases(options),
+    patches: [
+      {
+        file: "src/member/applier.ts",
+        find: 'result: { kind: "nothing", revision: state.revision },',
+        replace: 'result: { kind: "record", revision: state.revision, version: 0 },',
       },
     ],
   },

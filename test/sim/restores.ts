@@ -23,6 +23,7 @@ import { sameRecords } from "./compare";
 import { PowerCutError } from "./disk";
 import type { SimulatedHost } from "./host";
 import type { LeaseJudge } from "./lease-judge";
+import type { Links } from "./links";
 import type { Truth } from "./truth";
 import { claim } from "./violation";
 
@@ -30,6 +31,7 @@ interface RestoresContext {
   readonly truth: Truth;
   readonly leases: LeaseJudge;
   readonly clock: VirtualClock;
+  readonly links: Links;
   readonly rng: Rng;
   /** The mean time between two restores. */
   readonly meanMs: number;
@@ -66,6 +68,8 @@ export class SimulatedRestores {
   readonly #snapshots: Snapshot[] = [];
   /** By the `source` of their restores. */
   readonly #attempts = new Map<string, Attempt>();
+  /** The host and the restore of each staged file that was damaged, and may therefore be removed. */
+  readonly #damaged = new Set<string>();
   /** A member crashes at one of this many disk calls of a restore. 0 means never. */
   readonly #crashEvery: number;
   #stopped = false;
@@ -173,7 +177,11 @@ export class SimulatedRestores {
     const attempt: Attempt = { host, life: host.life, state: "open" };
     this.#attempts.set(source, attempt);
     truth.restores.snapshots.set(source, contents);
-    const job = { caller: nobody, canceled: false, progress() {} };
+    const isCutOff = rng.below(4) === 0;
+    const progress = (stagedBytes: number): void => {
+      if (isCutOff && stagedBytes === bytes.length) this.#delayMessages(host);
+    };
+    const job = { caller: nobody, canceled: false, progress };
     if (rng.below(10) === 0) this.#later(100, () => (job.canceled = true));
     const sha256 = Bun.SHA256.hash(bytes, "hex");
     const withUsers = rng.below(2) === 0;
@@ -263,6 +271,19 @@ export class SimulatedRestores {
     this.#later(downMsMax, () => start(host));
   }
 
+  /** Called just before the coordinator proposes the entry, so that it often times out without learning the outcome. */
+  #delayMessages(coordinator: SimulatedHost): void {
+    const { links, clock, rng } = this.#context;
+    if (this.#stopped) return;
+    this.#count("coordinators cut off");
+    const untilMs = clock.monotonicMs() + 4_000 + rng.below(8_000);
+    const isBothWays = rng.below(2) === 0;
+    for (const { id } of this.#running().filter((host) => host !== coordinator)) {
+      links.clog(id!, coordinator.id!, untilMs);
+      if (isBothWays) links.clog(coordinator.id!, id!, untilMs);
+    }
+  }
+
   /** The coordinator's copy stays intact, so there is always one to fetch unless members are removed. */
   #damageStagedFile(): void {
     const { truth, changesMembers } = this.#context;
@@ -274,8 +295,6 @@ export class SimulatedRestores {
     this.#damaged.add(`${host.name} ${restore.id}`);
     host.disk.damage(`${stagedFolder}/${restore.id}.db`, (content) => content.fill(0xff, 5_000, 5_100));
   }
-
-  readonly #damaged = new Set<string>();
 
   /** Checks each removal of a file, and lets the member crash between any two disk calls of a restore. */
   observe(host: SimulatedHost): void {

@@ -204,6 +204,7 @@ export class Simulation {
         truth,
         clock,
         leases: this.leases,
+        links: this.links,
         rng: new SeededRng(options.seed).fork(301),
         meanMs: options.faults.restore,
         changesMembers: options.faults.membership !== undefined,
