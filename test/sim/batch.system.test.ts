@@ -70,6 +70,11 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     "backup: clock jumps",
     "backup: restored by revision",
     "backup: restored by time",
+    "restore: completed",
+    "restore: reported as refused",
+    "restore: skipped by a snapshot",
+    "restore: staged files removed",
+    "restore: previous states removed",
     "lease: expired",
     "lease: ignored",
     "lease: handedOver",
@@ -102,6 +107,7 @@ const quick = [
   "log-time-jumps",
   "backup-folder-without-timeout",
   "progress-before-queued-events",
+  "cleanup-trusts-stale-state",
 ];
 
 test.each(quick)("the planted bug %s is caught", async (name) => {
