@@ -549,7 +549,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "restored-database-not-synced",
     what: "the name of the restored database is not synced before the previous one is moved away",
-    seed: 1,
+    seed: 74,
     needs: (options) => restoresOften(options) && options.faults.powerCut !== undefined,
     patches: [
       {
@@ -562,7 +562,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "leases-frozen-after-restore",
     what: "the leader does not expire leases again after a restore",
-    seed: 1,
+    seed: 23,
     needs: (options) => restoresOften(options) && grantsLeases(options),
     patches: [
       {

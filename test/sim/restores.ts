@@ -70,13 +70,13 @@ export class SimulatedRestores {
   readonly #attempts = new Map<string, Attempt>();
   /** The host and the restore of each staged file that was damaged, and may therefore be removed. */
   readonly #damaged = new Set<string>();
-  /** A member crashes at one of this many disk calls of a restore. 0 means never. */
+  /** A member crashes at one of this many disk calls while it applies a restore. 0 means never. */
   readonly #crashEvery: number;
   #stopped = false;
 
   constructor(context: RestoresContext) {
     this.#context = context;
-    this.#crashEvery = this.#oneOf([0, 0, 20, 60])!;
+    this.#crashEvery = this.#oneOf([0, 0, 8, 20])!;
   }
 
   start(): void {
@@ -304,10 +304,11 @@ export class SimulatedRestores {
       if (host.isDying || host.state === "down") throw new PowerCutError("the process has ended");
       if (call.startsWith("remove") && dirname(path) === stagedFolder)
         this.#checkRemoval(host, basename(path));
-      const isRestoring =
-        path.startsWith("/data/state-") && host.member?.restore.restorer.attempt !== undefined;
-      if (this.#stopped || this.#crashEvery === 0 || host.state !== "up") return;
-      if (!(isRestoring || path.startsWith(stagedFolder)) || rng.below(this.#crashEvery) > 0) return;
+      if (this.#stopped || this.#crashEvery === 0 || host.member === undefined) return;
+      const isApplying = host.member.restore.restorer.attempt !== undefined;
+      if (!path.startsWith(stagedFolder) && !(isApplying && path.startsWith("/data/state-"))) return;
+      // Staging makes many more calls than applying, and they are all alike.
+      if (rng.below(isApplying ? this.#crashEvery : 8 * this.#crashEvery) > 0) return;
       this.#count(`crashes before ${call}`);
       this.#context.trace(host, `dies before ${call} of ${path}`);
       host.isDying = true;
