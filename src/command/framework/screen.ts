@@ -59,7 +59,11 @@ const gap = "  ";
 export function table<Row>(all: readonly Column<Row>[], rows: readonly Row[], screen: Screen): string[] {
   const columns = all.map((column) => {
     const cells = [column.head, ...rows.map(column.cell)];
-    return { ...column, cells, width: Math.max(...cells.map((cell) => Bun.stringWidth(cell))) };
+    return {
+      ...column,
+      cells,
+      width: cells.reduce((width, cell) => Math.max(width, Bun.stringWidth(cell)), 0),
+    };
   });
   const widthWith = (textMax: number): number =>
     columns.reduce(
