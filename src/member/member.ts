@@ -196,11 +196,6 @@ export class Member {
     return confirmed;
   }
 
-  /** Calls another member, see {@link PeerCalls.call}. */
-  call(to: MemberId, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    return this.calls.call(to, method, body, timeoutMs);
-  }
-
   /**
    * Adds a voter or a learner. Can be called on any member. Rejects with etcd's refusals: `memberNotEnoughStarted`,
    * `unhealthy`, `memberExist`, `peerURLExist`, `tooManyLearners`. If it rejects with `timeout`, the outcome is

@@ -53,7 +53,7 @@ export class AuditReader {
       member.state.members().map(async ({ ID, name }) => {
         if (ID === member.id) return this.#own(question);
         try {
-          const answer = await member.call(ID, method, encodeJson(question), answerTimeoutMs);
+          const answer = await member.calls.call(ID, method, encodeJson(question), answerTimeoutMs);
           return decodeJson(Type.Array(auditEntryShape()), answer);
         } catch {
           silent.push(name || hex16(ID));

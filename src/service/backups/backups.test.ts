@@ -47,8 +47,7 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
     revision,
     state: { records: { get, versionOf: () => 0 }, onRecordChange() {} },
     housekeeping: { checkpointBytes },
-    calls: { answer() {} },
-    call: async () => encodeJson([{ destination, error: archiveError }]),
+    calls: { answer() {}, call: async () => encodeJson([{ destination, error: archiveError }]) },
   };
   const backups = new Backups({ member } as unknown as SchedulerParts, {
     backupSchedule: undefined,

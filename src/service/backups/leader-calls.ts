@@ -31,7 +31,9 @@ export type Activity = Readonly<Static<typeof ActivityShape>>;
 
 export async function askLeader(member: Member, ask: Ask): Promise<Activity[]> {
   if (member.leader === noMember) throw refuse("noLeader");
-  const answer = await answerOf(member.call(member.leader, method, encodeJson({ ask }), timeoutsMs[ask]));
+  const answer = await answerOf(
+    member.calls.call(member.leader, method, encodeJson({ ask }), timeoutsMs[ask]),
+  );
   return decodeJson(Type.Array(ActivityShape), answer);
 }
 

@@ -139,7 +139,7 @@ export class PeerSnapshots {
   }
 
   #call(question: Question, timeoutMs = shortCallTimeoutMs): Promise<Uint8Array> {
-    return answerOf(this.#member.call(this.#to, method, encodeJson(question), timeoutMs));
+    return answerOf(this.#member.calls.call(this.#to, method, encodeJson(question), timeoutMs));
   }
 
   async #ask<Shape extends TSchema>(

@@ -26,8 +26,10 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): St
       id,
       options: { dataDirectory: join(root, `${count++}`) },
       state: { members: () => ids.map((ID) => ({ ID })) },
-      calls: { answer: (_method: string, answer: Answer) => answers.set(id, answer) },
-      call: (to: bigint, _method: string, body: Uint8Array) => answers.get(to)!(id, body),
+      calls: {
+        answer: (_method: string, answer: Answer) => answers.set(id, answer),
+        call: (to: bigint, _method: string, body: Uint8Array) => answers.get(to)!(id, body),
+      },
       housekeeping: { checkpointBytes: 0 },
       snapshots: {
         pin: async (onCancel: OnCancel) => ({

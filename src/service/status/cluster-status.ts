@@ -281,7 +281,7 @@ export class ClusterStatus {
     const isRoot = this.#isRoot(call);
     await Promise.allSettled(
       this.#member.state.members().map(async ({ ID }) => {
-        const answer = await this.#member.call(ID, machineMethod, nothing, answerTimeoutMs);
+        const answer = await this.#member.calls.call(ID, machineMethod, nothing, answerTimeoutMs);
         const { settings, ...machine } = decodeJson(MachineShape, answer);
         found.set(hex16(ID), { ...machine, ...(isRoot && settings && { settings }) });
       }),
@@ -326,7 +326,7 @@ export class ClusterStatus {
     if (under !== undefined) return under;
     const askedAtMs = this.#clock.monotonicMs();
     const { commit } = this.#member.status();
-    const asking = this.#member
+    const asking = this.#member.calls
       .call(id, statusMethod, nothing, answerTimeoutMs)
       .then((body) => {
         const status = decodeJson(MemberStatusShape, body);
@@ -400,7 +400,7 @@ export class ClusterStatus {
     )
       return copy;
     copy.askedAtMs = nowMs;
-    copy.fetched = this.#member
+    copy.fetched = this.#member.calls
       .call(id, seriesMethods[ring], encodeJson({ after: series.last }), longAnswerTimeoutMs)
       .then((body) => series.take(decodeJson(SeriesPieceShape, body)))
       .catch(() => {});
@@ -419,7 +419,7 @@ export class ClusterStatus {
 
   /** Returns the settings of a member. Rejects like {@link Member.call}. */
   async settings(id: MemberId): Promise<readonly Setting[]> {
-    const answer = await this.#member.call(id, settingsMethod, nothing, longAnswerTimeoutMs);
+    const answer = await this.#member.calls.call(id, settingsMethod, nothing, longAnswerTimeoutMs);
     return decodeJson(SettingsShape, answer);
   }
 }

@@ -196,7 +196,7 @@ export class Overview {
     if (leader === noMember) throw refuse("noLeader");
     if (leader === id) return this.#member.transferLeader(to);
     const timeoutMs = 2 * options.electionTimeoutMs + pingTimeoutMs;
-    await answerOf(this.#member.call(leader, moveLeaderMethod, Buffer.from(hexId(to)), timeoutMs));
+    await answerOf(this.#member.calls.call(leader, moveLeaderMethod, Buffer.from(hexId(to)), timeoutMs));
   }
 
   /** Returns the members that answer within a second. */
@@ -204,7 +204,7 @@ export class Overview {
     const ids = this.#member.state.members().map(({ ID }) => ID);
     const answers = await Promise.all(
       ids.map((id) =>
-        this.#member.call(id, pingMethod, new Uint8Array(0), pingTimeoutMs).then(
+        this.#member.calls.call(id, pingMethod, new Uint8Array(0), pingTimeoutMs).then(
           () => true,
           () => false,
         ),
@@ -246,7 +246,7 @@ export class Overview {
     const all = Promise.all(
       members.map(async ({ ID }) => {
         try {
-          const answer = await this.#member.call(ID, hashMethod, question, hashTimeoutMs);
+          const answer = await this.#member.calls.call(ID, hashMethod, question, hashTimeoutMs);
           const { hash, compactRevision } = decodeJson(HashAnswerShape, answer);
           return { member: hex16(ID), hash, compactRevision, problem: undefined };
         } catch (error) {

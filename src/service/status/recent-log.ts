@@ -51,7 +51,7 @@ export class MemberLogs {
   /** Fetches a member's recent log lines, newest first. Undefined if the member does not answer. */
   of(id: MemberId, call: Call): Promise<readonly LogLine[] | undefined> {
     checkRoot(this.member, call);
-    return this.member
+    return this.member.calls
       .call(id, method, emptyBytes, answerTimeoutMs)
       .then((body) => decodeJson(Type.Array(LineShape), body))
       .catch(() => undefined);

@@ -58,7 +58,7 @@ export class WatcherService {
     const replies = await Promise.all(
       this.#member.state.members().map(async ({ ID, name }) => ({
         member: name || hexId(ID),
-        reply: await this.#member
+        reply: await this.#member.calls
           .call(ID, method, encodeJson(question), timeoutMs)
           .then((body) => decodeJson(Reply, body))
           .catch(() => undefined),

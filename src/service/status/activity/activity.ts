@@ -105,7 +105,12 @@ export class Activity {
   async #ask(id: MemberId, windowMs: number): Promise<Report | undefined> {
     if (id === this.#member.id) return this.#own(windowMs);
     try {
-      const answer = await this.#member.call(id, activityMethod, encodeJson({ windowMs }), answerTimeoutMs);
+      const answer = await this.#member.calls.call(
+        id,
+        activityMethod,
+        encodeJson({ windowMs }),
+        answerTimeoutMs,
+      );
       this.#silent.delete(id);
       return decodeJson(ReportShape, answer);
     } catch {
