@@ -75,6 +75,11 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     "restore: skipped by a snapshot",
     "restore: staged files removed",
     "restore: previous states removed",
+    "migration: completed",
+    "migration: released",
+    "migration: repeated steps",
+    "migration: parts of batches",
+    "migration: refused writes",
     "lease: expired",
     "lease: ignored",
     "lease: handedOver",
@@ -108,6 +113,8 @@ const quick = [
   "backup-folder-without-timeout",
   "progress-before-queued-events",
   "cleanup-trusts-stale-state",
+  "migration-ignores-watch-gap",
+  "leases-run-during-migration",
 ];
 
 test.each(quick)("the planted bug %s is caught", async (name) => {

@@ -572,4 +572,48 @@ export const plantedBugs: readonly PlantedBug[] = [
       },
     ],
   },
+  {
+    name: "migration-takes-late-step",
+    what: "a step of a migration that arrives late is applied again, after later ones",
+    seed: 29,
+    needs: ({ migration }) => migration,
+    patches: [
+      { file: "src/state/migration.ts", find: "step !== stored.step + 1", replace: "step > stored.step + 1" },
+    ],
+  },
+  {
+    name: "migration-misses-compacted-delete",
+    what: "a resumed migration keeps the keys whose deletes the source has compacted meanwhile",
+    seed: 23,
+    needs: ({ migration }) => migration,
+    patches: [
+      {
+        file: "src/command/migrate/keelson-target.ts",
+        find: "rowsAfter(database, this.revision, deletes)",
+        replace: "rowsAfter(database, this.revision, [])",
+      },
+    ],
+  },
+  {
+    name: "migration-ignores-watch-gap",
+    what: "a migration continues at the source's current revision when its watch breaks",
+    seed: 10,
+    needs: ({ migration }) => migration,
+    patches: [
+      {
+        file: "src/command/migrate/follower.ts",
+        find: "const before = this.#received;",
+        replace: "const before = (this.#received = await this.#source.revision());",
+      },
+    ],
+  },
+  {
+    name: "leases-run-during-migration",
+    what: "the TTLs of leases count down while a migration runs",
+    seed: 18,
+    needs: ({ migration }) => migration,
+    patches: [
+      { file: "src/member/assembly/leases.ts", find: "() => state.isMigrating", replace: "() => false" },
+    ],
+  },
 ];
