@@ -26,8 +26,8 @@ function contentOf(state: StateMachine) {
   return {
     revision: state.revision,
     keys: state.range(all).records.map((record) => Bun.hash(record)),
-    leases: state
-      .leases()
+    leases: state.leases
+      .list()
       .map(({ id }) => String(id))
       .sort(),
   };

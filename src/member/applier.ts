@@ -266,7 +266,7 @@ function leaseSourceOf(state: StateMachine): LeaseSource {
       const lease = state.lease(id);
       return lease === undefined ? undefined : timingOf(lease);
     },
-    all: () => state.eachLease().map(timingOf),
+    all: () => state.leases.each().map(timingOf),
   };
 }
 

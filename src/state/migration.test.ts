@@ -95,7 +95,7 @@ test("a lease keeps its keys when its TTL comes later, and is not removed under 
   for (const ttlSeconds of [30n, 0n])
     send(state, encoded({ fromRevision: 2n, revision: 2n, leases: [{ id: 5n, ttlSeconds }] }));
   for (const one of [state, restarted(state)])
-    expect([one.lease(5n)?.grantedTtlSeconds, one.keysOfLease(5n)]).toEqual([30, ["a"]]);
+    expect([one.lease(5n)?.grantedTtlSeconds, one.leases.keysOf(5n)]).toEqual([30, ["a"]]);
 });
 
 test("an altered batch is refused, or leaves a store that opens again", () => {

@@ -367,8 +367,8 @@ class Twins {
       expect(state.lease(id)?.keys).toEqual(model.leased(id).map(({ key }) => key));
     }
     expect(
-      state
-        .leases()
+      state.leases
+        .list()
         .map(({ id }) => id)
         .sort(),
     ).toEqual([...model.leases.keys()].sort());

@@ -41,7 +41,7 @@ import { txnLimits } from "./txn/response-limits";
 import { ResponseRecords } from "./txn/response-records";
 import type { Steps } from "./slices";
 import { oldestRevisionOf, type SlicedTxn, TxnRun } from "./txn/txn";
-import type { LeaseInfo } from "./lease/lease-table";
+import type { LeaseInfo, LeaseTable } from "./lease/lease-table";
 import type { Pin } from "./mvcc/pins";
 import type { History } from "./mvcc/history";
 
@@ -515,19 +515,9 @@ export class StateMachine {
     const lease = this.#now.leases.get(id);
     return lease === undefined ? undefined : this.#now.leases.info(lease);
   }
-  /**
-   * The keys of a lease in any order. Takes a millisecond for 100,000 keys. Empty when there is no such
-   * lease.
-   */
-  keysOfLease(id: LeaseId): string[] {
-    return [...(this.#now.leases.get(id)?.keys ?? [])];
-  }
-  leases(): LeaseInfo[] {
-    return this.#now.leases.list();
-  }
-  /** Iterates over all leases. It is safe to grant or revoke leases during the iteration. */
-  eachLease(): IteratorObject<LeaseInfo, undefined> {
-    return this.#now.leases.each();
+  /** Do not cache the result: a snapshot may replace the state. */
+  get leases(): Pick<LeaseTable, "size" | "list" | "each" | "keysOf"> {
+    return this.#now.leases;
   }
   /** All members that were not removed, sorted by id. */
   members(): Member[] {

@@ -148,7 +148,7 @@ export function contentsOf(state: StateMachine): Contents {
     compactedRevision: state.compactedRevision,
     appliedIndex: state.appliedIndex,
     keys: state.sizes().keys,
-    leases: state.leases().length,
+    leases: state.leases.size,
     members: state.members().map(({ name }) => name),
     users: state.auth.userNames().length,
     roles: state.auth.roleNames().length,

@@ -65,8 +65,8 @@ export function finalChecks(truth: Truth, hosts: readonly SimulatedHost[]): void
       () => `P14: ${host.name} is compacted at ${state.compactedRevision}, the model at ${model.compacted}`,
     );
     claim(
-      state.leases().length === model.leases.size,
-      () => `P15: ${host.name} has ${state.leases().length} leases, the model ${model.leases.size}`,
+      state.leases.size === model.leases.size,
+      () => `P15: ${host.name} has ${state.leases.size} leases, the model ${model.leases.size}`,
     );
   }
 }

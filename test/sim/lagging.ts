@@ -47,7 +47,7 @@ export function sameState(a: Member, b: Member): void {
   expect(a.state.revision).toBe(b.state.revision);
   expect(a.state.appliedIndex).toBe(b.state.appliedIndex);
   expect(a.state.range(everything)).toEqual(b.state.range(everything));
-  expect(a.state.leases()).toEqual(b.state.leases());
+  expect(a.state.leases.list()).toEqual(b.state.leases.list());
   expect(a.state.members()).toEqual(b.state.members());
 }
 

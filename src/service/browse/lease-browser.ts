@@ -67,7 +67,7 @@ export class LeaseBrowser {
   ): Promise<{ readonly rows: ListedLease[]; readonly next?: number }> {
     const rows: ListedLease[] = [];
     let position = -1;
-    for (const { id } of this.#member.state.eachLease()) {
+    for (const { id } of this.#member.state.leases.each()) {
       if (++position >= from && this.may(id, "read", call)) {
         if (rows.length === rowsMax) return { rows, next: position };
         const lease = this.get(id, 1, call);

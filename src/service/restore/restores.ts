@@ -33,7 +33,7 @@ export class Restores {
   /** Summarises the store's current leases and auth state, for comparison with a snapshot. */
   present(): { leases: number; users: number; roles: number; authEnabled: boolean } {
     const { state } = this.#member;
-    const leases = state.eachLease().reduce((count) => count + 1, 0);
+    const leases = state.leases.size;
     return {
       leases,
       users: state.auth.userNames().length,

@@ -131,7 +131,7 @@ export class LeaseService {
     });
     if (!request.keys) return answer;
     checkLease(this.#member, call, ID, "read");
-    const keys = state.keysOfLease(ID);
+    const keys = state.leases.keysOf(ID);
     if (keys.length <= sliceMax) {
       answer.keys = keys.sort().map(fromBinaryString);
       return answer;
@@ -150,7 +150,7 @@ export class LeaseService {
     const left = await this.#member.leaseTimeToLive(id);
     if (left === undefined || state.lease(id) === undefined) return undefined;
     if (keysMax > 0) checkLease(this.#member, call, id, "read");
-    const all = keysMax > 0 ? state.keysOfLease(id) : [];
+    const all = keysMax > 0 ? state.leases.keysOf(id) : [];
     let bytes = 0;
     const keys = all
       .slice(0, keysMax)
@@ -186,7 +186,7 @@ export class LeaseService {
     const found: bigint[] = [];
     const sorted = new SortedRuns(false);
     let run: Candidate[] = [];
-    for (const { id, grantedTtlSeconds } of state.eachLease()) {
+    for (const { id, grantedTtlSeconds } of state.leases.each()) {
       checkLease(this.#member, call, id, "read");
       const rank = leases.remainingMs(id) ?? grantedTtlSeconds * 1_000;
       run.push({ sequence: found.length, position: found.length, rank });

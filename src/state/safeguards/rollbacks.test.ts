@@ -59,7 +59,7 @@ test("a new key is deleted again, and a leased one returns to its lease or ends 
   apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 5n } });
   put(state, "k", "leased", 7n);
   end(state, BigInt(attempt(state, "free")));
-  expect([values(state), state.keysOfLease(7n)]).toEqual([["leased"], ["k"]]);
+  expect([values(state), state.leases.keysOf(7n)]).toEqual([["leased"], ["k"]]);
   const revision = BigInt(attempt(state, "free"));
   apply(state, { case: "leaseRevoke", value: { id: 7n } });
   end(state, revision);

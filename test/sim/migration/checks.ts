@@ -34,12 +34,12 @@ export function checkCopy(name: string, state: StateMachine, source: SimulatedSo
   same("hash", hashOf(state).hash, source.hash(state.compactedRevision));
   same(
     "leases",
-    new Map(state.leases().map(({ id, grantedTtlSeconds }) => [id, grantedTtlSeconds])),
+    new Map(state.leases.list().map(({ id, grantedTtlSeconds }) => [id, grantedTtlSeconds])),
     new Map(Array.from(model.leases, ([id, { granted }]) => [id, granted])),
   );
   for (const id of model.leases.keys()) {
     const attached = model.leased(id).map(({ key }) => key);
-    same(`keys of lease ${id}`, state.keysOfLease(id).toSorted(), attached);
+    same(`keys of lease ${id}`, state.leases.keysOf(id).toSorted(), attached);
   }
   same("authentication", state.auth.enabled, auth.enabled);
   same(
