@@ -11,16 +11,20 @@ const sources = [...new Glob("{src,test,web}/**/*.{ts,tsx}").scanSync(root)]
   .map((path) => ({ path, text: readFileSync(join(root, path), "utf8") }));
 const product = sources.filter(({ path }) => path.startsWith("src/") && !isTestFile(path));
 
-/** Import specifiers with the names they bring, types-only ones apart. */
+/** The static and dynamic imports of a file. */
 function imports(text: string): { from: string; typeOnly: boolean }[] {
   const statements = text.matchAll(/^(?:import|export)\s+(type\s+)?[^;]*?from\s+"([^"]+)";/gms);
-  return [...statements].map(([, typeOnly, from]) => ({ typeOnly: typeOnly !== undefined, from: from! }));
+  return [
+    ...Array.from(statements, ([, typeOnly, from]) => ({ typeOnly: typeOnly !== undefined, from: from! })),
+    ...Array.from(text.matchAll(/\bimport\(\s*"([^"]+)"/g), ([, from]) => ({ typeOnly: false, from: from! })),
+  ];
 }
 
 const textOf = new Map(sources.map(({ path, text }) => [path, text]));
 
 /** The source file that a relative import means. */
 function resolve(from: string, specifier: string): string | undefined {
+  if (!specifier.startsWith(".")) return undefined;
   const target = normalize(join(dirname(from), specifier));
   return [target, `${target}.ts`, `${target}.tsx`, join(target, "index.ts")].find((path) => textOf.has(path));
 }
@@ -113,9 +117,9 @@ test("folders import what the table in src/README.md lists, and never upwards", 
 });
 
 /** Why: files in a circle can only be read, tested and changed together. */
-test("no circle of imports has more than two files, those of types included", () => {
+test("there is no import cycle, not even through types or dynamic imports", () => {
   const importsOf = new Map(
-    product.map(({ path, text }) => [path, imports(text).flatMap(({ from }) => resolve(path, from) ?? [])]),
+    sources.map(({ path, text }) => [path, imports(text).flatMap(({ from }) => resolve(path, from) ?? [])]),
   );
   const reachableFrom = new Map(
     [...importsOf].map(([path, first]) => {
@@ -128,7 +132,7 @@ test("no circle of imports has more than two files, those of types included", ()
   const circles = [...reachableFrom].map(([path, reachable]) =>
     [...reachable].filter((file) => reachableFrom.get(file)?.has(path)).toSorted(),
   );
-  const found = circles.filter(({ length }) => length > 2).map((files) => files.join(", "));
+  const found = circles.filter(({ length }) => length > 0).map((files) => files.join(", "));
   expect([...new Set(found)]).toEqual([]);
 });
 
@@ -234,6 +238,16 @@ test("every source file is reached from an entry point or a test", () => {
 test("no file names a machine's path or a registry's host", () => {
   const hosts = /registry\.npmjs|proxy\.golang|\/work\/|\/root\//;
   expect(sources.filter(({ text }) => hosts.test(text)).map(({ path }) => path)).toEqual([]);
+});
+
+/** Why: the table of subjects is the way from a feature to its code. */
+test("every folder that src/README.md names exists", () => {
+  const named = Array.from(
+    readFileSync(join(root, "src/README.md"), "utf8").matchAll(/`((?:[\w-]+\/)+)`/g),
+    ([, folder]) => folder!,
+  );
+  expect(named.length).toBeGreaterThan(30);
+  expect(named.filter((folder) => !sources.some(({ path }) => path.startsWith(`src/${folder}`)))).toEqual([]);
 });
 
 /** Why: whoever follows a note to a file that was renamed finds nothing. */

@@ -2,7 +2,7 @@
 import { symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import { etcdTool } from "./etcd";
-import { asRoot, debianTools, runToEnd, type Tool, which } from "./install";
+import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
 import { apiServerTool } from "./kubernetes";
 import { releaseTools } from "./released";
 import { minioTool } from "./s3";
@@ -25,7 +25,16 @@ export function quickPath(): string {
   return folder;
 }
 
-const systemTools: readonly Tool[] = [etcdTool, minioTool, apiServerTool, ...releaseTools, ...debianTools];
+export const actionlintTool = condaTool("actionlint", "actionlint", "1.7.12");
+
+const systemTools: readonly Tool[] = [
+  etcdTool,
+  minioTool,
+  apiServerTool,
+  actionlintTool,
+  ...releaseTools,
+  ...debianTools,
+];
 
 function rootAccess(): string {
   if (asRoot().length === 0) return "This user is root.";

@@ -1,0 +1,24 @@
+import { expect, test } from "bun:test";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { scripts } from "../../package.json";
+import { repositoryDir } from "../../test/tools/install";
+import { actionlintTool } from "../../test/tools/requirements";
+
+const folder = join(repositoryDir, ".github/workflows");
+const workflows = readdirSync(folder).map((name) => join(folder, name));
+
+test("actionlint accepts the workflows", () => {
+  const { exitCode, stdout } = Bun.spawnSync([actionlintTool.ensure(), ...workflows], { cwd: repositoryDir });
+  expect({ exitCode, output: stdout.toString() }).toEqual({ exitCode: 0, output: "" });
+});
+
+test("the workflows call the checks, both test commands and the release scripts", () => {
+  const text = workflows.map((path) => readFileSync(path, "utf8")).join("\n");
+  const called = Array.from(
+    text.matchAll(/\bnpm (?:run (?:--silent )?|(?=test))([\w:]+)/g),
+    ([, name]) => name!,
+  );
+  expect(called.toSorted()).toEqual(["check", "release:files", "release:images", "test", "test:system"]);
+  expect(Object.keys(scripts)).toEqual(expect.arrayContaining(called));
+});
