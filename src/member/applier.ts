@@ -132,7 +132,7 @@ export class Applier {
         changes: undefined,
       });
     }
-    const restore = dueRestore(state.records, command);
+    const restore = dueRestore(state.namedRecords, command);
     if (restore === undefined) return this.#finish(work, state.apply(index, term, command));
     this.#long = work;
     // Leases cannot be renewed during the restore, so their expiry is suspended.

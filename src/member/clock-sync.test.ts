@@ -44,7 +44,7 @@ function started(size: number, skewsMs: readonly number[] = []) {
     revisionAt(timeMs: number) {
       const { state } = cluster.leader();
       const found = state.revisionAt(timeMs) ?? 1;
-      return uncertainRevisions(storedClockJumps(state.records), timeMs, found, state.revision) ?? found;
+      return uncertainRevisions(storedClockJumps(state.namedRecords), timeMs, found, state.revision) ?? found;
     },
   };
 }
@@ -68,7 +68,7 @@ test.each([
   }
   expect(pending()).toEqual([1, 1]);
   expect([...history.keys()].map(revisionAt)).toEqual([...history.values()]);
-  expect(storedClockJumps(cluster.leader().state.records)).toEqual([]);
+  expect(storedClockJumps(cluster.leader().state.namedRecords)).toEqual([]);
 });
 
 test("a member whose clock is wrong from its start leads with the cluster's time", () => {
@@ -93,7 +93,7 @@ test.each([
   clock.settle(cluster.leader().transferLeader(next!.id));
   write(put);
   cluster.until(() => next!.isLogTimeChecked, 1_000);
-  expect(storedClockJumps(next!.state.records)).toHaveLength(openJumps);
+  expect(storedClockJumps(next!.state.namedRecords)).toHaveLength(openJumps);
 });
 
 test("a write through a follower whose clock is slightly ahead gets the leader's time", () => {

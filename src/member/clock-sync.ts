@@ -251,12 +251,12 @@ export class ClockSync {
   /** Brings the replicated record up to date. A failed proposal is repeated by the next check. */
   #record(): void {
     const { member, logClock, propose } = this.#parts;
-    const { records, revision, featureLevel } = member.state;
-    const ifVersion = records.versionOf(clockJumpsKind, clockJumpsName);
+    const { namedRecords, revision, featureLevel } = member.state;
+    const ifVersion = namedRecords.versionOf(clockJumpsKind, clockJumpsName);
     const hasNews = this.#open !== undefined || this.#ended.length > 0;
     if (this.#proposing || (hasNews && featureLevel < recordsLevel)) return;
     if (ifVersion === 0 && !hasNews) return void (this.#recordedTerm = member.term);
-    const stored = storedClockJumps(records);
+    const stored = storedClockJumps(namedRecords);
     this.#ended = this.#ended.filter((jump) => !stored.some((other) => Bun.deepEquals(jump, other)));
     // An open jump of this member is replaced, or dropped if log time has proved right. The outcome of an earlier
     // leader's jump is unknown, so its period stays uncertain.
@@ -273,7 +273,10 @@ export class ClockSync {
     if (codec.encode(wanted) === codec.encode(stored)) return void (this.#recordedTerm = member.term);
     if (this.#open !== undefined) this.#opened.add(this.#open.jump.fromMs);
     const value = wanted.length > 0 ? wanted : undefined;
-    const change = records.changeOf(clockJumpsKind, clockJumpsName, value, { ifVersion, byMember: true });
+    const change = namedRecords.changeOf(clockJumpsKind, clockJumpsName, value, {
+      ifVersion,
+      byMember: true,
+    });
     this.#proposing = true;
     void propose({ case: "record", value: change }).then(() => (this.#proposing = false));
   }

@@ -48,7 +48,7 @@ export class Deadlines {
     const { state, clockSync, propose } = this.#parts;
     if (clockSync.confirmed !== this.#wasConfirmed) this.#dueAtMs.clear();
     this.#wasConfirmed = clockSync.confirmed;
-    if (state.records.version === 0) return;
+    if (state.namedRecords.version === 0) return;
     const due = [...this.#due()];
     if (due.length === 0 || !isLeader || !clockSync.isChecked || this.#proposing) return;
     this.#proposing = true;
@@ -57,7 +57,7 @@ export class Deadlines {
 
   *#due(): Generator<Command["operation"], void> {
     const { state, clock, logClock, clockSync } = this.#parts;
-    const { rollbacks, moments, records } = state;
+    const { rollbacks, moments, namedRecords } = state;
     const [atMs, logMs] = [clock.monotonicMs(), logClock.nowMs()];
     const known = this.#dueAtMs;
     this.#dueAtMs = new Map();
@@ -82,10 +82,10 @@ export class Deadlines {
     for (const { name, id, untilMs } of moments.list()) {
       if (!hasRunOut(`moment ${id} ${untilMs}`, untilMs - dateMs, () => graceMs) || untilMs > dateMs)
         continue;
-      const ifVersion = records.versionOf(momentKind, name);
+      const ifVersion = namedRecords.versionOf(momentKind, name);
       yield {
         case: "record",
-        value: records.changeOf(momentKind, name, undefined, { ifVersion, byMember: true }),
+        value: namedRecords.changeOf(momentKind, name, undefined, { ifVersion, byMember: true }),
       };
     }
   }

@@ -334,7 +334,7 @@ export class Member {
       slowApplies: this.#parts.applier.slowCount,
       logBytes: this.#core.opened.log.sizeBytes,
       logQueuedBytes: this.#core.opened.log.queuedBytes,
-      openReads: this.state.openReads,
+      openReads: this.state.store.pins.count,
     };
   }
 

@@ -18,7 +18,7 @@ export class RecordService {
 
   /** Lists the named records of one kind, sorted by name. Reads local state, so it needs no leader but may be stale. */
   local<Value>(kind: RecordKind<Value>): NamedRecord<Value>[] {
-    return this.#member.state.records.list(kind);
+    return this.#member.state.namedRecords.list(kind);
   }
 
   /** Like {@link local}, but linearizable. */
@@ -29,7 +29,7 @@ export class RecordService {
 
   async get<Value>(kind: RecordKind<Value>, name: string): Promise<NamedRecord<Value> | undefined> {
     await this.#member.linearizable();
-    return this.#member.state.records.get(kind, name);
+    return this.#member.state.namedRecords.get(kind, name);
   }
 
   /**

@@ -440,11 +440,6 @@ export class StateMachine {
     return this.#now.store.pins.hold(revision);
   }
 
-  /** Number of reads under way at a pinned revision. */
-  get openReads(): number {
-    return this.#now.store.pins.count;
-  }
-
   /** True if physical compaction has work left. */
   get compactionPending(): boolean {
     return this.#now.sweep.pending || this.#now.moments.hasLeftovers;
@@ -549,7 +544,7 @@ export class StateMachine {
     return this.#now.auth;
   }
   /** Do not cache the result: a snapshot may replace the state. */
-  get records(): RecordReader {
+  get namedRecords(): RecordReader {
     return this.#now.namedRecords;
   }
   /** Calls `listener` when named records may have changed. The returned function removes it. */

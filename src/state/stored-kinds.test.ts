@@ -264,16 +264,16 @@ test("an invalid named record is not proposed; from the log it is stored, never 
     declareRecords({ id: "dummy size", codec: jsonCodec(Type.Number()), ...kept, restore: "drop" }),
   );
   const first = StateMachine.open(emptyDatabase());
-  expect(() => first.records.changeOf(kind, "a", NaN, { byMember: true })).toThrow("Expected number");
+  expect(() => first.namedRecords.changeOf(kind, "a", NaN, { byMember: true })).toThrow("Expected number");
   const { result } = apply(first, { case: "record", value: { kind: kind.id, name: "a", value: '"3"' } });
   expect(result).toMatchObject({ kind: "record", version: 1 });
   first.flush();
   expect(() => imported(exported(first.database))).toThrow(BadSnapshot);
   const state = StateMachine.open(first.database);
-  expect(() => state.records.get(kind, "a")).toThrow(DamagedStateError);
-  const deletion = state.records.changeOf(kind, "a", undefined, { ifVersion: 1, byMember: true });
+  expect(() => state.namedRecords.get(kind, "a")).toThrow(DamagedStateError);
+  const deletion = state.namedRecords.changeOf(kind, "a", undefined, { ifVersion: 1, byMember: true });
   apply(state, { case: "record", value: deletion });
-  expect(state.records.list(kind)).toEqual([]);
+  expect(state.namedRecords.list(kind)).toEqual([]);
 });
 
 test("JSON keeps the fields of a newer release, in their order", () => {

@@ -33,7 +33,7 @@ async function preview(query: string): Promise<Record<string, unknown>> {
 test("a clock that is eight days ahead for a while deletes no moment and hides no write", async () => {
   await api.ok("PUT", "/moments/before", {});
   const readAt = (time: string) => api.send("GET", `/kv/during?time=${time}`);
-  const isRecorded = () => storedClockJumps(store.server.member.state.records).length > 0;
+  const isRecorded = () => storedClockJumps(store.server.member.state.namedRecords).length > 0;
   const now = Date.now;
   const clock = spyOn(Date, "now").mockImplementation(() => now() + 8 * dayMs);
   try {

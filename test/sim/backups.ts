@@ -98,7 +98,7 @@ export class SimulatedBackups {
     answerAsLeader(member, (ask) => scheduler.answer(ask));
     let version = 0;
     const follow = (): void => {
-      const stored = member.state.records.versionOf(backupScheduleKind, scheduleName);
+      const stored = member.state.namedRecords.versionOf(backupScheduleKind, scheduleName);
       if (stored !== version) scheduler.tick();
       version = stored;
     };
@@ -117,7 +117,7 @@ export class SimulatedBackups {
     const { simulation } = this;
     const host = simulation.referee.leader();
     const member = host?.member;
-    if (member !== undefined && storedSchedule(member.state.records) !== undefined) return;
+    if (member !== undefined && storedSchedule(member.state.namedRecords) !== undefined) return;
     simulation.clock.after(500, () => this.#setSchedule());
     if (member === undefined) return;
     const value = { schedule: this.#schedule, setAtMs: simulation.clock.wallMs() };
@@ -229,7 +229,7 @@ export class SimulatedBackups {
       const host = simulation.referee.leader();
       const member = host?.member;
       if (member === undefined) return false;
-      const [health] = healthByDestination(member.state.records, simulation.clock.wallMs());
+      const [health] = healthByDestination(member.state.namedRecords, simulation.clock.wallMs());
       if (health === undefined) return false;
       if (ask !== undefined && askedTerm !== member.term) {
         askedTerm = member.term;

@@ -370,7 +370,7 @@ export class SimulatedRestores {
   get areCleanedUp(): boolean {
     return this.#running().every(
       ({ disk, member }) =>
-        disk.list(stagedFolder).length + storedRestores(member!.state.records).length === 0,
+        disk.list(stagedFolder).length + storedRestores(member!.state.namedRecords).length === 0,
     );
   }
 }

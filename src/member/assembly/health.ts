@@ -50,7 +50,7 @@ export function assembleHealth(
       applied: state.appliedIndex,
       isLeader: core.view.isLeader,
       isDiskFull: member.isStuck,
-      hasPendingRestore: storedRestores(state.records).some(({ restore }) => restore.done === undefined),
+      hasPendingRestore: storedRestores(state.namedRecords).some(({ restore }) => restore.done === undefined),
     });
   }
 

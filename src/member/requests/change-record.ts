@@ -8,7 +8,7 @@ import type { ApplyResult } from "../../state/results";
 import type { Author } from "./envelopes";
 
 export interface RecordWriter {
-  readonly state: { readonly records: RecordReader };
+  readonly state: { readonly namedRecords: RecordReader };
   reachesLevel(level: number): Promise<boolean>;
   write<Kind extends ApplyResult["kind"]>(
     operation: Command["operation"],
@@ -31,7 +31,7 @@ export async function changeRecord<Value>(
   caller: Author["caller"],
   ifVersion: number | undefined,
 ): Promise<number> {
-  const change = member.state.records.changeOf(kind, name, value, {
+  const change = member.state.namedRecords.changeOf(kind, name, value, {
     ifVersion,
     byMember: caller.kind === "member",
   });

@@ -31,7 +31,7 @@ export class RestoreCleanup {
     while (!this.#member.stopping) {
       try {
         const files = this.#files.list();
-        if (files.length + storedRestores(this.#member.state.records).length === 0) break;
+        if (files.length + storedRestores(this.#member.state.namedRecords).length === 0) break;
         await this.#round(files);
       } catch {
         // A round fails while the cluster has no leader, and the next one tries again.
@@ -54,12 +54,12 @@ export class RestoreCleanup {
       for (const file of files.filter((one) => this.#isObsolete(one))) await this.#files.remove(file);
     }
     if (member.isLeader)
-      for (const stored of storedRestores(member.state.records)) await this.#advance(stored);
+      for (const stored of storedRestores(member.state.namedRecords)) await this.#advance(stored);
   }
 
   #isObsolete(file: string): boolean {
     const [id = "", ending] = file.split(".");
-    const restore = storedRestore(this.#member.state.records, id)?.restore;
+    const restore = storedRestore(this.#member.state.namedRecords, id)?.restore;
     return restore === undefined || (ending === "before" ? restore.confirmed : restore.released) === true;
   }
 

@@ -31,7 +31,7 @@ export class RestoreCoordinator {
 
   /** Lists the completed restores that this member's state still has a named record for, newest first. */
   list(): DoneRestore[] {
-    const all = storedRestores(this.#member.state.records).map(({ restore }) => restore);
+    const all = storedRestores(this.#member.state.namedRecords).map(({ restore }) => restore);
     return all.filter(isDone).sort((a, b) => b.done.index - a.done.index);
   }
 
@@ -76,7 +76,7 @@ export class RestoreCoordinator {
           .map(async (one) => ({ ...one, progress: await this.#progress.ask(one.ID, id, true) })),
       );
       if (job.canceled) throw refuse("canceled");
-      if (storedRestore(member.state.records, id) === undefined)
+      if (storedRestore(member.state.namedRecords, id) === undefined)
         throw new Error("the leader lost sight of this member");
       for (const { name, progress } of members) {
         if (progress?.problem !== undefined)
@@ -100,7 +100,7 @@ export class RestoreCoordinator {
       .write({ case: "restore", value: { $typeName: "keelson.RestoreStore", id } }, "nothing", { caller })
       .then(() => "", messageOf);
     while (!member.stopping) {
-      const restore = storedRestore(member.state.records, id)?.restore;
+      const restore = storedRestore(member.state.namedRecords, id)?.restore;
       if (isDone(restore)) return restore;
       if (restore === undefined) throw unchanged(failure);
       await deleteRestore(member, id, version).catch(() => member.pause(retryMs));
@@ -110,7 +110,7 @@ export class RestoreCoordinator {
 
   async #find(id: string): Promise<{ readonly restore: DoneRestore; readonly version: number }> {
     await this.#member.linearizable();
-    const { restore, version = 0 } = storedRestore(this.#member.state.records, id) ?? {};
+    const { restore, version = 0 } = storedRestore(this.#member.state.namedRecords, id) ?? {};
     if (!isDone(restore)) throw new StoreError(GrpcCode.notFound, "there is no such restore");
     return { restore, version };
   }

@@ -57,7 +57,7 @@ export class RestoreProgress {
   async #own({ id, stage }: Static<typeof QuestionShape>): Promise<Progress> {
     const member = this.#member;
     const files = this.#files;
-    const find = () => storedRestore(member.state.records, id)?.restore;
+    const find = () => storedRestore(member.state.namedRecords, id)?.restore;
     if (stage && find() === undefined) await member.linearizable();
     const restore = find();
     if (stage && restore !== undefined && this.#failed?.id !== id) {

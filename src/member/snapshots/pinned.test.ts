@@ -106,7 +106,7 @@ test("giving up and stopping end the work at once, and leave neither file nor pi
     "the member stops",
   );
   await until("the file is removed", () => !existsSync(target));
-  expect(state.openReads).toBe(0);
+  expect(state.store.pins.count).toBe(0);
 });
 
 test("no snapshot lacks what was applied: a commit without room refuses it, a failed one ends the process", async () => {

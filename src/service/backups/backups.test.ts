@@ -45,7 +45,7 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
   const member = {
     leader,
     revision,
-    state: { records: { get, versionOf: () => 0 }, onRecordChange() {} },
+    state: { namedRecords: { get, versionOf: () => 0 }, onRecordChange() {} },
     housekeeping: { checkpointBytes },
     calls: { answer() {}, call: async () => encodeJson([{ destination, error: archiveError }]) },
   };

@@ -95,7 +95,7 @@ export class Backups {
     return {
       schedule: this.#stored?.schedule,
       version: this.#version,
-      destinations: healthByDestination(member.state.records, member.logTimeMs()).map((health) => ({
+      destinations: healthByDestination(member.state.namedRecords, member.logTimeMs()).map((health) => ({
         ...health,
         ...activity.find(({ destination }) => destination === health.destination),
       })),
@@ -248,7 +248,7 @@ export class Backups {
       const isScheduled = this.#stored?.schedule?.to.includes(destination) === true;
       // If archiving fails, what the destination has is verified. The result says how far that reaches.
       if (isScheduled) await Promise.allSettled([askLeader(member, "archive")]);
-      const own = isScheduled ? storedProgress(member.state.records, destination)?.series : undefined;
+      const own = isScheduled ? storedProgress(member.state.namedRecords, destination)?.series : undefined;
       const path = join(previewFolderOf(member), `${hex16(member.randomId())}.verify`);
       try {
         const plan = await destinations.plan(destination, { series: series ?? own });
@@ -288,7 +288,7 @@ export class Backups {
       throw new BackupError("missing", `${problem}; ${error.message}`);
     });
     const wantsNewest = point.revision === undefined && point.timeMs === undefined;
-    const isOwn = plan.backup.series === storedProgress(member.state.records, destination)?.series;
+    const isOwn = plan.backup.series === storedProgress(member.state.namedRecords, destination)?.series;
     const end = endOf(plan);
     // The archive can lack the newest writes even if the leader reported no failure, so compare the revisions too. This
     // happens after a gap in the archive: a new backup is then needed, and the leader answers before that backup is
@@ -309,11 +309,11 @@ export class Backups {
   }
 
   get #stored(): StoredSchedule | undefined {
-    return storedSchedule(this.parts.member.state.records);
+    return storedSchedule(this.parts.member.state.namedRecords);
   }
 
   get #version(): number {
-    return this.parts.member.state.records.versionOf(backupScheduleKind, scheduleName);
+    return this.parts.member.state.namedRecords.versionOf(backupScheduleKind, scheduleName);
   }
 
   async #store(
@@ -333,7 +333,7 @@ export class Backups {
    */
   async #restart(destination: string, call: Pick<Call, "caller">): Promise<void> {
     const { member } = this.parts;
-    const record = member.state.records.get(backupProgressKind, destination);
+    const record = member.state.namedRecords.get(backupProgressKind, destination);
     const before = record?.value;
     if (before?.claims === undefined) return;
     const { series, beganAtIndex, claims, directories } = before;

@@ -60,7 +60,7 @@ export class Scheduler {
     const failed = (error: unknown) =>
       log.warn("cannot follow the backup schedule", { error: messageOf(error) });
     try {
-      const schedule = storedSchedule(member.state.records)?.schedule;
+      const schedule = storedSchedule(member.state.namedRecords)?.schedule;
       this.#holdLog(schedule !== undefined && schedule.logInterval !== "off");
       for (const [destination, { leader }] of this.#runners) {
         if (!leader.isCurrent() || !schedule?.to.includes(destination)) this.#runners.delete(destination);
@@ -128,7 +128,7 @@ export class Scheduler {
   #reportAlarms(): void {
     const { member, log } = this.parts;
     for (const { destination, series, overdue, unrestorable, problem, newest } of healthByDestination(
-      member.state.records,
+      member.state.namedRecords,
       member.logTimeMs(),
     )) {
       if (series === undefined || overdue === this.#overdue.has(destination)) continue;
@@ -178,10 +178,10 @@ export class Scheduler {
         if (member.activeAlarm() === "corrupt") throw refuse("corrupt");
         return pin();
       },
-      progress: () => storedProgress(state.records, destination),
+      progress: () => storedProgress(state.namedRecords, destination),
       async save(progress) {
         if (!leader.isCurrent()) throw refuse("leaderChanged");
-        const version = state.records.versionOf(backupProgressKind, destination);
+        const version = state.namedRecords.versionOf(backupProgressKind, destination);
         if (version === 0) await forgetOldDestination(member);
         await new RecordService(member).put(
           backupProgressKind,
@@ -204,7 +204,7 @@ export class Scheduler {
  * deletes the oldest unused record.
  */
 async function forgetOldDestination(member: Member): Promise<void> {
-  const { records } = member.state;
+  const records = member.state.namedRecords;
   if (records.count(backupProgressKind) < recordLimits.perKind) return;
   const used = storedSchedule(records)?.schedule?.to ?? [];
   const [oldest] = records

@@ -78,7 +78,7 @@ export class HistoryService {
     const { state } = this.#member;
     const revision = state.revisionAt(timeMs);
     const oldest = Math.max(1, state.compactedRevision);
-    const jumps = storedClockJumps(state.records);
+    const jumps = storedClockJumps(state.namedRecords);
     const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);
     if (uncertain === undefined) return revision;
     throw new StoreError(GrpcCode.failedPrecondition, `${uncertaintyText(uncertain)}; ask for a revision`);

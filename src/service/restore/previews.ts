@@ -260,7 +260,7 @@ export class Previews {
     const order = { ...wish, seenRevision: seenRevision ?? member.revision };
     if (
       order.deleteAdded &&
-      protectedIn(member.state.records, { ...boundsOf(order), single: false }).length > 0
+      protectedIn(member.state.namedRecords, { ...boundsOf(order), single: false }).length > 0
     ) {
       throw new StoreError(
         GrpcCode.failedPrecondition,

@@ -43,7 +43,7 @@ export class ProtectionService {
 
   /** The protected prefixes that a client must name in `keelson-confirm` to delete this range. */
   covering(key: Uint8Array, rangeEnd: Uint8Array): string[] {
-    return protectedIn(this.#member.state.records, keyRange(key, rangeEnd));
+    return protectedIn(this.#member.state.namedRecords, keyRange(key, rangeEnd));
   }
 
   async protect(prefix: Uint8Array, call: Call): Promise<void> {

@@ -195,7 +195,7 @@ export class ClusterStatus {
       };
     });
     const alarms = members.find((member) => member.id === self)?.status?.alarms ?? [];
-    const schedule = scheduledBackups(state.records, this.#member.logTimeMs());
+    const schedule = scheduledBackups(state.namedRecords, this.#member.logTimeMs());
     const backupOverdue = schedule?.overdue;
     const verdict = judge(
       {

@@ -26,7 +26,7 @@ test("a guard holds only for the version that was read, also after a deletion an
   expect([changes, state.revision]).toEqual([3, 1]);
   state.flush();
   const again = StateMachine.open(state.database);
-  expect(again.records.list(noteKind)).toEqual([{ name: "b\0é", value: "", version: 2 }]);
+  expect(again.namedRecords.list(noteKind)).toEqual([{ name: "b\0é", value: "", version: 2 }]);
   expect(again.featureLevel).toBe(recordsLevel);
   expect(change(again, "a", { value: "3" })).toBe(4);
   expect(change(again, "a", { ifVersion: 1n })).toBe("recordChanged");

@@ -140,7 +140,7 @@ test("a file with format 1 of the own bucket is read for ever", () => {
     back.appliedIndex,
     back.timeOf(3),
     back.newestKeptMs,
-    back.records.get(noteKind, "a")?.value,
+    back.namedRecords.get(noteKind, "a")?.value,
   ]).toEqual([9, 10_000, 15_000, "ü"]);
   expect(hashOf(back)).toEqual(hashOf(richState()));
 });

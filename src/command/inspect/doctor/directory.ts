@@ -133,7 +133,7 @@ async function examineState(
   const nameOf = (id: bigint): string => state.members().find(({ ID }) => ID === id)?.name || hex16(id);
   const knowsQuota = quotaBytes > 0 && (hasSettings || settingOrigins["quota-backend-bytes"] !== undefined);
   const compactedAtMs = compactedRevision < 0 ? undefined : state.timeOf(compactedRevision);
-  const schedule = scheduledBackups(state.records, nowMs);
+  const schedule = scheduledBackups(state.namedRecords, nowMs);
   const last = newest([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
   const voters = state.configuration().voters.length;
   return [
