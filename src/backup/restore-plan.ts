@@ -26,7 +26,7 @@ export interface RestorePlan {
   readonly skipped?: readonly string[];
 }
 
-/** A stretch of history without a gap. Every revision and moment in it can be restored. */
+/** A stretch of history without a gap. Every revision and point in time in it can be restored. */
 export interface Span {
   readonly series: string;
   readonly fromRevision: Revision;

@@ -28,7 +28,7 @@ export interface HashSource {
 
 const sliceRows = 1_000;
 /** Archiving waits this long for a hash. A slower one is recorded in a later segment. */
-const patienceMs = 100;
+const hashWaitMs = 100;
 /** After a hash, the next one waits this many times its CPU time. So hashing takes about 1 % of the event loop. */
 const pauseFactor = 100;
 
@@ -69,7 +69,7 @@ export class ArchiveHasher {
 
   /**
    * Starts hashing the current store, if it has changed and the pause after the last hash is over or `isUrgent` is set.
-   * Resolves when the hash is done, or has taken `patienceMs`.
+   * Resolves when the hash is done, or has taken `hashWaitMs`.
    */
   async update(isUrgent: boolean): Promise<void> {
     const { source } = this;
@@ -82,7 +82,7 @@ export class ArchiveHasher {
     let busyMs = 0;
     const done = hashState(source, revision, (durationMs) => {
       busyMs += durationMs;
-      if (source.monotonicMs() - startedAtMs >= patienceMs) slow.resolve();
+      if (source.monotonicMs() - startedAtMs >= hashWaitMs) slow.resolve();
     }).then((hash) => {
       this.#notBeforeMs = startedAtMs + pauseFactor * busyMs;
       if (hash !== undefined) this.unrecorded = this.#newest = hash;

@@ -86,22 +86,22 @@ export function signCertificate(
   const subject = sequence(der(derTag.set, name));
   const keyId = createHash("sha1").update(publicKey).digest();
   const signer = issuer.certificate === undefined ? { subject, keyId } : identityOf(issuer.certificate);
-  const isAuthority = uses.includes("authority");
+  const isCa = uses.includes("authority");
   const extensions = [
     extension(
       oid.basicConstraints,
-      isAuthority ? sequence(critical, der(derTag.integer, Buffer.of(pathLength))) : sequence(),
+      isCa ? sequence(critical, der(derTag.integer, Buffer.of(pathLength))) : sequence(),
       critical,
     ),
     // Key usage bits, from the left: keyCertSign (5) and cRLSign (6) for a CA, otherwise digitalSignature (0).
     extension(
       oid.keyUsage,
-      der(derTag.bitString, isAuthority ? Buffer.of(1, 0b0000_0110) : Buffer.of(7, 0b1000_0000)),
+      der(derTag.bitString, isCa ? Buffer.of(1, 0b0000_0110) : Buffer.of(7, 0b1000_0000)),
       critical,
     ),
     extension(oid.subjectKeyId, der(derTag.octetString, keyId)),
     ...(signer.keyId === undefined ? [] : [extension(oid.authorityKeyId, sequence(der(0x80, signer.keyId)))]),
-    ...(isAuthority
+    ...(isCa
       ? []
       : [
           extension(

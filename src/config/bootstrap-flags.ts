@@ -29,7 +29,7 @@ export class BootstrapProblems {
 
 type Refuse = (name: FlagName, problem: string) => never;
 
-type Beginning = Pick<
+type BootstrapSettings = Pick<
   ServerOptions,
   "initialAdvertisePeerUrls" | "initialCluster" | "joinEndpoints" | "joinAsLearner" | "discoverySrv"
 >;
@@ -44,7 +44,7 @@ export function readBootstrapFlags(
   listenPeer: readonly Endpoint[],
   refuse: Refuse,
   problems: BootstrapProblems,
-): Beginning {
+): BootstrapSettings {
   const advertised = problems.attempt(
     () => advertisedPeerUrls(settings, values, listenPeer, refuse),
     [defaultPeerUrl],

@@ -18,7 +18,7 @@ export interface ClientTlsFlags {
 
 /** A command's TLS settings, from its flags or else from ETCDCTL_* variables. Empty values count as not set. */
 export class ClientTlsSettings {
-  readonly #authority: Setting | undefined;
+  readonly #ca: Setting | undefined;
   readonly #certificate: Setting | undefined;
   readonly #key: Setting | undefined;
   readonly #insecureSkipVerify: boolean;
@@ -31,7 +31,7 @@ export class ClientTlsSettings {
         flags[name] === undefined ? [environment[variable], variable] : [flags[name], `--${name}`];
       return text ? { text, shownAs } : undefined;
     };
-    this.#authority = setting("cacert");
+    this.#ca = setting("cacert");
     this.#certificate = setting("cert");
     this.#key = setting("key");
     const variable = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY";
@@ -41,7 +41,7 @@ export class ClientTlsSettings {
 
   /** Whether endpoints without a scheme use TLS. As in etcdctl, they do if a CA, certificate or key file is given. */
   get prefersTls(): boolean {
-    return (this.#authority ?? this.#certificate ?? this.#key) !== undefined;
+    return (this.#ca ?? this.#certificate ?? this.#key) !== undefined;
   }
 
   /** The TLS settings for these URLs. If no URL uses TLS, the result is empty and the files are not checked. */
@@ -54,11 +54,11 @@ export class ClientTlsSettings {
    * expired certificate or a world-readable key.
    */
   checked(warn: (line: string) => void): ClientTls {
-    if (this.#authority !== undefined) readIn(this.#authority, readCertificates);
+    if (this.#ca !== undefined) readIn(this.#ca, readCertificates);
     if (this.#certificate !== undefined || this.#key !== undefined)
       checkPair(this.#certificate, this.#key, warn);
     return {
-      caFile: this.#authority?.text,
+      caFile: this.#ca?.text,
       certFile: this.#certificate?.text,
       keyFile: this.#key?.text,
       insecureSkipVerify: this.#insecureSkipVerify,

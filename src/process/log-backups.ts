@@ -142,7 +142,7 @@ let last: Promise<void> = Promise.resolve();
  * next rotation.
  */
 export function pruneLogBackups(log: string, rotation: LogRotation, wallMs: number): Promise<void> {
-  const tidy = async (): Promise<void> => {
+  const prune = async (): Promise<void> => {
     const folder = dirname(log);
     const { remove, compress: uncompressed } = sortBackups(
       backupsAmong(await files.list(folder), log),
@@ -152,6 +152,6 @@ export function pruneLogBackups(log: string, rotation: LogRotation, wallMs: numb
     for (const name of remove) await files.remove(join(folder, name));
     for (const name of uncompressed) await compress(join(folder, name));
   };
-  last = last.then(tidy).catch(() => {});
+  last = last.then(prune).catch(() => {});
   return last;
 }

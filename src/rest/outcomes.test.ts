@@ -5,7 +5,7 @@ import { InvariantError } from "../base/assert";
 import { refuse } from "../base/errors";
 import { CapturingLogger } from "../base/test-support";
 import { Jobs } from "../service/jobs";
-import { programError } from "../service/locks/queue";
+import { lockError } from "../service/locks/queue";
 import { RestApi } from "./rest";
 import type { ApiServices } from "../service/services";
 
@@ -86,7 +86,7 @@ describe("the outcome of a failed write", () => {
   });
 
   test("a caller whose lease ended while it waited is told so, and not of a fault of the server", async () => {
-    const lock = { lock: () => Promise.reject(programError("mutex: session is expired", "leaseNotFound")) };
+    const lock = { lock: () => Promise.reject(lockError("mutex: session is expired", "leaseNotFound")) };
     const expired = await ask({ lock, lease: granted }, "POST", "/locks/a", { lease: "5" });
     expect(expired).toMatchObject({ status: 404, document: { outcome: "not-applied" } });
   });

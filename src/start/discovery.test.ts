@@ -10,7 +10,7 @@ const addresses: Readonly<Record<string, string>> = {
 };
 const three = [1, 2, 3].map((n) => ({ name: `m${n}.example.com.`, port: 2380 }));
 
-function doorsTo(services: Readonly<Record<string, readonly ServiceRecord[]>>): DiscoveryIo {
+function dnsWith(services: Readonly<Record<string, readonly ServiceRecord[]>>): DiscoveryIo {
   const known = async <Value>(value: Value | undefined, name: string): Promise<Value> => {
     if (value === undefined) throw new Error(`ENOTFOUND ${name}`);
     return value;
@@ -36,7 +36,7 @@ describe("--discovery-srv", () => {
       ["http://m1.example.com:2380", 0],
       ["http://10.0.0.2:2380", 1],
     ] as const) {
-      const found = await discoverMembers({ ...wish, peerUrls: [peerUrl] }, doorsTo(plain));
+      const found = await discoverMembers({ ...wish, peerUrls: [peerUrl] }, dnsWith(plain));
       expect(found.find(({ name }) => name === "own")?.peerUrls).toEqual([
         `http://m${at + 1}.example.com:2380`,
       ]);
@@ -50,7 +50,7 @@ describe("--discovery-srv", () => {
     const logs = await Promise.all(
       ["m1", "m2", "m3"].map(async (name) => {
         const peerUrls = [`http://${name}.example.com:2380`];
-        const members = await discoverMembers({ ...wish, name, peerUrls }, doorsTo(plain));
+        const members = await discoverMembers({ ...wish, name, peerUrls }, dnsWith(plain));
         const { identity, first } = foundCluster(name, members, "token");
         return { cluster: identity.clusterId, first };
       }),
@@ -60,7 +60,7 @@ describe("--discovery-srv", () => {
   });
 
   test("asks for the service that --discovery-srv-name names", async () => {
-    const io = doorsTo({ "_etcd-server-blue._tcp.example.com": three });
+    const io = dnsWith({ "_etcd-server-blue._tcp.example.com": three });
     expect(await discoverMembers({ ...wish, serviceName: "blue" }, io)).toHaveLength(3);
     expect(await discoverMembers(wish, io).catch(String)).toContain(
       "error querying DNS SRV records for _etcd-server._tcp.example.com: ENOTFOUND",
@@ -69,7 +69,7 @@ describe("--discovery-srv", () => {
 
   test("finds members with TLS under the name that is for them", async () => {
     const secure = { ...wish, peerUrls: ["https://m1.example.com:2380"] };
-    const found = await discoverMembers(secure, doorsTo({ "_etcd-server-ssl._tcp.example.com": three }));
+    const found = await discoverMembers(secure, dnsWith({ "_etcd-server-ssl._tcp.example.com": three }));
     expect(found.map(({ peerUrls }) => peerUrls[0])).toEqual(
       three.map(({ name }) => `https://${name.slice(0, -1)}:2380`),
     );
@@ -77,7 +77,7 @@ describe("--discovery-srv", () => {
 
   test("takes a record whose host has no address yet for another member", async () => {
     const records = [...three.slice(0, 1), { name: "later.example.com.", port: 2380 }];
-    const found = await discoverMembers(wish, doorsTo({ "_etcd-server._tcp.example.com": records }));
+    const found = await discoverMembers(wish, dnsWith({ "_etcd-server._tcp.example.com": records }));
     expect(found.map(({ peerUrls }) => peerUrls[0])).toEqual([
       "http://m1.example.com:2380",
       "http://later.example.com:2380",
@@ -86,10 +86,10 @@ describe("--discovery-srv", () => {
 
   test("is refused without a record of this member, and without records for its scheme", async () => {
     const elsewhere = { ...wish, peerUrls: ["http://m1.example.com:2381"] };
-    expect(await discoverMembers(elsewhere, doorsTo(plain)).catch(String)).toContain(
+    expect(await discoverMembers(elsewhere, dnsWith(plain)).catch(String)).toContain(
       'cannot find local etcd member "own" in SRV records',
     );
-    const secure = doorsTo({ "_etcd-server-ssl._tcp.example.com": three });
+    const secure = dnsWith({ "_etcd-server-ssl._tcp.example.com": three });
     expect(await discoverMembers(wish, secure).catch(String)).toContain(
       "error querying DNS SRV records for _etcd-server._tcp.example.com",
     );

@@ -104,7 +104,7 @@ afterAll(async () => {
   await cluster.kill();
 });
 
-test("the activity has the requests of all doors and all members, with their stages", async () => {
+test("the activity has the requests of all APIs and all members, with their stages", async () => {
   const [, second, third] = cluster.members;
   await fetch(`${second!.clientUrl}/api/v1/kv/app/hot`);
   await (

@@ -125,7 +125,7 @@ export const apiProbes: readonly Probe[] = [
   },
   {
     number: 47,
-    title: "1.6 MiB is too large for the store, 2.2 MiB for the door",
+    title: "1.6 MiB is too large for the store, 2.2 MiB for the API",
     async run(probe) {
       const before = await probe.revision();
       const put = (mebibytes: number) =>

@@ -307,7 +307,7 @@ export class Generator {
       kind: "unary",
       method,
       request,
-      door: this.#chance(25) ? "gateway" : "grpc",
+      api: this.#chance(25) ? "gateway" : "grpc",
       camel: this.#chance(30),
     };
   }
@@ -419,7 +419,7 @@ export class Generator {
       key: keys[0] ?? nothing,
       value: new Uint8Array(length).fill(97),
     });
-    return { kind: "unary", method: KV.method.put, request, door: "grpc", camel: false };
+    return { kind: "unary", method: KV.method.put, request, api: "grpc", camel: false };
   }
 
   #broken(): Step {

@@ -305,7 +305,7 @@ class Run {
   async do(step: Step): Promise<[unknown, unknown]> {
     switch (step.kind) {
       case "unary":
-        return step.door === "grpc" ? this.#unary(step) : this.#gateway(step);
+        return step.api === "grpc" ? this.#unary(step) : this.#gateway(step);
       case "raw-grpc": {
         const { path, bytes, headers } = step;
         return this.#both(async (side) => {

@@ -20,7 +20,7 @@ function field(value: unknown, name: string): unknown {
   return typeof value === "object" && value !== null ? (value as Record<string, unknown>)[name] : undefined;
 }
 
-/** A field of an answer over either door; JSON leaves out what is zero and spells names as the proto does. */
+/** A field of an answer over either API; JSON leaves out what is zero and spells names as the proto does. */
 function answerField(answer: unknown, name: string): number {
   const body = field(answer, "message") ?? field(answer, "body");
   const jsonName = name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);

@@ -80,8 +80,8 @@ async function survey(firstSeed: number, seeds: number, requests: number): Promi
         mismatch.step.kind === "unary"
           ? mismatch.step.method.name
           : `${mismatch.step.kind} ${"what" in mismatch.step ? mismatch.step.what : ""}`;
-      const door = mismatch.step.kind === "unary" ? mismatch.step.door : "";
-      const kind = `${door} ${what} ${places.map((place) => place.split(":")[0]?.replaceAll(/\d+/g, "N")).join(" ")}`;
+      const api = mismatch.step.kind === "unary" ? mismatch.step.api : "";
+      const kind = `${api} ${what} ${places.map((place) => place.split(":")[0]?.replaceAll(/\d+/g, "N")).join(" ")}`;
       const known = kinds.get(kind);
       if (known === undefined) kinds.set(kind, { count: 1, first: describeMismatch(mismatch) });
       else known.count++;

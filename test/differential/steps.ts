@@ -1,14 +1,14 @@
 /** The language of the differential test: what is done to both servers, one step after the other. */
 import type { DescMessage, DescMethodUnary, MessageShape } from "@bufbuild/protobuf";
 
-type Door = "grpc" | "gateway";
+type Api = "grpc" | "gateway";
 
 /** A unary request. */
 interface UnaryStep {
   readonly kind: "unary";
   readonly method: DescMethodUnary<DescMessage, DescMessage>;
   readonly request: MessageShape<DescMessage>;
-  readonly door: Door;
+  readonly api: Api;
   /** Through the gateway: lowerCamel field names instead of the proto's. */
   readonly camel: boolean;
 }
@@ -97,6 +97,6 @@ function show(value: unknown): unknown {
 
 /** One line for people. */
 export function describeStep(step: Step): string {
-  if (step.kind === "unary") return `${step.door} ${step.method.name} ${JSON.stringify(show(step.request))}`;
+  if (step.kind === "unary") return `${step.api} ${step.method.name} ${JSON.stringify(show(step.request))}`;
   return JSON.stringify(show(step));
 }

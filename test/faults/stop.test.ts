@@ -50,7 +50,7 @@ test("SIGTERM under load ends the process within 10 s, loses nothing, and leaves
   await watch.ended();
   idle.close();
 
-  // Requests in flight were finished: those without an answer were sent after the doors closed.
+  // Requests in flight were finished: those without an answer were sent after the listeners closed.
   expect(load.unknown).toBeLessThanOrEqual(writers);
 
   server = await startKeelson({ dataDir: server.dataDir });

@@ -1,4 +1,4 @@
-/** Bad input at the doors of a leader with TLS and users: it refuses, writes nothing, and stays in office. */
+/** Bad input at the APIs of a leader with TLS and users: it refuses, writes nothing, and stays in office. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { refusals } from "../../src/base/errors";

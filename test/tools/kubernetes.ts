@@ -13,14 +13,14 @@ export function issueCertificate(
 ): void {
   const openssl = ensureDebianProgram("openssl");
   const path = join(pki, file);
-  const isAuthority = file === "ca";
+  const isCa = file === "ca";
   const all = [
-    `basicConstraints=critical,CA:${isAuthority}`,
-    `keyUsage=critical,digitalSignature,keyEncipherment${isAuthority ? ",keyCertSign" : ""}`,
+    `basicConstraints=critical,CA:${isCa}`,
+    `keyUsage=critical,digitalSignature,keyEncipherment${isCa ? ",keyCertSign" : ""}`,
     ...extensions,
   ];
   runToEnd([openssl, "genrsa", "-traditional", "-out", `${path}.key`, "2048"]);
-  const issuer = isAuthority ? "" : ` -CA ${pki}/ca.crt -CAkey ${pki}/ca.key`;
+  const issuer = isCa ? "" : ` -CA ${pki}/ca.crt -CAkey ${pki}/ca.key`;
   const request = `req -x509 -config /dev/null -days 365 -subj /CN=${name} -key ${path}.key -out ${path}.crt${issuer}`;
   runToEnd([openssl, ...request.split(" "), ...all.flatMap((one) => ["-addext", one])]);
 }

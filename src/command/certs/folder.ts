@@ -193,7 +193,7 @@ export class CertificateFolder {
           `${this.#path(`${name}.crt`)} was not made by this command; renew it where it was made`,
         );
       }
-      const request = { ...this.#authority(name), until, pathLength: pathLengthOf(certificate) ?? 0 };
+      const request = { ...this.#caRequest(name), until, pathLength: pathLengthOf(certificate) ?? 0 };
       const renewed = makeCertificate(request, undefined, key).certificate.trimEnd();
       return { old: firstCertificate.exec(certificate)![0], renewed };
     });
@@ -236,7 +236,7 @@ export class CertificateFolder {
     return join(this.#folder, ...names);
   }
 
-  #authority(name: CaName) {
+  #caRequest(name: CaName) {
     return { commonName: commonNameOf(name), uses: ["authority"], from: this.#from } as const;
   }
 
@@ -244,7 +244,7 @@ export class CertificateFolder {
     const until = this.#after(Math.max(days, caDays));
     // `ca` also signs the peer CA; see `#signing`.
     const pair = makeCertificate({
-      ...this.#authority(name),
+      ...this.#caRequest(name),
       until,
       pathLength: name === caName ? 1 : 0,
     });
@@ -264,7 +264,7 @@ export class CertificateFolder {
     if (!isPeer || peerCa === undefined) return { issuer: ca, until: this.#untilOf(ca, days), chain: "" };
     const until = this.#untilOf(peerCa, days);
     const canCrossSign = pathLengthOf(ca.certificate) !== 0 && isOwnCa(peerCaName, peerCa.certificate);
-    const request = { ...this.#authority(peerCaName), until };
+    const request = { ...this.#caRequest(peerCaName), until };
     const chain = canCrossSign ? signCertificate(request, createPublicKey(peerCa.key), ca) : "";
     return { issuer: peerCa, until, chain };
   }

@@ -76,7 +76,7 @@ async function write(session: Session, { clients, total, keyBytes, valueBytes, d
         prefix.length + keyBytes,
       );
       const sentMs = performance.now();
-      await writer.call("put", { key, value }, session.patient).then(
+      await writer.call("put", { key, value }, session.noDeadline).then(
         () => seconds.push((performance.now() - sentMs) / 1000),
         (error: unknown) => errors.set(errorText(error), (errors.get(errorText(error)) ?? 0) + 1),
       );
@@ -97,18 +97,19 @@ async function write(session: Session, { clients, total, keyBytes, valueBytes, d
 }
 
 async function cleanUp(session: Session): Promise<void> {
-  const { line, patient } = session;
+  const { line, noDeadline } = session;
   const client = await session.client();
-  const { revision } = (await client.call("deleteRange", prefixRange(line.text("prefix")), patient)).header!;
+  const { revision } = (await client.call("deleteRange", prefixRange(line.text("prefix")), noDeadline))
+    .header!;
   if (line.isOn("auto-compact")) {
     say(session, `Compacting with revision ${revision}`);
-    await client.call("compact", { revision, physical: true }, patient);
+    await client.call("compact", { revision, physical: true }, noDeadline);
     say(session, `Compacted with revision ${revision}`);
   }
   if (!line.isOn("auto-defrag")) return;
   for (const [at, name] of session.endpointNames.entries()) {
     say(session, `Defragmenting ${quote(name)}`);
-    await client.at(client.options.endpoints[at]!).call("defragment", {}, patient);
+    await client.at(client.options.endpoints[at]!).call("defragment", {}, noDeadline);
     say(session, `Defragmented ${quote(name)}`);
   }
 }

@@ -54,7 +54,7 @@ export async function timeToLive(session: Session): Promise<void> {
     keys: session.line.isOn("keys"),
   };
   const message = await session
-    .call("leaseTimeToLive", request, session.patient)
+    .call("leaseTimeToLive", request, session.noDeadline)
     .catch(failsWith(exit.connection));
   const { ID, TTL, grantedTTL, keys } = message;
   const attached = request.keys ? `, attached keys([${keys.map(textOf).join(" ")}])` : "";
@@ -81,7 +81,7 @@ export async function timeToLive(session: Session): Promise<void> {
 }
 
 export async function list(session: Session): Promise<void> {
-  const message = await session.call("leaseLeases", {}, session.patient).catch(failsWith(exit.connection));
+  const message = await session.call("leaseLeases", {}, session.noDeadline).catch(failsWith(exit.connection));
   const ids = message.leases.map(({ ID }) => ID);
   session.show({
     message,
@@ -98,7 +98,7 @@ export async function keepAlive(session: Session): Promise<void> {
   const id = leaseOf(session, "lease keep-alive command needs lease ID as argument");
   const client = await session.client();
   if (session.line.isOn("once")) {
-    const response = await renewLease(client, id, session.patient).catch(failsWith(exit.connection));
+    const response = await renewLease(client, id, session.noDeadline).catch(failsWith(exit.connection));
     if (response.TTL <= 0n) throw new Failure(exit.connection, refusals.leaseNotFound.text);
     return showLease(session, response);
   }

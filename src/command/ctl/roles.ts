@@ -36,7 +36,7 @@ function permissionLine({ key, rangeEnd }: Permission): string {
 }
 
 export async function showRole(session: Session, role: string): Promise<void> {
-  const message = await session.call("roleGet", { role }, session.patient);
+  const message = await session.call("roleGet", { role }, session.noDeadline);
   const { perm } = message;
   const permitted = (access: string) =>
     role === "root" && perm.length === 0
@@ -58,17 +58,17 @@ export const get = (session: Session) => showRole(session, roleOf(session));
 
 export async function add(session: Session): Promise<void> {
   const name = roleOf(session);
-  session.confirm(await session.call("roleAdd", { name }, session.patient), `Role ${name} created`);
+  session.confirm(await session.call("roleAdd", { name }, session.noDeadline), `Role ${name} created`);
 }
 
 export async function remove(session: Session): Promise<void> {
   const role = roleOf(session);
-  session.confirm(await session.call("roleDelete", { role }, session.patient), `Role ${role} deleted`);
+  session.confirm(await session.call("roleDelete", { role }, session.noDeadline), `Role ${role} deleted`);
 }
 
 export async function list(session: Session): Promise<void> {
   session.exactly(0, "role list command requires no arguments");
-  const message = await session.call("roleList", {}, session.patient);
+  const message = await session.call("roleList", {}, session.noDeadline);
   session.show({
     message,
     simple: () => message.roles,
@@ -86,7 +86,7 @@ export async function grant(session: Session): Promise<void> {
   if (permType < 0) throw badArguments(`invalid permission type: ${type}`);
   const perm = { permType, ...rangeOf(session, key, end) };
   session.confirm(
-    await session.call("roleGrantPermission", { name, perm }, session.patient),
+    await session.call("roleGrantPermission", { name, perm }, session.noDeadline),
     `Role ${name} updated`,
   );
 }
@@ -98,7 +98,7 @@ export async function revoke(session: Session): Promise<void> {
   const range = rangeOf(session, key, end);
   const what = range.rangeEnd.length === 0 ? `key ${key}` : `range ${rangeText(key, textOf(range.rangeEnd))}`;
   session.confirm(
-    await session.call("roleRevokePermission", { role, ...range }, session.patient),
+    await session.call("roleRevokePermission", { role, ...range }, session.noDeadline),
     `Permission of ${what} is revoked from role ${role}`,
   );
 }

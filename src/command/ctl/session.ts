@@ -55,7 +55,7 @@ export class Session extends Printer {
   }
 
   /** Call options in which `--command-timeout` limits only the time to reach a server. */
-  get patient(): CallOptions {
+  get noDeadline(): CallOptions {
     return { ...this.limited, waitsForAnswer: true };
   }
 

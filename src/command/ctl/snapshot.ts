@@ -58,7 +58,7 @@ export async function save(session: Session): Promise<void> {
     const opening = client.stream(
       "snapshot",
       {},
-      { ...session.patient, signal: AbortSignal.any([interrupted, late.signal]) },
+      { ...session.noDeadline, signal: AbortSignal.any([interrupted, late.signal]) },
     );
     if (isLimited)
       setTimeout(

@@ -116,7 +116,10 @@ export async function txn(session: Session): Promise<void> {
     success: await section("success requests (get, put, del):", operationOf),
     failure: await section("failure requests (get, put, del):", operationOf),
   };
-  const message = await session.call("txn", request, { ...session.patient, ...confirmation(session.line) });
+  const message = await session.call("txn", request, {
+    ...session.noDeadline,
+    ...confirmation(session.line),
+  });
   const views = message.responses.flatMap((response) => viewsOf(session, response));
   session.show({
     message,

@@ -34,17 +34,17 @@ async function newLogin(session: Session): Promise<{ name: string; password: str
 
 export async function add(session: Session): Promise<void> {
   const request = { ...(await newLogin(session)), options: { noPassword: session.line.isOn("no-password") } };
-  session.confirm(await session.call("userAdd", request, session.patient), `User ${request.name} created`);
+  session.confirm(await session.call("userAdd", request, session.noDeadline), `User ${request.name} created`);
 }
 
 export async function remove(session: Session): Promise<void> {
   const name = userOf(session);
-  session.confirm(await session.call("userDelete", { name }, session.patient), `User ${name} deleted`);
+  session.confirm(await session.call("userDelete", { name }, session.noDeadline), `User ${name} deleted`);
 }
 
 export async function get(session: Session): Promise<void> {
   const name = userOf(session);
-  const message = await session.call("userGet", { name }, session.patient);
+  const message = await session.call("userGet", { name }, session.noDeadline);
   if (!session.line.isOn("detail"))
     return session.show({ message, simple: () => [`User: ${name}`, ["Roles:", ...message.roles].join(" ")] });
   session.tell([`User: ${name}`], message);
@@ -56,7 +56,7 @@ export async function get(session: Session): Promise<void> {
 
 export async function list(session: Session): Promise<void> {
   session.exactly(0, "user list command requires no arguments");
-  const message = await session.call("userList", {}, session.patient);
+  const message = await session.call("userList", {}, session.noDeadline);
   session.show({ message, simple: () => message.users });
 }
 
@@ -64,7 +64,7 @@ export async function changePassword(session: Session): Promise<void> {
   const name = userOf(session);
   const password = await newPassword(session, name);
   session.confirm(
-    await session.call("userChangePassword", { name, password }, session.patient),
+    await session.call("userChangePassword", { name, password }, session.noDeadline),
     "Password updated",
   );
 }
@@ -75,7 +75,7 @@ export async function grant(session: Session): Promise<void> {
     "user grant command requires user name and role name as its argument",
   );
   session.confirm(
-    await session.call("userGrantRole", { user, role }, session.patient),
+    await session.call("userGrantRole", { user, role }, session.noDeadline),
     `Role ${role} is granted to user ${user}`,
   );
 }
@@ -86,7 +86,7 @@ export async function revoke(session: Session): Promise<void> {
     "user revoke-role requires user name and role name as its argument",
   );
   session.confirm(
-    await session.call("userRevokeRole", { name, role }, session.patient),
+    await session.call("userRevokeRole", { name, role }, session.noDeadline),
     `Role ${role} is revoked from user ${name}`,
   );
 }

@@ -26,7 +26,7 @@ export class DeadlineSpread {
    */
   place(atMs: number): number {
     const wanted = Math.floor((atMs - this.#originMs) / 1_000);
-    const second = this.#withRoom(wanted);
+    const second = this.#firstFreeSecond(wanted);
     const taken = this.#taken.get(second) ?? 0;
     this.#taken.set(second, taken + 1);
     if (taken + 1 >= perSecond) this.#onwards.set(second, second + 1);
@@ -34,7 +34,7 @@ export class DeadlineSpread {
     return Math.max(atMs, placeMs);
   }
 
-  #withRoom(from: number): number {
+  #firstFreeSecond(from: number): number {
     let second = from;
     for (let next = this.#onwards.get(second); next !== undefined; next = this.#onwards.get(second)) {
       second = next;

@@ -25,7 +25,7 @@ const compactShare = 0.8;
  * NOSPACE is disarmed when the database is below this fraction of the quota. The margin keeps the next write from
  * raising the alarm again.
  */
-const roomShare = 0.95;
+const disarmShare = 0.95;
 /** The pause between compactions is a tenth of the retention time, but at most this. */
 const pauseMsMax = 60_000;
 
@@ -85,8 +85,8 @@ export class QuotaHealer {
     this.#noteAlarms(isTight);
     if (leader === noMember) return;
     if (!isTight) this.#warned = false;
-    else if (!state.isRaised(AlarmType.CORRUPT)) this.#run("compact", () => this.#makeRoom());
-    if (this.#ofQuota.size > 0 && share < roomShare) this.#run("disarm", () => this.#disarm());
+    else if (!state.isRaised(AlarmType.CORRUPT)) this.#run("compact", () => this.#reclaimSpace());
+    if (this.#ofQuota.size > 0 && share < disarmShare) this.#run("disarm", () => this.#disarm());
   }
 
   #noteAlarms(isTight: boolean): void {
@@ -120,7 +120,7 @@ export class QuotaHealer {
       .finally(() => this.#busy.delete(step));
   }
 
-  async #makeRoom(): Promise<void> {
+  async #reclaimSpace(): Promise<void> {
     const { member, report } = this.#parts;
     const { state, housekeeping } = member;
     const { quotaBytes, quotaCompactionKeepMs: keepMs } = member.options;

@@ -103,17 +103,17 @@ export class Shortage {
 
   #decide(voters: readonly MemberId[]): void {
     const { self, isShort } = this.#parts;
-    const short = voters.filter((id) => !this.#hasRoom(id));
+    const short = voters.filter((id) => !this.#hasSpace(id));
     const reachable = voters.filter((id) => id === self || this.#isReachable(id));
-    const withRoom = reachable.filter((id) => !short.includes(id));
+    const withSpace = reachable.filter((id) => !short.includes(id));
     const refused = this.#refusedFor.length > 0;
-    const suffice = withRoom.length > voters.length / 2;
+    const suffice = withSpace.length > voters.length / 2;
     this.#refuseFor(suffice ? [] : short);
     if (refused || this.#refusedFor.length > 0) this.#broadcast();
     if (suffice && isShort()) void this.stepDown();
   }
 
-  #hasRoom(id: MemberId): boolean {
+  #hasSpace(id: MemberId): boolean {
     const { self, isShort, clock } = this.#parts;
     if (id === self) return !isShort();
     return clock.monotonicMs() - (this.#reportedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= reportValidMs;
@@ -137,6 +137,6 @@ export class Shortage {
   async stepDown(): Promise<void> {
     // If a leadership transfer is already in progress, let it finish. A new target would restart the transfer.
     if (this.#parts.raft.briefStatus().transferee !== noMember) return;
-    await this.#parts.leaderTransfer.stepDown((id) => this.#hasRoom(id));
+    await this.#parts.leaderTransfer.stepDown((id) => this.#hasSpace(id));
   }
 }

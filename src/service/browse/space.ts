@@ -93,18 +93,18 @@ export class SpaceService {
   }
 
   /**
-   * Like {@link survey}, but waits at most `patienceMs`. After that it returns the previous result, or
+   * Like {@link survey}, but waits at most `waitMs`. After that it returns the previous result, or
    * undefined.
    */
   async glance(
     prefix: string,
     compactAt: Revision | undefined,
-    patienceMs: number,
+    waitMs: number,
     call: Call,
   ): Promise<SpaceSurvey | undefined> {
     const remembered = this.#refreshed(prefix, compactAt, call);
     if (remembered.running !== undefined)
-      await Promise.race([remembered.running, this.#member.pause(patienceMs)]);
+      await Promise.race([remembered.running, this.#member.pause(waitMs)]);
     return remembered.done?.survey;
   }
 

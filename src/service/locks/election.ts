@@ -34,12 +34,12 @@ import {
   leaveQuietly,
   oldestRequest,
   placeKey,
-  programError,
+  lockError,
   putOp,
   queuePrefix,
   range,
   rangeOp,
-  runProgram,
+  runLockCall,
   sessionLease,
   waitForTurn,
 } from "./queue";
@@ -59,7 +59,7 @@ export class ElectionService {
   /** Enters the election, and waits until the caller has won. */
   campaign(request: CampaignRequest, call: Call): Promise<CampaignResponse> {
     const kv = this.#kv;
-    return runProgram(call, this.#watch, async (lifeline) => {
+    return runLockCall(call, this.#watch, async (lifeline) => {
       const lease = await sessionLease(kv, request.lease, call);
       const key = placeKey(request.name, lease);
       const entered = await guarded(
@@ -85,7 +85,7 @@ export class ElectionService {
         if (lifeline.ended !== undefined) await leaveQuietly(kv, place, call);
         throw error;
       }
-      if (own === undefined) throw programError("election: not leader");
+      if (own === undefined) throw lockError("election: not leader");
       return create(CampaignResponseSchema, {
         header: entered.header!,
         leader: { name: request.name, key, rev, lease },
@@ -95,7 +95,7 @@ export class ElectionService {
 
   /** Changes the leader's value. Fails if the caller is no longer the leader of the election. */
   proclaim(request: ProclaimRequest, call: Call): Promise<ProclaimResponse> {
-    return runProgram(call, this.#watch, async () => {
+    return runLockCall(call, this.#watch, async () => {
       const leader = present(request.leader);
       const lease = await sessionLease(this.#kv, leader.lease, call);
       const place = { key: leader.key, createRevision: leader.rev };
@@ -106,7 +106,7 @@ export class ElectionService {
 
   /** Gives up leadership. Does nothing if the caller has already lost it. */
   resign(request: ResignRequest, call: Call): Promise<ResignResponse> {
-    return runProgram(call, this.#watch, async () => {
+    return runLockCall(call, this.#watch, async () => {
       const leader = present(request.leader);
       const answer = await leave(this.#kv, { key: leader.key, createRevision: leader.rev }, call);
       return create(ResignResponseSchema, { header: answer.header! });
@@ -115,10 +115,10 @@ export class ElectionService {
 
   /** Returns the current leader's key and value. */
   leader(request: LeaderRequest, call: Call): Promise<LeaderResponse> {
-    return runProgram(call, this.#watch, async () => {
+    return runLockCall(call, this.#watch, async () => {
       const found = await range(this.#kv, oldestRequest(queuePrefix(request.name)), call);
       const kv = found.kvs[0];
-      if (kv === undefined) throw programError("election: no leader");
+      if (kv === undefined) throw lockError("election: no leader");
       return create(LeaderResponseSchema, { header: found.header!, kv });
     });
   }
@@ -127,7 +127,7 @@ export class ElectionService {
   async observe(stream: ObserveStream, call: Call): Promise<void> {
     for await (const request of stream.requests) {
       const prefix = queuePrefix(request.name);
-      await runProgram(call, this.#watch, async (lifeline) => {
+      await runLockCall(call, this.#watch, async (lifeline) => {
         for (;;) await this.#observeOne(stream, prefix, call, lifeline);
       });
     }
@@ -198,12 +198,12 @@ export class ElectionService {
 
   async #proclaim(place: Place, value: Uint8Array, lease: bigint, call: Call): Promise<TxnResponse> {
     const answer = await guarded(this.#kv, place, [putOp(place.key, value, lease)], [], call);
-    if (!answer.succeeded) throw programError("election: not leader");
+    if (!answer.succeeded) throw lockError("election: not leader");
     return answer;
   }
 }
 
 function present(leader: LeaderKey | undefined): LeaderKey {
-  if (leader === undefined) throw programError('"leader" field must be provided');
+  if (leader === undefined) throw lockError('"leader" field must be provided');
   return leader;
 }

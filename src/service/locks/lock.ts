@@ -15,11 +15,11 @@ import {
   leaveQuietly,
   oldestRequest,
   placeKey,
-  programError,
+  lockError,
   putOp,
   queuePrefix,
   rangeOp,
-  runProgram,
+  runLockCall,
   sessionLease,
   waitForTurn,
 } from "./queue";
@@ -50,7 +50,7 @@ export class LockService {
    */
   lock(request: LockRequest, call: Call, queued: () => void = () => {}): Promise<LockResponse> {
     const kv = this.#kv;
-    return runProgram(call, this.#watch, async (lifeline) => {
+    return runLockCall(call, this.#watch, async (lifeline) => {
       const lease = await sessionLease(kv, request.lease, call);
       const prefix = queuePrefix(request.name);
       const key = placeKey(request.name, lease);
@@ -86,14 +86,14 @@ export class LockService {
         if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
         throw error;
       }
-      if (own === undefined) throw programError("mutex: session is expired", "leaseNotFound");
+      if (own === undefined) throw lockError("mutex: session is expired", "leaseNotFound");
       return create(LockResponseSchema, { header: own.header!, key });
     });
   }
 
   /** Releases the lock by deleting its key. Succeeds too if the key no longer exists. */
   unlock(request: UnlockRequest, call: Call): Promise<UnlockResponse> {
-    return runProgram(call, this.#watch, async () => {
+    return runLockCall(call, this.#watch, async () => {
       const remove = create(DeleteRangeRequestSchema, { key: request.key });
       const answer = decodeAnswer(DeleteRangeResponseSchema, await this.#kv.deleteRange(remove, call));
       return create(UnlockResponseSchema, { header: answer.header! });

@@ -35,9 +35,9 @@ import { InternalWatch, Lifeline } from "./internal-watch";
 const sessionTtlSeconds = 60n;
 
 /**
- * Codes that `runProgram` does not convert to Unknown, because clients use them to decide whether to retry.
+ * Codes that `runLockCall` does not convert to Unknown, because clients use them to decide whether to retry.
  */
-const codesKept: ReadonlySet<GrpcCode> = new Set<GrpcCode>([
+const preservedCodes: ReadonlySet<GrpcCode> = new Set<GrpcCode>([
   GrpcCode.unavailable,
   GrpcCode.canceled,
   GrpcCode.deadlineExceeded,
@@ -47,24 +47,24 @@ const codesKept: ReadonlySet<GrpcCode> = new Set<GrpcCode>([
  * Creates an error of the lock or election service. As in etcd, its code is Unknown. `refusal` lets code in this
  * process recognize the underlying error.
  */
-export function programError(text: string, refusal?: RefusalName): StoreError {
+export function lockError(text: string, refusal?: RefusalName): StoreError {
   return new StoreError(GrpcCode.unknown, text, true, refusal);
 }
 
 /**
  * Runs a call of the lock or election service. As in etcd, errors of its inner KV and lease calls keep their
- * text but get the code Unknown, unless their code is in `codesKept`.
+ * text but get the code Unknown, unless their code is in `preservedCodes`.
  */
-export async function runProgram<Result>(
+export async function runLockCall<Result>(
   call: Call,
   watch: WatchBackend,
-  program: (lifeline: Lifeline) => Promise<Result>,
+  work: (lifeline: Lifeline) => Promise<Result>,
 ): Promise<Result> {
   const lifeline = new Lifeline(call, watch);
   try {
-    return await program(lifeline);
+    return await work(lifeline);
   } catch (error) {
-    if (error instanceof StoreError && !codesKept.has(error.code)) {
+    if (error instanceof StoreError && !preservedCodes.has(error.code)) {
       throw new StoreError(GrpcCode.unknown, error.message, error.definite, error.refusal);
     }
     throw error;

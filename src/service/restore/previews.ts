@@ -109,7 +109,7 @@ export class Previews {
   /** Starts a job that fetches a snapshot, checks all of it and compares it with the store. */
   open(label: string, fetch: Fetch, call: Call): Preview {
     const { member, jobs } = this.#parts;
-    this.#makeRoom();
+    this.#evictOldest();
     const id = hex16(member.randomId());
     const source = label.slice(0, sourceLengthMax).toWellFormed().replaceAll(/\p{C}/gu, "?");
     const begun = Promise.withResolvers<Held>();
@@ -172,14 +172,14 @@ export class Previews {
    */
   async #receive(pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, path: string): Promise<void> {
     await using file = await open(path, "wx", 0o600);
-    let roomBytes = 0;
+    let checkedBytes = 0;
     for await (const piece of pieces) {
-      if (roomBytes < piece.length) {
+      if (checkedBytes < piece.length) {
         await file.datasync();
-        roomBytes = Math.max(receivedStepBytes, piece.length);
-        refuseWithoutSpace(dirname(path), roomBytes + this.#parts.member.housekeeping.checkpointBytes);
+        checkedBytes = Math.max(receivedStepBytes, piece.length);
+        refuseWithoutSpace(dirname(path), checkedBytes + this.#parts.member.housekeeping.checkpointBytes);
       }
-      roomBytes -= piece.length;
+      checkedBytes -= piece.length;
       await file.appendFile(piece);
     }
   }
@@ -355,7 +355,7 @@ export class Previews {
     held.usedAtMs = this.#parts.member.monotonicMs();
   }
 
-  #makeRoom(): void {
+  #evictOldest(): void {
     if (this.#held.size < previewsMax) return;
     const unused = [...this.#held.values()]
       .filter(({ users }) => users === 0)

@@ -249,16 +249,16 @@ export class ClusterStatus {
 
   /**
    * Polls each peer whose status is older than a second, and waits up to `refreshWaitMs` for the responses. It does not
-   * wait for a peer whose last poll failed, or whose known status is at most `patienceMs` old.
+   * wait for a peer whose last poll failed, or whose known status is at most `ageMsMax` old.
    */
-  async refresh(patienceMs = askEveryMs): Promise<void> {
+  async refresh(ageMsMax = askEveryMs): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const ageMs = (id: MemberId): number => nowMs - (this.#heard.get(id)?.atMs ?? Number.NEGATIVE_INFINITY);
     const awaited = this.#others()
       .filter((id) => ageMs(id) > askEveryMs)
       .flatMap((id) => {
         const answered = this.#ask(id);
-        return ageMs(id) <= patienceMs || this.#silentSince.has(id) ? [] : [answered];
+        return ageMs(id) <= ageMsMax || this.#silentSince.has(id) ? [] : [answered];
       });
     if (awaited.length === 0) return;
     let cancel: () => void = () => {};

@@ -57,8 +57,8 @@ export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 export interface FilePart {
   readonly offset: number;
   readonly bytes: number;
-  /** Builds the pages. If the buffer `room` is large enough, it is reused to avoid an allocation. */
-  make(room?: Buffer): Buffer;
+  /** Builds the pages. If the buffer `scratch` is large enough, it is reused to avoid an allocation. */
+  make(scratch?: Buffer): Buffer;
 }
 
 /** A bucket whose entries are in memory, in any order. */
@@ -111,9 +111,11 @@ class Plan {
     const page = this.pages;
     const bytes = pages * pageBytes;
     this.pages += pages;
-    const make = (room?: Buffer): Buffer => {
+    const make = (scratch?: Buffer): Buffer => {
       const target =
-        room !== undefined && room.length >= bytes ? room.subarray(0, bytes).fill(0) : Buffer.alloc(bytes);
+        scratch !== undefined && scratch.length >= bytes
+          ? scratch.subarray(0, bytes).fill(0)
+          : Buffer.alloc(bytes);
       fill(target, page);
       return target;
     };

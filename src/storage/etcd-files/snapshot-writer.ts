@@ -7,7 +7,7 @@ import { type ExportFacts, type MemberEntries, planExport } from "./export";
 
 const digestBytes = 32;
 /** Size of the shared buffer in which each `FilePart` is built. Only parts with megabyte-sized values need more. */
-const roomBytes = 2 * 1024 ** 2;
+const scratchBytes = 2 * 1024 ** 2;
 /**
  * `writeFile` syncs each time it has written this many bytes. One large sync at the end would stall the syncs of the
  * Raft log for seconds.
@@ -29,7 +29,7 @@ export class SnapshotWriter {
    * not build them again.
    */
   #hashedParts = 0;
-  readonly #room = Buffer.allocUnsafeSlow(roomBytes);
+  readonly #scratch = Buffer.allocUnsafeSlow(scratchBytes);
   #digest: Uint8Array | undefined;
   #last: { readonly at: number; readonly bytes: Buffer } | undefined;
 
@@ -72,9 +72,9 @@ export class SnapshotWriter {
 
   #make(at: number): Buffer {
     if (this.#last?.at !== at) {
-      // Clear the cache first. All parts share `#room`, so even a failed `make` may overwrite the cached bytes.
+      // Clear the cache first. All parts share `#scratch`, so even a failed `make` may overwrite the cached bytes.
       this.#last = undefined;
-      this.#last = { at, bytes: this.#parts[at]!.make(this.#room) };
+      this.#last = { at, bytes: this.#parts[at]!.make(this.#scratch) };
       this.#step();
     }
     if (at === this.#hashedParts) {

@@ -21,7 +21,7 @@ export type CheckpointJob =
       readonly mode: "PASSIVE" | "RESTART";
       readonly busyTimeoutMs: number;
       /** Disk space that this checkpoint may use for `saveOldPages`, in addition to the pages already saved. */
-      readonly roomBytes: number;
+      readonly oldPageBytesMax: number;
     }
   /** Creates an image, a copy-on-write view of the database file. Must directly follow a complete checkpoint. */
   | { readonly kind: "hold"; readonly id: number; readonly after: CheckpointOutcome }
@@ -99,7 +99,7 @@ function open(): number {
 function checkpoint({
   mode,
   busyTimeoutMs,
-  roomBytes,
+  oldPageBytesMax,
 }: CheckpointJob & { kind: "checkpoint" }): CheckpointOutcome {
   if (database === undefined) throw new Error("nothing is open yet");
   const salt = saltOfWal();
@@ -112,7 +112,7 @@ function checkpoint({
       reader.run("BEGIN");
       reader.query("SELECT id FROM position").values();
     }
-    for (const image of images.values()) saveOldPages(image, roomBytes / images.size);
+    for (const image of images.values()) saveOldPages(image, oldPageBytesMax / images.size);
     const row = database.query<unknown, []>(`PRAGMA wal_checkpoint(${mode})`).values()[0] as number[];
     return { busy: row[0] !== 0, logPages: row[1]!, checkpointedPages: row[2]!, salt };
   } catch (error) {
@@ -194,11 +194,11 @@ function saltOfWal(): string {
  * Saves the image's pages to the scratch file before the next checkpoint overwrites or truncates them. If they do not
  * fit on disk, the image is invalidated. The checkpoint cannot wait for space: SQLite's WAL would grow without limit.
  */
-function saveOldPages(image: Image, roomBytes: number): void {
+function saveOldPages(image: Image, oldPageBytesMax: number): void {
   const { places, facts, source, aside } = image;
   if (places[0] !== 0) return;
   const pages = facts.bytes / pageBytes;
-  const countMax = image.count + Math.floor(roomBytes / pageBytes);
+  const countMax = image.count + Math.floor(oldPageBytesMax / pageBytes);
   const page = Buffer.alloc(pageBytes);
   const keep = (number: number): void => {
     if (number > pages || places[number] !== 0) return;

@@ -266,10 +266,15 @@ class WorkerJobs implements DatabaseJobs {
    */
   async #runCheckpoint(mode: "PASSIVE" | "RESTART"): Promise<CheckpointOutcome> {
     if (this.#broken !== undefined) throw this.#broken;
-    const roomBytes = this.#images.size === 0 ? 0 : this.#oldPageBytesMax();
+    const oldPageBytesMax = this.#images.size === 0 ? 0 : this.#oldPageBytesMax();
     try {
       await this.#open();
-      return await this.#worker.run({ kind: "checkpoint", mode, busyTimeoutMs: restartTimeoutMs, roomBytes });
+      return await this.#worker.run({
+        kind: "checkpoint",
+        mode,
+        busyTimeoutMs: restartTimeoutMs,
+        oldPageBytesMax,
+      });
     } catch (error) {
       if (!(error instanceof DatabaseFullError)) this.#broken = error;
       throw error;

@@ -285,10 +285,10 @@ export function readSegmentStart(body: Uint8Array): SegmentStart {
 
 /** The record at `offset`, or undefined when it is incomplete or does not match its checksum. */
 export function readRecord(bytes: Uint8Array, view: DataView, offset: number): LogRecord | undefined {
-  const room = bytes.length - offset;
-  if (room < recordHeaderBytes) return undefined;
+  const leftBytes = bytes.length - offset;
+  if (leftBytes < recordHeaderBytes) return undefined;
   const length = recordHeaderBytes + view.getUint32(offset + 4, true);
-  if (length > room) return undefined;
+  if (length > leftBytes) return undefined;
   if (Bun.hash.crc32(bytes.subarray(offset + 4, offset + length)) !== view.getUint32(offset, true)) {
     return undefined;
   }

@@ -275,7 +275,7 @@ export class SegmentedLog implements DurableLog {
     const pending = this.#pending!;
     const segment = this.#active;
     const { frame, chain } = this.#builder.finish(this.#fields(FrameType.batch, this.#end));
-    this.#makeRoom(segment, segment.used + frame.length + markerSpaceBytes);
+    this.#preallocate(segment, segment.used + frame.length + markerSpaceBytes);
     const startedAtMs = this.#observer.monotonicMs?.() ?? 0;
     segment.file.write(segment.used, frame);
     this.#observer.written?.((this.#observer.monotonicMs?.() ?? 0) - startedAtMs);
@@ -306,7 +306,7 @@ export class SegmentedLog implements DurableLog {
     this.#builder.clear();
   }
 
-  #makeRoom(segment: Segment, bytes: number): void {
+  #preallocate(segment: Segment, bytes: number): void {
     if (bytes <= segment.allocated) return;
     segment.file.allocate(bytes);
     segment.allocated = bytes;

@@ -18,7 +18,7 @@ export const smallAnswerBytesMax = 64 * 1024;
  */
 const bytesMaxDefault = Math.floor(unreadRangeBytesMax / 8);
 /** While unread bytes exceed the limit, a connection is closed if its response has been unread for this long. */
-const patienceMs = 10_000;
+const unreadMsMax = 10_000;
 
 interface Waiting {
   readonly bytes: number;
@@ -60,13 +60,13 @@ export class WaitingAnswers {
 
   /**
    * Whether the unread response bytes exceed `bytesMax`. First tries to get within the limit by closing connections
-   * whose response has been unread for `patienceMs`.
+   * whose response has been unread for `unreadMsMax`.
    */
   isFull(): boolean {
     if (this.#bytes <= this.bytesMax) return false;
     const nowMs = this.nowMs();
     for (const [socket, { sinceMs }] of this.#waiting) {
-      if (nowMs - sinceMs < patienceMs || this.#bytes <= this.bytesMax) break;
+      if (nowMs - sinceMs < unreadMsMax || this.#bytes <= this.bytesMax) break;
       this.#forget(socket);
       socket.destroy();
     }

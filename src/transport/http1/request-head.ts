@@ -82,7 +82,7 @@ export function readFields(text: string): HeaderBlock | undefined {
 }
 
 /** Whether this incomplete head can still become a request that `readHead` accepts. */
-function isBeginning(bytes: Buffer): boolean {
+function isValidPrefix(bytes: Buffer): boolean {
   if (bytes.length > headBytesMax) return false;
   const text = bytes.toString("latin1");
   const linesEnd = text.lastIndexOf("\r\n");
@@ -103,7 +103,7 @@ export function readHead(
   last: HeaderBlock | undefined,
 ): RequestHead | "incomplete" | "unusual" {
   const headEnd = bytes.indexOf("\r\n\r\n", 0, "latin1");
-  if (headEnd === -1) return isBeginning(bytes) ? "incomplete" : "unusual";
+  if (headEnd === -1) return isValidPrefix(bytes) ? "incomplete" : "unusual";
   if (headEnd > headBytesMax) return "unusual";
   const text = bytes.toString("latin1", 0, headEnd + 2);
   const lineEnd = text.indexOf("\r\n");

@@ -188,10 +188,10 @@ export class Panel {
         ? summaryLines(this.reading, screen)
         : hanging(screen.paint("red", "Not connected: "), stale, screen);
     const head = [...summary.slice(0, Math.max(1, height - 8)), "", this.#tabs(screen), ""];
-    const room = Math.max(2, height - head.length - 1);
+    const rowsMax = Math.max(2, height - head.length - 1);
     const lines = [
       ...head,
-      ...(this.#sheet === undefined ? this.#list(screen, room) : sheetLines(this.#sheet, screen)),
+      ...(this.#sheet === undefined ? this.#list(screen, rowsMax) : sheetLines(this.#sheet, screen)),
     ];
     return Array.from({ length: height }, (_, at) =>
       clipped(at === height - 1 ? this.#foot(screen) : (lines[at] ?? ""), screen.columns),
@@ -210,7 +210,7 @@ export class Panel {
     return tabs.join(isNarrow && columns >= 80 ? " " : "  ");
   }
 
-  #list(screen: Screen, room: number): string[] {
+  #list(screen: Screen, rowsMax: number): string[] {
     const view = views[this.view]!;
     const rows = this.#rows();
     if (rows.length === 0) return [`  ${this.#filter === "" ? view.empty : "Nothing matches the filter."}`];
@@ -218,8 +218,8 @@ export class Panel {
     const noted = view.fields.flatMap(({ head, noted: isNoted }, at) =>
       isNoted ? `${head.toLowerCase()} ${rows[selected]![at]!.text}` : [],
     );
-    const note = noted.length === 0 || room < 8 ? [] : ["", ...hanging("  ", noted.join(", "), screen)];
-    this.#pageRows = room - 1 - note.length;
+    const note = noted.length === 0 || rowsMax < 8 ? [] : ["", ...hanging("  ", noted.join(", "), screen)];
+    this.#pageRows = rowsMax - 1 - note.length;
     const first = Math.max(0, selected - this.#pageRows + 1);
     const columns = columnsOf(view).map((column, at) =>
       at === this.#sort?.at

@@ -107,7 +107,7 @@ export const keyHistory: Page = {
                   )}
                 </div>
               </QueryForm>
-              {!more && <Beginning request={request} oldest={versions.at(-1)!} />}
+              {!more && <HistoryStart request={request} oldest={versions.at(-1)!} />}
               {versions.length > 1 &&
                 one !== other &&
                 (hidden ? (
@@ -235,7 +235,13 @@ function Nothing({ keyBytes, paged }: { readonly keyBytes: Uint8Array; readonly 
 }
 
 /** Says why the list of revisions does not go back further. */
-function Beginning({ request, oldest }: { readonly request: PageRequest; readonly oldest: KeyValue }): Html {
+function HistoryStart({
+  request,
+  oldest,
+}: {
+  readonly request: PageRequest;
+  readonly oldest: KeyValue;
+}): Html {
   const { compactedRevision } = request.services.store;
   const cut =
     compactedRevision > 0 && (oldest.version !== 1n || Number(oldest.modRevision) <= compactedRevision);

@@ -215,8 +215,8 @@ async function secondsLeft(
     (found) => BigInt(found?.remainingSeconds ?? -1),
     () => undefined,
   );
-  const patience = new Promise<undefined>((resolve) => setTimeout(resolve, leaseWaitMs));
-  return Promise.race([asked, patience]);
+  const timeout = new Promise<undefined>((resolve) => setTimeout(resolve, leaseWaitMs));
+  return Promise.race([asked, timeout]);
 }
 
 function leaseWords({ lease }: KeyValue, left: bigint | undefined): string {

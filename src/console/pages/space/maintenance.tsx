@@ -21,7 +21,7 @@ import { revisionOfText } from "../keys/when";
 /**
  * How long a page waits for the scan of space usage before it renders. A slower scan's result is sent as a live update.
  */
-export const patienceMs = 30;
+export const waitMs = 30;
 const trail = [{ text: "Space", href: "/ui/space" }];
 /** Candidates for the form's default compaction point. The preview picks the first that would remove any history. */
 const suggestions = ["1 h ago", "5 min ago", "now"];
@@ -142,7 +142,7 @@ async function gain({ services: { space, store }, call }: PageRequest, revision:
         This was compacted meanwhile.
       </Live>
     );
-  const found = (await space.glance("", revision, patienceMs, call))?.compactable;
+  const found = (await space.glance("", revision, waitMs, call))?.compactable;
   return (
     <Live id="gain" as="div" still>
       {found === undefined ? (

@@ -15,7 +15,7 @@ import { plainLine } from "../../values/visible";
 import { bytesParameter, curl } from "../keys/commands";
 import { keyHref, parameter, queryBytes } from "../keys/list-url";
 import { Forecast, retentionOf, spaceHref } from "./forecast";
-import { Counting, patienceMs, Progress } from "./maintenance";
+import { Counting, waitMs, Progress } from "./maintenance";
 
 const figures = {
   total: ({ bytes, historyBytes }: Group) => bytes + historyBytes,
@@ -40,7 +40,7 @@ export const spacePage: Page = {
     } = request;
     const bytes = queryBytes(query, "prefix") ?? emptyBytes;
     const prefix = toBinaryString(bytes);
-    const survey = await space.glance(prefix, undefined, patienceMs, call);
+    const survey = await space.glance(prefix, undefined, waitMs, call);
     return {
       title: prefix === "" ? "Space" : `Space of ${plainLine(bytes, 80)}`,
       ...(prefix === "" ? {} : { trail: trailOf(prefix) }),

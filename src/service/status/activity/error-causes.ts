@@ -98,7 +98,7 @@ const byRefusal: Partial<Record<RefusalName, ErrorCause>> = {
 };
 
 /** A client that gives up sooner than this has too short a deadline. That says nothing about the member. */
-const patienceMsMin = 500;
+const timeoutMsMin = 500;
 
 /** `waitedMs` is how long the request was processed. Undefined if that depends on clients, as for a lock or a stream. */
 export function causeOfRpc(
@@ -110,7 +110,7 @@ export function causeOfRpc(
   if (known !== undefined) return known;
   if (waitedMs === undefined) return "other";
   if (code === GrpcCode.canceled || code === GrpcCode.deadlineExceeded)
-    return waitedMs >= patienceMsMin ? "timeout" : "other";
+    return waitedMs >= timeoutMsMin ? "timeout" : "other";
   return code === GrpcCode.internal || (code === GrpcCode.unknown && refusal === undefined)
     ? "internal"
     : "other";
