@@ -125,7 +125,9 @@ describe("the exposition", () => {
     expect(value("process_open_fds")).toBeGreaterThan(3);
     expect(value("process_max_fds")).toBeGreaterThan(value("process_open_fds"));
     expect(value("process_virtual_memory_bytes")).toBeGreaterThan(value("process_resident_memory_bytes"));
-    expect(Math.abs(value("process_start_time_seconds") - Date.now() / 1000)).toBeLessThan(600);
+    const ageSeconds = Date.now() / 1000 - value("process_start_time_seconds");
+    // A worker of the test runner can be as old as the whole run.
+    expect(ageSeconds).toBeWithin(-1, process.uptime() + 60);
   });
 });
 
