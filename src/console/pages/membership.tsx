@@ -318,6 +318,8 @@ const doAddMember: Action = {
       create(MemberAddRequestSchema, { peerURLs: [...urls], isLearner: learner }),
     );
     const id = hex16(member!.ID);
+    // A follower can get the leader's response before it has applied the change. Its next page would be "Not found".
+    await services.browser.confirm();
     // Redirect to the new member's page, which shows its start command. That command needs the member's name and client
     // URL. The cluster does not know them yet, so they are passed as query parameters.
     const settings = newMemberSettings(services.status.view(request.call), urls, name, clientUrl);
