@@ -38,11 +38,11 @@ test("the page on moving does what it says", async () => {
   run("moving: the target", "exec ");
   const etcd = await stage.own(startEtcd({ dataDir: data, port: port("2379") }));
   const keelson = await serving("12379");
-  const moving = run("moving while it runs", "exec ");
-  await moving.says("press Enter");
-  await moving.child.stdin.write("\n");
-  await moving.child.stdin.flush();
-  expect(await moving.output()).toContain(String(expected.hashkv.hash));
+  const migration = run("moving while it runs", "exec ");
+  await migration.says("press Enter");
+  await migration.child.stdin.write("\n");
+  await migration.child.stdin.flush();
+  expect(await migration.output()).toContain(String(expected.hashkv.hash));
 
   await put(keelson, "before the snapshot");
   // Only this block needs etcdutl, which makes the directory for etcd.

@@ -22,7 +22,7 @@ async function expectWrites(client: GrpcClient, prefix: string, writers: ReturnT
   expect(Object.fromEntries(found)).toEqual(writers.acknowledged);
 }
 
-test("an etcd with writers moves to three members without a lost write, and back", async () => {
+test("an etcd with writers migrates to three members without a lost write, and back", async () => {
   await using stage = new Stage();
   const [etcd, cluster, newEtcd] = await Promise.all([
     stage.own(startEtcd({ dataDir: etcdFixture("3.6.16/auth").data })),
@@ -37,8 +37,8 @@ test("an etcd with writers moves to three members without a lost write, and back
   ).toMatch(/--from: .*authentication failed.*--user/);
 
   const writers = startWriters(source, "there/");
-  const moving = stage.migrate("--from", etcd.url, "--to", cluster.endpoints, ...flags);
-  await moving.says("following");
+  const migration = stage.migrate("--from", etcd.url, "--to", cluster.endpoints, ...flags);
+  await migration.says("following");
   expect(await put(target, "early").catch(String)).toContain("after the cut-over");
   expect(await stage.client(cluster.endpoints).call("moveIn", {}).catch(String)).toContain(
     "user name is empty",
@@ -52,8 +52,8 @@ test("an etcd with writers moves to three members without a lost write, and back
   await source.call("userChangePassword", { name: "alice", password: "changed" });
   await leader.start();
   await writers.more(100);
-  moving.child.kill("SIGUSR2");
-  expect(await moving.result()).toMatchObject({
+  migration.child.kill("SIGUSR2");
+  expect(await migration.result()).toMatchObject({
     comparedBy: "hashkv",
     leases: 3,
     users: 2,
@@ -85,7 +85,7 @@ test("an etcd with writers moves to three members without a lost write, and back
   expect(await put(alice, "/aaa").catch(String)).toContain("permission denied");
 });
 
-test("an interrupted move goes on across a compaction; the old etcd then catches up with the same revisions", async () => {
+test("an interrupted migration goes on across a compaction; the old etcd then catches up with the same revisions", async () => {
   await using stage = new Stage();
   const [etcd, keelson] = await Promise.all([
     stage.own(startEtcd({ dataDir: etcdFixture("3.6.16/bumped").data })),
@@ -160,7 +160,7 @@ test("what goes wrong is one line, leaves the source as it was, and a second run
   expect(await stage.migrate("--from", etcd.url, "--to", keelson.url).refusal()).toContain("alarm disarm");
 });
 
-test("leases outlast their TTL at a target until the move ends, also when its source is lost", async () => {
+test("leases outlast their TTL at a target until the migration ends, also when its source is lost", async () => {
   await using stage = new Stage();
   const [etcd, keelson, other] = await Promise.all([
     stage.own(startEtcd()),
@@ -170,20 +170,20 @@ test("leases outlast their TTL at a target until the move ends, also when its so
   const [source, target] = [stage.client(etcd.url), stage.client(keelson.url)];
   const sides = ["--from", etcd.url, "--to", keelson.url];
   for (const key of ["a", "b"]) await put(source, key, "x".repeat(1_000_000));
-  const small = join(scratchDir("moving"), "small");
+  const small = join(scratchDir("migration"), "small");
   stage.adopt(SmallDisk.mount(small, 1), (disk) => disk.unmount());
   expect(await stage.migrate(...sides, "--work-dir", small).refusal()).toContain(`${small} has no room`);
 
   // The second move follows the first one's target.
-  const moving = stage.migrate(...sides);
-  await moving.says("following");
+  const migration = stage.migrate(...sides);
+  await migration.says("following");
   await stage.migrate("--from", keelson.url, "--to", other.url).says("following");
   await source.call("leaseGrant", { ID: 1n, TTL: 3n });
   await put(source, "held", "v", 1n);
   const last = stage.client(other.url);
   const holds = async (client: GrpcClient) => (await client.call("range", { key: bytes("held") })).count > 0n;
   await until("the key arrives", () => holds(last));
-  moving.child.kill("SIGKILL");
+  migration.child.kill("SIGKILL");
   await etcd.kill();
   await Bun.sleep(4_000);
   expect([await holds(target), await holds(last)]).toEqual([true, true]);
