@@ -1,5 +1,6 @@
 /** Turns settings into the complete options of a member, and checks them against each other. */
 import { isIP } from "node:net";
+import { hostname } from "node:os";
 import { quotaBytesDefault } from "../base/limits";
 import { readBackupSettings } from "./backup-settings";
 import { BootstrapProblems, readBootstrapFlags, readJoinLogin, readJoinTls } from "./bootstrap-flags";
@@ -16,6 +17,7 @@ import {
   isBootstrapFlag,
   logStreams,
 } from "./flags";
+import { withManagedDefaults } from "./managed-flags";
 import type { Endpoint, ServerOptions } from "./server-options";
 import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings } from "./settings";
 import { readTls } from "./tls-settings";
@@ -63,8 +65,9 @@ export function buildOptions(
   given: Settings,
   warnings: string[],
   environment: Readonly<Record<string, string | undefined>>,
+  hostName = hostname(),
 ): ServerOptions {
-  const settings = withoutAbsent(given);
+  const { settings, managed } = withManagedDefaults(withoutAbsent(given), hostName);
   const problems = new BootstrapProblems();
   for (const [name, setting] of settings.byFlag) {
     const look = (): string[] => missingFeature(name, setting);
@@ -114,7 +117,8 @@ export function buildOptions(
     warnings.push(`${shown("unsafe-no-fsync")}: the log is not synced; acknowledged writes can be lost`);
   }
 
-  const dataDirectory = values["data-dir"] || `${values.name}.keelson`;
+  // A name that comes from the host name is not used here: the member must find its data after --peers is added.
+  const dataDirectory = values["data-dir"] || `${given.byFlag.get("name")?.text || "default"}.keelson`;
   const tls = readTls([...listenClient, ...listenHttp], listenMetrics, listenPeer, {
     values,
     dataDirectory,
@@ -152,6 +156,7 @@ export function buildOptions(
     peerLocalAddress: featureGates.memberLocalAddress
       ? memberAddress(beginning.initialAdvertisePeerUrls, warnings)
       : undefined,
+    managed,
     ...beginning,
     joinTls,
     joinLogin: readJoinLogin(values, environment, refuse),

@@ -10,6 +10,7 @@ import { cipherSuites } from "./cipher-suites";
 import { parseEndpoints, type UrlUse } from "./endpoint";
 import { BadValue, boolean, custom, duration, type FlagType, integer, list, oneOf, text } from "./flag-types";
 import { logRotation } from "./log-rotation";
+import { peerItems } from "./peer-sources";
 import type { AutoCompaction, Endpoint, InitialMember, LogLevel } from "./server-options";
 
 export const flagGroups = {
@@ -267,6 +268,12 @@ const bcryptCost = custom<number>("number", (value) => {
   return cost >= 4 && cost <= 31 ? cost : 10;
 });
 
+const clusterSize = custom(
+  "number",
+  (value) => (value === "" ? undefined : integer({ min: 1, max: 9 }).parse(value)),
+  true,
+);
+
 const durationFromZero = duration(0);
 const url = "http://localhost";
 const noDiscovery =
@@ -442,6 +449,26 @@ const flags = {
     "how often hashes of compactions are compared, with feature gate CompactHashCheck",
   ),
 
+  peers: clustering(
+    peerItems,
+    "",
+    "turns on managed mode; where the members are: URLs, host[:port], dns:NAME[:PORT] or srv:NAME",
+  ),
+  "cluster-size": clustering(
+    clusterSize,
+    "",
+    "with --peers: number of members when the cluster forms or becomes managed; by default, the number listed",
+  ),
+  "cluster-secret-file": clustering(
+    text,
+    "",
+    "with --peers: file with a secret of at least 32 characters with which members authenticate each other",
+  ),
+  "force-new-cluster-on": clustering(
+    text,
+    "",
+    "with --peers, after a lost majority: the member with this name continues as the only member; takes effect once",
+  ),
   "initial-advertise-peer-urls": clustering(
     endpoints("advertise-peer", false),
     undefined,

@@ -55,6 +55,7 @@ test("without anything said, a member serves etcd's ports with etcd's defaults f
     initialAdvertisePeerUrls: ["http://localhost:2380"],
     initialCluster: [{ name: "default", peerUrls: ["http://localhost:2380"] }],
     discoverySrv: undefined,
+    managed: undefined,
     clientTls: undefined,
     peerTls: undefined,
     peerLocalAddress: undefined,

@@ -98,6 +98,22 @@ interface DiscoverySrv {
   readonly name: string;
 }
 
+/** One item of --peers: a member's address, a DNS name with the addresses of all members, or an SRV name. */
+export type PeerSource = { readonly scheme: "http" | "https"; readonly host: string } & (
+  { readonly kind: "host" | "dns"; readonly port: number } | { readonly kind: "srv" }
+);
+
+export interface ManagedOptions {
+  readonly peers: readonly PeerSource[];
+  /** Used only when the cluster forms or becomes managed. Afterwards the size is replicated. */
+  readonly clusterSize: number;
+  readonly secretFile: string | undefined;
+  readonly hostName: string;
+  /** Whether the advertised URLs in the options are provisional, because their host is looked up at the start. */
+  readonly findsPeerUrls: boolean;
+  readonly findsClientUrls: boolean;
+}
+
 /** Settings for the rotation of log files. A full file is renamed, and a new one is begun. */
 export interface LogRotation {
   readonly maxSizeBytes: number;
@@ -158,6 +174,8 @@ export interface ServerOptions {
   /** The source address for connections to other members. If undefined, the system picks one. */
   readonly peerLocalAddress: string | undefined;
 
+  /** Undefined without --peers. */
+  readonly managed: ManagedOptions | undefined;
   readonly initialCluster: readonly InitialMember[];
   /** When set, {@link initialCluster} holds only this member, and the others are found through DNS. */
   readonly discoverySrv: DiscoverySrv | undefined;

@@ -1,0 +1,153 @@
+/**
+ * Reads the flags of managed mode. All members have the same command line, so the settings that differ between them
+ * are derived from the host name and `--peers`.
+ */
+import { isIP } from "node:net";
+import { firstLabel, urlOf } from "../base/host-url";
+import { isLoopbackHost } from "../base/loopback";
+import { type FlagName, flagOf, type FlagValues } from "./flags";
+import { defaultPeerPort, type PeerItem } from "./peer-sources";
+import { type Endpoint, isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";
+import { BadUsage, parseSetting, type Settings } from "./settings";
+
+const needPeers = ["cluster-size", "cluster-secret-file", "force-new-cluster-on"] as const;
+const firstStartFlags = ["initial-cluster", "initial-cluster-state", "join", "discovery-srv"] as const;
+
+/** Typed access to settings that have not been combined yet. */
+class Given {
+  constructor(private readonly settings: Settings) {}
+
+  has(name: FlagName): boolean {
+    return (this.settings.byFlag.get(name)?.text ?? "") !== "";
+  }
+
+  value<Name extends FlagName>(name: Name): FlagValues[Name] {
+    const setting = this.settings.byFlag.get(name) ?? { text: flagOf(name).fallback ?? "", shownAs: name };
+    return parseSetting(name, setting) as FlagValues[Name];
+  }
+
+  refuse(name: FlagName, problem: string): never {
+    throw new BadUsage(`${this.settings.byFlag.get(name)?.shownAs ?? `--${name}`}: ${problem}`);
+  }
+}
+
+/** Adds the derived settings. Without `--peers`, returns the settings unchanged. */
+export function withManagedDefaults(
+  settings: Settings,
+  hostName: string,
+): { readonly settings: Settings; readonly managed: ManagedOptions | undefined } {
+  const given = new Given(settings);
+  if (!given.has("peers")) {
+    for (const name of needPeers) if (given.has(name)) given.refuse(name, "requires --peers (managed mode)");
+    return { settings, managed: undefined };
+  }
+  refuseConflicts(given);
+  const name = given.has("name") ? given.value("name") : (firstLabel(hostName) ?? hostName);
+  const clusterSize = clusterSizeOf(given);
+  const peers = sourcesOf(given, clusterSize);
+  const byFlag = new Map(settings.byFlag);
+  const derive = (flag: FlagName, text: string, shownAs: string): void => {
+    if (!given.has(flag)) byFlag.set(flag, { text, shownAs });
+  };
+  const own = peers.find(({ kind, host }) => kind === "host" && firstLabel(host) === name.toLowerCase());
+  derive("name", name, "host name");
+  derive("listen-peer-urls", defaultListenUrl(peers, own), "--peers");
+  if (given.has("force-new-cluster-on") && given.value("force-new-cluster-on") === name)
+    byFlag.set("force-new-cluster", { text: "true", shownAs: "--force-new-cluster-on" });
+
+  const derived = new Given({ ...settings, byFlag });
+  const [listenPeer, listenClient] = [derived.value("listen-peer-urls"), derived.value("listen-client-urls")];
+  if (listenPeer.some(({ port }) => !port))
+    given.refuse(
+      "listen-peer-urls",
+      "managed mode requires a fixed TCP port, at which the peers find this member",
+    );
+  const findsPeerUrls =
+    !given.has("initial-advertise-peer-urls") &&
+    (!given.has("listen-peer-urls") || listenPeer.some(isUnspecified));
+  const findsClientUrls = !given.has("advertise-client-urls") && listenClient.some(isUnspecified);
+  const host = own?.host ?? (peers.every(isLoopbackSource) ? listenPeer[0]!.host : hostName);
+  const from = own === undefined ? "host name" : "--peers";
+  if (findsPeerUrls) derive("initial-advertise-peer-urls", advertisedAt(host, listenPeer).join(), from);
+  if (findsClientUrls) derive("advertise-client-urls", advertisedAt(host, listenClient).join(), from);
+  const secretFile = given.value("cluster-secret-file") || undefined;
+  return {
+    settings: { ...settings, byFlag },
+    managed: { peers, clusterSize, secretFile, hostName, findsPeerUrls, findsClientUrls },
+  };
+}
+
+/** The URLs of listeners, with `host` in place of a wildcard address. Other machines cannot use the rest. */
+export function advertisedAt(host: string, listeners: readonly Endpoint[]): string[] {
+  const wildcards = listeners.filter(isUnspecified);
+  if (wildcards.length === 0) return listeners.map(({ url }) => url);
+  return [...new Set(wildcards.map(({ scheme, port }) => urlOf(scheme, host, port!)))];
+}
+
+export function isLoopbackSource({ host }: PeerSource): boolean {
+  return isLoopbackHost(host);
+}
+
+function refuseConflicts(given: Given): void {
+  for (const name of firstStartFlags) {
+    if (!given.has(name)) continue;
+    given.refuse(
+      name,
+      "cannot be used with --peers; remove it, because managed members form and join automatically",
+    );
+  }
+  if (given.value("force-new-cluster")) {
+    given.refuse(
+      "force-new-cluster",
+      "with --peers, all members share one command line, and each would start its own cluster; " +
+        "use --force-new-cluster-on=NAME with the name of the member whose data to keep",
+    );
+  }
+  if (given.value("max-learners") === 0)
+    given.refuse("max-learners", "must be at least 1 with --peers, because members join as learners");
+}
+
+function clusterSizeOf(given: Given): number {
+  const size = given.value("cluster-size");
+  if (size !== undefined) return size;
+  const items = given.value("peers");
+  if (items.some(({ kind }) => kind === "dns" || kind === "srv"))
+    given.refuse(
+      "cluster-size",
+      "is required with dns: or srv: in --peers, because a DNS answer can be incomplete",
+    );
+  // The name may stand for several machines, each of which would form a cluster of one.
+  if (isSingleName(items))
+    given.refuse("cluster-size", "is required if --peers is a single name; use 1 for a single member");
+  return new Set(items.map((item) => `${item.host} ${"port" in item ? item.port : ""}`)).size;
+}
+
+function isSingleName([first, ...others]: readonly PeerItem[]): boolean {
+  return others.length === 0 && isIP(first!.host) === 0 && !isLoopbackHost(first!.host);
+}
+
+function sourcesOf(given: Given, clusterSize: number): PeerSource[] {
+  const items = given.value("peers");
+  const hasTls = given.has("peer-cert-file") || given.value("peer-auto-tls");
+  const scheme = hasTls ? "https" : "http";
+  return items.map((item): PeerSource => {
+    if (item.kind === "srv") return { ...item, scheme };
+    if (item.kind !== "url") {
+      const isGroup = item.kind === "dns" || (clusterSize > 1 && isSingleName(items));
+      return { ...item, kind: isGroup ? "dns" : "host", scheme };
+    }
+    if (item.scheme === "https" && !hasTls) {
+      const url = urlOf(item.scheme, item.host, item.port);
+      given.refuse("peers", `${url} requires peer TLS; set --peer-cert-file and --peer-key-file`);
+    }
+    return { ...item, kind: "host" };
+  });
+}
+
+function defaultListenUrl(peers: readonly PeerSource[], own: PeerSource | undefined): string {
+  const candidates = own === undefined ? peers : [own];
+  const ports = new Set(candidates.map((source) => ("port" in source ? source.port : defaultPeerPort)));
+  const port = ports.size === 1 ? [...ports][0]! : defaultPeerPort;
+  const { scheme, host } = candidates[0]!;
+  return urlOf(scheme, peers.every(isLoopbackSource) ? host : "0.0.0.0", port);
+}
