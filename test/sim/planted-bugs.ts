@@ -510,7 +510,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "restore-timeout-called-refusal",
     what: "a coordinator whose entry has timed out reports that the store was not replaced",
-    seed: 159,
+    seed: 228,
     needs: restoresOften,
     patches: [
       {
@@ -562,7 +562,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "leases-frozen-after-restore",
     what: "the leader does not expire leases again after a restore",
-    seed: 23,
+    seed: 159,
     needs: (options) => restoresOften(options) && grantsLeases(options),
     patches: [
       {
