@@ -242,6 +242,20 @@ find("a[data-back]")?.addEventListener("click", (event) => {
   history.back();
 });
 
+/* Forms that htmx submits (`<Form inPlace>`) */
+
+onRequestOf("form", "htmx:before:request", ({ ctx }) => ctx.target.replaceChildren());
+onRequestOf("form", "htmx:finally:request", ({ ctx }) => {
+  if (ctx.hx?.redirect) return;
+  if (ctx.hx?.retarget) return find("[aria-invalid=true]", ctx.sourceElement)?.focus();
+  const outcome = find(".form-outcome", ctx.sourceElement);
+  // The connection failed, or the response came from a proxy. The request may have been applied.
+  if (outcome.hasChildNodes()) return;
+  const textContent =
+    "No response from the member. Check whether the change was applied before you repeat it.";
+  outcome.append(Object.assign(document.createElement("p"), { className: "problem", textContent }));
+});
+
 /* Menu */
 
 find(".menu-button")?.addEventListener("click", (event) => {

@@ -18,6 +18,24 @@ const bodyBytesMaxDefault = 512 * 1024;
 /** The size limit for forms that need no login. */
 const openBodyBytesMax = 64 * 1024;
 
+/** Tells htmx to update the page's content. Morphing preserves the focus and the scroll position. */
+const updateMain = {
+  "hx-retarget": "#main",
+  "hx-reselect": "#main",
+  "hx-reswap": "outerMorph ignoreTitle:true",
+};
+
+/** Whether htmx has submitted a form (`<Form inPlace>`). */
+function isInPlaceSubmission({ node }: Visit): boolean {
+  return /^form(?:#|$)/.test(node.header("hx-source") ?? "");
+}
+
+/** htmx would follow an ordinary redirect in the background. This one makes the browser open the page. */
+function htmxRedirect(to: string, cookie?: string): Answer {
+  const { location: _location, ...headers } = redirect(to, cookie).headers ?? {};
+  return { status: 200, headers: { ...headers, "hx-redirect": to }, body: "" };
+}
+
 export class ActionRunner {
   /** Limits how many large forms are in memory, from their first byte until their action has ended. */
   readonly #largeForms = new Gate(2, 32);
@@ -74,8 +92,12 @@ export class ActionRunner {
 
   #finish(visit: Visit, request: PageRequest, action: Action, outcome: Outcome): Answer {
     const { renderer, options } = this;
-    if (outcome.kind === "page")
-      return renderer.document(visit, request, outcome.content, { section: action.section });
+    const isInPlace = isInPlaceSubmission(visit);
+    if (outcome.kind === "page") {
+      const answer = renderer.document(visit, request, outcome.content, { section: action.section });
+      return isInPlace ? { ...answer, headers: { ...answer.headers, ...updateMain } } : answer;
+    }
+    const open = isInPlace ? htmxRedirect : redirect;
     const to = localTarget(outcome.to);
     const { signIn, notice, command } = outcome;
     const session = signIn === undefined ? visit.session : this.sessions.ofUser(request.origin, signIn);
@@ -89,9 +111,9 @@ export class ActionRunner {
       renderer.clicks.forget(visit.session.id);
       renderer.clicks.keep(session.id, request.clicks);
     }
-    if (notice === undefined) return redirect(to, cookie);
+    if (notice === undefined) return open(to, cookie);
     const id = renderer.notices.keep(notice, signIn ?? request.call.caller.user, options.wallMs());
     const [path, query = ""] = to.split("?");
-    return redirect(`${path}?${query === "" ? "" : `${query}&`}done=${id}`, cookie);
+    return open(`${path}?${query === "" ? "" : `${query}&`}done=${id}`, cookie);
   }
 }

@@ -28,16 +28,18 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
     status: problem.status,
     body: (
       <>
-        <NoticeBox tone={problem.status >= 500 ? "bad" : "warn"} title={problem.message} role="alert">
-          {posted && (
-            <p>
-              {problem.definite
-                ? "Nothing was changed."
-                : "It is not known whether the change happened: look at its effect before you repeat it."}
-            </p>
-          )}
-          <p>{problem.details.fix ?? fixesHere[problem.kind] ?? fix}</p>
-        </NoticeBox>
+        <div id="problem">
+          <NoticeBox tone={problem.status >= 500 ? "bad" : "warn"} title={problem.message} role="alert">
+            {posted && (
+              <p>
+                {problem.definite
+                  ? "Nothing was changed."
+                  : "It is not known whether the change happened: look at its effect before you repeat it."}
+              </p>
+            )}
+            <p>{problem.details.fix ?? fixesHere[problem.kind] ?? fix}</p>
+          </NoticeBox>
+        </div>
         {lacksToken && (
           <Commands
             title="On the member's machine: make a token, and restart with one more flag"

@@ -58,3 +58,13 @@ export function reloadUntil(shown: Locator): Promise<void> {
   };
   return until(`${String(shown)} is shown`, isShown, timeoutMs);
 }
+
+/** Submits a form that htmx sends, and waits until it shows why it was refused. No page may be loaded. */
+export async function clickRefused(button: Locator): Promise<void> {
+  const page = button.page();
+  await settled(page);
+  await page.evaluate(`void (window.submitted = new Promise((resolve) =>
+    document.addEventListener("htmx:finally:request", ({ detail }) => detail.ctx.sourceElement.matches("form") && resolve())))`);
+  await button.click();
+  if (!(await page.evaluate("window.submitted?.then(() => true)"))) throw new Error("a page was loaded");
+}

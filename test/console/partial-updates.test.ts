@@ -5,7 +5,7 @@ import { RestHarness } from "../rest/harness";
 import { GrpcClient } from "../tools/grpc-client";
 import { enableUsers } from "../tools/users";
 import { accessFindings, TestBrowser } from "./browser";
-import { says, visit } from "./navigation";
+import { clickRefused, clickThrough, says, visit } from "./navigation";
 
 let server: RestHarness;
 let browser: TestBrowser;
@@ -125,6 +125,41 @@ test.each(failures)(
     expect(await page.innerText("#palette-list")).toMatch(
       /^Locks\s+g c\s+Keys with [^]*values with “locks”\s+Search$/,
     );
+  },
+);
+
+const protectButton = () => page.getByRole("button", { name: "Protect prefix" });
+
+test("a form shows an invalid field in place, and opens the next page once it is valid", async () => {
+  await open("/protected");
+  await page.fill("#prefix", "x".repeat(70_000));
+  await clickRefused(protectButton());
+  expect(await page.innerText("#prefix-problem")).toContain("too long");
+  expect(await page.evaluate<string>("document.activeElement.id")).toBe("prefix");
+  expect(page.url()).toBe(`${server.url}/ui/protected`);
+  await page.fill("#prefix", "in-place/");
+  await clickThrough(protectButton());
+  await says(page, "[role=status]", "in-place/ is protected");
+});
+
+test("a refused form shows the reason, and keeps what was typed", async () => {
+  await open("/protected");
+  await page.fill("#prefix", "typed/");
+  await page.evaluate(`document.querySelector("form[hx-post] [name=form-token]").value = "stale"`);
+  await clickRefused(protectButton());
+  expect(await page.innerText(".form-outcome")).toContain("Nothing was changed.");
+  expect(await page.inputValue("#prefix")).toBe("typed/");
+  expect(await accessFindings(page)).toEqual([]);
+});
+
+test.each(failures)(
+  "a form without a response says that its outcome is unknown (%s)",
+  async (_name, fail) => {
+    await open("/protected");
+    await page.fill("#prefix", "unknown/");
+    await failing("/ui/protected/add", fail, () => clickRefused(protectButton()));
+    expect(await page.innerText(".form-outcome")).toContain("Check whether the change was applied");
+    expect(await page.inputValue("#prefix")).toBe("unknown/");
   },
 );
 

@@ -5,11 +5,24 @@
 import type { Child, Html } from "../html";
 import type { PageRequest } from "../page";
 
+/** By default htmx shows the problem of an error page. For a form with invalid fields, the server overrides this. */
+function inPlaceAttributes(url: string): Record<string, string> {
+  return {
+    "hx-post": url,
+    "hx-sync": "drop",
+    "hx-config": "timeout:60s",
+    "hx-select": "#problem",
+    "hx-target": "find .form-outcome",
+    "hx-swap": "innerHTML ignoreTitle:true",
+  };
+}
+
 /** A POST form. It includes the session's CSRF token. `action` is a path below /ui. */
 export function Form({
   request,
   action,
   upload,
+  inPlace,
   id,
   class: more,
   children,
@@ -18,6 +31,8 @@ export function Form({
   readonly action: string;
   /** Whether the form uploads files. */
   readonly upload?: boolean;
+  /** Whether htmx submits the form and shows errors in it. The action must redirect, or return this same page. */
+  readonly inPlace?: boolean;
   readonly id?: string;
   readonly class?: string;
   readonly children?: Child;
@@ -29,9 +44,11 @@ export function Form({
       enctype={upload === true ? "multipart/form-data" : undefined}
       id={id}
       class={more === undefined ? "form" : `form ${more}`}
+      {...(inPlace === true && inPlaceAttributes(`/ui${action}`))}
     >
       <input type="hidden" name="form-token" value={request.formToken} />
       {children}
+      {inPlace === true && <div class="form-outcome" role="alert" />}
     </form>
   );
 }

@@ -83,7 +83,7 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
           )}
         </div>
         <Section title="Protect a prefix">
-          <Form request={request} action="/protected/add">
+          <Form request={request} action="/protected/add" inPlace>
             <Field
               label="Prefix"
               for="prefix"

@@ -111,7 +111,7 @@ function listContent(request: PageRequest, { form, problems } = noSlips): PageCo
           title="New role"
           lead="A role permits reading or writing keys. Users may do what one of their roles permits."
         >
-          <Form request={request} action="/roles" id="new-role" class="inline fields">
+          <Form request={request} action="/roles" inPlace id="new-role" class="inline fields">
             <NewName form={form} problems={problems} />
             <Button kind="primary" icon="plus">
               Add role
@@ -178,7 +178,7 @@ function roleContent(
           title="New permission"
           lead="It applies at once, and replaces one for exactly the same keys."
         >
-          <Form request={request} action="/role/grant" id="grant" class="inline fields">
+          <Form request={request} action="/role/grant" inPlace id="grant" class="inline fields">
             <Hidden fields={{ name }} />
             <Field label="Access" for="access">
               <Select id="access" name="access" value={form?.text("access")} options={accesses} />

@@ -133,7 +133,7 @@ function addContent(request: PageRequest, { form, problems } = noSlips): PageCon
     trail,
     body: (
       <>
-        <Form request={request} action="/users/add" id="new-user" class="narrow">
+        <Form request={request} action="/users/add" inPlace id="new-user" class="narrow">
           <NewName form={form} problems={problems} autofocus />
           <NewPassword problems={problems} />
           <Checkbox name="certificate" checked={form?.text("certificate") !== undefined}>
@@ -214,7 +214,7 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
               />
               {options.length > 0 && (
                 <div>
-                  <Form request={request} action="/user/grant" id="grant" class="inline fields">
+                  <Form request={request} action="/user/grant" inPlace id="grant" class="inline fields">
                     <Hidden fields={{ name }} />
                     <Field label="Another role" for="role" problem={problems["role"]}>
                       <Select
@@ -245,7 +245,7 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
           >
             {user.hasPassword && (
               <>
-                <Form request={request} action="/user/password">
+                <Form request={request} action="/user/password" inPlace>
                   <Hidden fields={{ name }} />
                   <NewPassword label="New password" problems={problems} />
                   <Button>Change password</Button>

@@ -57,7 +57,7 @@ function formOf(
     status: bad === undefined ? 200 : 422,
     body: (
       <>
-        <Form request={request} action="/backups/schedule" id="schedule">
+        <Form request={request} action="/backups/schedule" inPlace id="schedule">
           <input type="hidden" name="version" value={version} />
           {field("when", "When", "Cron in UTC, such as “30 2 * * *”, or a duration such as “6h”.")}
           {field(

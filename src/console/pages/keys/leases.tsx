@@ -299,7 +299,7 @@ function grantContent(request: PageRequest, ttl = "600", problem?: string): Page
     status: problem === undefined ? 200 : 422,
     body: (
       <>
-        <Form request={request} action="/leases/new" class="narrow">
+        <Form request={request} action="/leases/new" inPlace class="narrow">
           <Field
             label="TTL in seconds"
             for="ttl"

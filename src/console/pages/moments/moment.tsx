@@ -82,7 +82,7 @@ async function content(request: PageRequest, moment: MomentInfo, badUntil?: stri
           ) : (
             may.root && (
               <Disclosure summary="Change when it ends" open={invalid}>
-                <Form request={request} action="/moment/until">
+                <Form request={request} action="/moment/until" inPlace>
                   <input type="hidden" name="name" value={moment.name} />
                   <Field
                     label="Keep until"

@@ -111,7 +111,7 @@ function content(request: PageRequest, typed: Fields, problems?: Partial<Fields>
         {request.may.root && (
           <>
             <Section title="Name a moment">
-              <Form request={request} action="/moments/name">
+              <Form request={request} action="/moments/name" inPlace>
                 <div class="moment-fields">
                   {field("name", "Name", "Such as: before deploy 42")}
                   {field("at", "As of", "A revision or a time: now, 5 min ago, 15:40")}
