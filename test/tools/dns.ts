@@ -1,9 +1,8 @@
-/**
- * A DNS server on the loopback interface. It knows the addresses (A) and services (SRV) that a test gives it.
- */
+/** A DNS server for the addresses (A) and services (SRV) that a test gives it. */
 
-interface Zone {
-  readonly addresses: Readonly<Record<string, string>>;
+/** Read for every query, so a test may change it. */
+export interface Zone {
+  readonly addresses: Readonly<Record<string, string | readonly string[]>>;
   readonly services: Readonly<Record<string, readonly { readonly name: string; readonly port: number }[]>>;
 }
 
@@ -28,9 +27,10 @@ function record(type: number, data: Buffer): Buffer {
 }
 
 function answersOf(zone: Zone, name: string, type: number): Buffer[] {
-  const address = zone.addresses[name];
-  if (type === typeA && address !== undefined)
-    return [record(type, Buffer.from(address.split(".").map(Number)))];
+  if (type === typeA) {
+    const addresses = [zone.addresses[name] ?? []].flat();
+    return addresses.map((address) => record(type, Buffer.from(address.split(".").map(Number))));
+  }
   if (type !== typeSrv) return [];
   return (zone.services[name] ?? []).map((service) => {
     const numbers = Buffer.alloc(6);
@@ -40,10 +40,14 @@ function answersOf(zone: Zone, name: string, type: number): Buffer[] {
 }
 
 /** Starts the server. It answers questions about the names in `zone`. All other names do not exist. */
-export async function startDns(zone: Zone, port = 0): Promise<{ readonly port: number; stop(): void }> {
+export async function startDns(
+  zone: Zone,
+  port = 0,
+  hostname = "127.0.0.1",
+): Promise<{ readonly port: number; stop(): void }> {
   const socket = await Bun.udpSocket({
     port,
-    hostname: "127.0.0.1",
+    hostname,
     socket: {
       data(from, question, askedPort, askedAddress) {
         const parts: string[] = [];
