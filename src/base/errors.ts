@@ -241,6 +241,15 @@ export const refusals = {
     code: GrpcCode.unavailable,
     text: "keelson: too many idempotency keys are kept",
   },
+  /** The next two errors exist only in Keelson. They concern managed mode; see `member/managed`. */
+  notManaged: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: the cluster is not in managed mode: start all members with --peers and the same --cluster-size",
+  },
+  badClusterSize: {
+    code: GrpcCode.invalidArgument,
+    text: "keelson: the cluster size must be a whole number from 1 to 15",
+  },
   deadlineExceeded: { code: GrpcCode.deadlineExceeded, text: "etcdserver: context deadline exceeded" },
 } as const satisfies Record<string, RefusalText>;
 

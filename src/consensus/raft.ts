@@ -278,6 +278,11 @@ export class Raft {
     this.#core.log.compactTo(index, term);
   }
 
+  /** The term of an entry. Undefined if the log does not have it, or if that term is not in memory. */
+  termAt(index: LogIndex): Term | undefined {
+    return this.#core.log.term(index);
+  }
+
   /** The status without the replication progress of followers. Cheap enough to be called often. */
   briefStatus(): BriefStatus {
     const core = this.#core;

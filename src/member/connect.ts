@@ -2,6 +2,7 @@
 import { newestLevel } from "../base/feature-level";
 import type { BriefStatus } from "../consensus/raft";
 import { type ClusterId, hexId, type MemberId } from "../base/ids";
+import type { ManagedCluster } from "./managed/managed-cluster";
 import { foundingTerm } from "./membership/bootstrap";
 import type { MemberOptions } from "./options";
 import type { PeerDirectory } from "./membership/peer-directory";
@@ -27,6 +28,7 @@ interface ConnectParts {
   readonly member: ConnectedMember;
   readonly incarnation: bigint;
   readonly directory: PeerDirectory;
+  readonly managed: Pick<ManagedCluster, "isEnabled" | "rolledBack">;
   readonly receive: (message: PeerMessage) => void;
   /** Called when other members report that this one was removed. */
   readonly removed: () => void;
@@ -46,7 +48,7 @@ interface ConnectParts {
  */
 export function connect(
   peers: Peers,
-  { member, incarnation, directory, receive, removed, fatal }: ConnectParts,
+  { member, incarnation, directory, managed, receive, removed, fatal }: ConnectParts,
 ): void {
   const { clusterId, id: memberId, state, transfers, restore } = member;
   const isFresh = () => member.briefStatus().lastTerm <= foundingTerm;
@@ -73,6 +75,10 @@ export function connect(
         // A peer reports that this member has lost its data, because the member had no entries from a leader at the
         // handshake. Ignore the report if such entries have arrived since.
         if (!isFresh()) return;
+        if (managed.isEnabled)
+          return managed.rolledBack(
+            "its disk was rolled back: it has run before, but has no entries from a leader",
+          );
         const id = hexId(memberId);
         fatal(
           new Error(

@@ -170,13 +170,15 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
   return { log, recovered, database, databasePath, state, joining, ...recovered.identity };
 }
 
+export class RemovedMemberError extends Error {}
+
 /** The error for a start with the data of a removed member. */
 export function removedMemberError(
   memberId: MemberId,
   { dataDirectory, logDirectory }: Pick<DataDirectoryOptions, "dataDirectory" | "logDirectory">,
 ): Error {
   const directories = logDirectory === undefined ? dataDirectory : `${dataDirectory} and ${logDirectory}`;
-  return new Error(
+  return new RemovedMemberError(
     `the member has been permanently removed from the cluster, and its id (${hexId(memberId)}) is never used again. ` +
       `To add this machine again, empty ${directories} (deleting a member folder is not enough), then start with ` +
       "--join, or with --initial-cluster-state=existing after etcdctl member add",

@@ -19,6 +19,7 @@ import { assembleCluster } from "./assembly/cluster";
 import { assembleCore, type AuthListener, type Core } from "./assembly/core";
 import { assembleHealth } from "./assembly/health";
 import { assembleLeases } from "./assembly/leases";
+import { assembleManaged, refuseRolledBack } from "./assembly/managed";
 import { assembleRequests } from "./assembly/requests";
 import { type MemberParts, startParts, stopParts } from "./assembly/run";
 import { assembleSpace } from "./assembly/space";
@@ -31,6 +32,7 @@ import { Headers } from "./headers";
 import type { Housekeeping } from "./housekeeping/housekeeping";
 import type { LeaseTimeToLive } from "./leases/lease-renewals";
 import type { Lessor } from "./leases/lessor";
+import type { ManagedCluster } from "./managed/managed-cluster";
 import type { AddedMember, NewMember } from "./membership/membership";
 import { publish, publishOnStart } from "./membership/publication";
 import type { MemberCounters, MemberEvents, MemberOptions } from "./options";
@@ -71,6 +73,7 @@ export class Member {
   readonly requestTimeoutMs: number;
   readonly damage: DamageWatch;
   readonly stalls: StallDetector;
+  readonly managed: ManagedCluster;
   readonly #core: Core;
   readonly #parts: MemberParts;
   #stopBegun = false;
@@ -103,8 +106,10 @@ export class Member {
     this.snapshots = storage.snapshots;
     this.transfers = storage.transfers;
     this.restore = storage.restore;
+    this.managed = assembleManaged(this, core, { ...requests, ...cluster }).managed;
     this.#parts = {
       hub: this.hub,
+      managed: this.managed,
       ...requests,
       ...time,
       ...cluster,
@@ -120,7 +125,9 @@ export class Member {
    */
   static async start(options: MemberOptions, ports: Ports, events: MemberEvents): Promise<Member> {
     const opened = await openMemberData(options, ports, events);
-    const member = new Member(assembleCore(options, ports, events, opened));
+    const core = assembleCore(options, ports, events, opened);
+    if (options.managed !== undefined) await refuseRolledBack(core);
+    const member = new Member(core);
     startParts(member, member.#core, member.#parts);
     return member;
   }

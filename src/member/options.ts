@@ -2,6 +2,7 @@
 import type { LogObserver } from "../storage/wal/types";
 import type { ApplyObserver } from "./applier";
 import type { AutoCompaction } from "./housekeeping/auto-compaction";
+import type { ManagedOptions } from "./managed/protocol";
 import type { InitialMember } from "./membership/bootstrap";
 import type { JoinPlan } from "./membership/join-plan";
 import type { WorkObserver } from "./work-observer";
@@ -31,6 +32,8 @@ export interface MemberOptions {
    * and is ignored as long as that file exists.
    */
   readonly forceNewCluster?: boolean;
+  /** Present in managed mode. It comes from `start/managed/node.ts`. */
+  readonly managed?: ManagedOptions;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
   readonly preVote: boolean;

@@ -8,13 +8,22 @@ import type { ClusterParts } from "./cluster";
 import type { Core } from "./core";
 import type { HealthParts } from "./health";
 import type { LeaseParts } from "./leases";
+import type { ManagedParts } from "./managed";
 import type { RequestParts } from "./requests";
 import type { SpaceParts } from "./space";
 import type { StorageParts } from "./storage";
 import type { TimeParts } from "./time";
 
 export interface MemberParts
-  extends RequestParts, TimeParts, ClusterParts, LeaseParts, SpaceParts, StorageParts, HealthParts {
+  extends
+    RequestParts,
+    TimeParts,
+    ClusterParts,
+    LeaseParts,
+    SpaceParts,
+    StorageParts,
+    HealthParts,
+    ManagedParts {
   readonly hub: WatchHub;
 }
 
@@ -62,8 +71,10 @@ function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
   };
 }
 
-function receive({ lifecycle, loop, fatal }: Core, parts: MemberParts, message: PeerMessage): void {
-  if (lifecycle.stopping || !parts.directory.accepts(message)) return;
+function receive({ lifecycle, loop, fatal }: Core, parts: MemberParts, received: PeerMessage): void {
+  if (lifecycle.stopping || !parts.directory.accepts(received)) return;
+  const message = parts.managed.filter(received);
+  if (message === undefined) return;
   try {
     parts.transfers.receive(message);
     if (message.kind === "propose" || message.kind === "read-index") loop.requestedBy(message.from);
@@ -95,6 +106,7 @@ function startTimers({ options, timers, clock, raft, loop, view, fatal }: Core, 
     parts.stepDownIfDiskStalls();
   });
   timers.every(500, () => parts.replication.check());
+  if (parts.managed.isEnabled) timers.every(250, () => parts.managed.check());
   timers.every(1_000, () => {
     parts.deadlines.check(view.isLeader);
     parts.space.measure();

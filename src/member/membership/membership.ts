@@ -56,6 +56,9 @@ interface MembershipParts {
   readonly observer?: Pick<WorkObserver, "promotion"> | undefined;
 }
 
+/** Returns why a change must not be proposed now. */
+type Check = () => RefusalName | undefined;
+
 /** The name of the peer call that asks the leader to make a membership change. */
 const method = "change-membership";
 /** The name of the peer call that asks the leader whether it would refuse a membership change. */
@@ -163,6 +166,16 @@ export class Membership {
     }
   }
 
+  /**
+   * Makes a change that this member has decided as leader in managed mode. That has checked the quorum with fresh
+   * answers and keeps its own count of learners, so the limits for operators do not apply. Rejects with `leaderChanged`
+   * if `isCurrent` returns false just before the change would be proposed.
+   */
+  async changeAsLeader(change: MembershipChange, isCurrent: () => boolean): Promise<void> {
+    const limits = { strict: false, learnersMax: Number.POSITIVE_INFINITY };
+    await this.#enqueue(change, () => (isCurrent() ? this.#refusal(change, limits) : "leaderChanged"));
+  }
+
   async #requestFromLeader(change: MembershipChange): Promise<readonly MemberRecord[]> {
     const { raft, calls, clock, requestTimeoutMs } = this.#parts;
     const endMs = clock.monotonicMs() + requestTimeoutMs;
@@ -187,13 +200,16 @@ export class Membership {
     return new Promise((resolve) => void this.#parts.clock.after(retryMs, resolve));
   }
 
-  async #enqueue(change: MembershipChange): Promise<readonly MemberRecord[]> {
+  async #enqueue(
+    change: MembershipChange,
+    check: Check = () => this.#refusal(change),
+  ): Promise<readonly MemberRecord[]> {
     if (this.#queued >= queuedMax) throw refuse("requestTooManyRequests");
     this.#queued++;
     const { clock, requestTimeoutMs } = this.#parts;
     // The caller's request times out at `endMs`. If the change is still queued at that time, it must not be proposed.
     const endMs = clock.monotonicMs() + requestTimeoutMs;
-    const mine = this.#last.then(() => this.#runObserved(change, endMs));
+    const mine = this.#last.then(() => this.#runObserved(change, check, endMs));
     this.#last = mine.catch(() => {});
     try {
       return await mine;
@@ -202,14 +218,18 @@ export class Membership {
     }
   }
 
-  async #runObserved(change: MembershipChange, endMs: number): Promise<readonly MemberRecord[]> {
+  async #runObserved(
+    change: MembershipChange,
+    check: Check,
+    endMs: number,
+  ): Promise<readonly MemberRecord[]> {
     const { raft, observer } = this.#parts;
     const leads = raft.status().role === "leader";
     const report = (refusal?: string) => {
       if (change.type === "promote" && leads) observer?.promotion(refusal);
     };
     try {
-      const members = await this.#run(change, endMs);
+      const members = await this.#run(change, check, endMs);
       report();
       return members;
     } catch (error) {
@@ -218,12 +238,12 @@ export class Membership {
     }
   }
 
-  async #run(change: MembershipChange, endMs: number): Promise<readonly MemberRecord[]> {
+  async #run(change: MembershipChange, check: Check, endMs: number): Promise<readonly MemberRecord[]> {
     const { self, raft, state, proposals, leaderTransfer, clock, wake } = this.#parts;
     for (;;) {
       if (raft.status().role !== "leader") throw refuse("notLeader");
       if (clock.monotonicMs() >= endMs) throw neverProposed();
-      const refusal = this.#refusal(change);
+      const refusal = check();
       if (refusal !== undefined) throw refuse(refusal);
       if (change.type === "remove" && change.id === self && (await leaderTransfer.stepDown()))
         throw refuse("notLeader");
@@ -241,8 +261,8 @@ export class Membership {
     }
   }
 
-  #refusal(change: MembershipChange) {
-    const { self, state, raft, peers, clock, limits } = this.#parts;
+  #refusal(change: MembershipChange, limits = this.#parts.limits) {
+    const { self, state, raft, peers, clock } = this.#parts;
     const { progress, lastIndex } = raft.status();
     const view = {
       self,

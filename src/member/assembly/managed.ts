@@ -1,0 +1,29 @@
+/** Assembles managed mode. Outside it, the part only answers calls. */
+import { ManagedCluster } from "../managed/managed-cluster";
+import { lossOf, RolledBackError } from "../managed/rollback";
+import type { ClusterParts } from "./cluster";
+import type { Core, HostOf } from "./core";
+import type { RequestParts } from "./requests";
+
+export interface ManagedParts {
+  readonly managed: ManagedCluster;
+}
+
+export function assembleManaged(
+  member: HostOf<typeof ManagedCluster>,
+  core: Core,
+  parts: RequestParts & ClusterParts,
+): ManagedParts {
+  return { managed: new ManagedCluster({ ...core, ...parts, member, managed: core.options.managed }) };
+}
+
+/** Closes the data and throws if the log lacks what the leader remembers. Such a member must not vote even once. */
+export async function refuseRolledBack({ options, raft, opened, state }: Core): Promise<void> {
+  const acknowledged = options.managed?.acknowledged;
+  const loss = acknowledged && lossOf(raft, acknowledged);
+  if (loss === undefined) return;
+  await opened.log.close();
+  state.close();
+  state.database.close();
+  throw new RolledBackError(loss);
+}

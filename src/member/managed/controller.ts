@@ -1,0 +1,356 @@
+/**
+ * Runs managed mode on the leader, for one term. Requests and automatic steps take turns in one queue, so no step
+ * starts after a pause or a new size has been acknowledged.
+ */
+import { refuse, refuseApplied, StoreError } from "../../base/errors";
+import { hardeningLevel } from "../../base/feature-level";
+import { plural } from "../../base/format";
+import { type ClusterId, hexId, type MemberId, type Term } from "../../base/ids";
+import { etcdClusterVersion } from "../../base/version";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import { recordLimits } from "../../state/database/named-records";
+import { managedKind, managedName, type ManagedRecord } from "../../state/managed-record";
+import type { ApplyResult } from "../../state/results";
+import type { LeaderTransfer } from "../membership/leader-transfer";
+import type { Membership } from "../membership/membership";
+import { type AdmissionFacts, decideAdmission, paused, repairObstacle } from "./admission";
+import {
+  hasQuorumWithout,
+  memberOf,
+  namesakesOf,
+  type NewStep,
+  placesOf,
+  type Update,
+  votersOf,
+} from "./facts";
+import { nextAction, noQuorumWithout } from "./next-action";
+import { type ProbeParts, Probes } from "./probes";
+import type { JoinAnswer, JoinRequest, LeaderRequest, ManagedOptions, Verdict, Waiting } from "./protocol";
+
+export interface ControllerParts extends ProbeParts {
+  readonly member: {
+    readonly clusterId: ClusterId;
+    logTimeMs(): number;
+    propose(operation: Command["operation"], author: undefined, term: Term): Promise<ApplyResult>;
+  };
+  readonly membership: Membership;
+  readonly leaderTransfer: LeaderTransfer;
+  readonly requestTimeoutMs: number;
+}
+
+/** How often the members are probed while there is nothing to do. This finds rolled-back disks. */
+const idleProbeMs = 2_000;
+/** An applicant that has not asked for this long is forgotten. */
+const applicantMs = 5_000;
+const applicantsMax = 64;
+const queuedMax = 64;
+const stepsMax = 50;
+/** After one damaged member was allowed to stop, no other is for this long. */
+const stopPermitMs = 15_000;
+
+interface Applicant {
+  readonly atMs: number;
+  readonly wantsFreePlace: boolean;
+  readonly waiting: Waiting;
+}
+
+export class Controller {
+  readonly term: Term;
+  readonly #parts: ControllerParts;
+  readonly #options: ManagedOptions;
+  readonly #record: () => ManagedRecord | undefined;
+  readonly #probes: Probes;
+  readonly #sinceMs: number;
+  readonly #applicants = new Map<string, Applicant>();
+  #waiting: Waiting | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+  #queued = 0;
+  #isChecking = false;
+  #checkedAtMs = Number.NEGATIVE_INFINITY;
+  #stopPermit: { readonly id: MemberId; readonly atMs: number } | undefined;
+
+  /** The leader must have applied all entries of earlier terms. */
+  constructor(parts: ControllerParts, options: ManagedOptions, record: () => ManagedRecord | undefined) {
+    this.term = parts.raft.briefStatus().term;
+    this.#parts = parts;
+    this.#options = options;
+    this.#record = record;
+    this.#probes = new Probes(parts);
+    this.#sinceMs = parts.clock.monotonicMs();
+  }
+
+  /** What the leader waits for, and why members that have asked to join must wait. */
+  waiting(): Waiting[] {
+    const applicants = this.#recentApplicants().map(([member, { waiting }]) => ({ ...waiting, member }));
+    return this.#waiting === undefined ? applicants : [this.#waiting, ...applicants];
+  }
+
+  /** Takes the steps that are due. A step that fails is decided again at the next call. */
+  async check(): Promise<void> {
+    const nowMs = this.#parts.clock.monotonicMs();
+    const record = this.#record();
+    const hasWork = record === undefined || record.isShrinking || record.joins.length > 0;
+    this.#probes.noteCommit();
+    if (this.#isChecking || (!hasWork && nowMs - this.#checkedAtMs < idleProbeMs)) return;
+    this.#isChecking = true;
+    this.#checkedAtMs = nowMs;
+    try {
+      while (await this.#inTurn(() => this.#step()));
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  answer(from: MemberId, request: LeaderRequest): Promise<JoinAnswer | Verdict> {
+    return this.#inTurn(async () => {
+      if (this.#record() === undefined) await this.#step();
+      if (request.kind === "join") return this.#join(request.request);
+      const { record } = this.#facts();
+      switch (request.kind) {
+        case "scale":
+          return this.#scale(request.size, record);
+        case "pause":
+          return this.#pause(request.isPaused, record);
+        case "may-stop":
+          return this.#mayStop(from);
+        case "may-delete":
+          return this.#mayDelete(from, record);
+      }
+    });
+  }
+
+  async #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const { clock, requestTimeoutMs } = this.#parts;
+    if (this.#queued >= queuedMax) throw refuse("requestTooManyRequests");
+    this.#queued++;
+    const endMs = clock.monotonicMs() + requestTimeoutMs;
+    const mine = this.#last.then(() => {
+      if (!this.#leads()) throw refuse("notLeader");
+      // The caller has given up, and may have sent a different request since.
+      if (clock.monotonicMs() >= endMs) throw refuse("timeout", true);
+      return work();
+    });
+    this.#last = Promise.allSettled([mine]);
+    try {
+      return await mine;
+    } finally {
+      this.#queued--;
+    }
+  }
+
+  #leads(): boolean {
+    const { role, term } = this.#parts.raft.briefStatus();
+    return role === "leader" && term === this.term;
+  }
+
+  /** Takes one step. Resolves with false if there is none to take now. */
+  async #step(): Promise<boolean> {
+    const { membership, leaderTransfer } = this.#parts;
+    await this.#probes.refresh();
+    if (!this.#leads()) return false;
+    if (this.#record() === undefined) return this.#becomeManaged();
+    const facts = this.#facts();
+    const action = nextAction(facts);
+    this.#waiting = action?.kind === "wait" ? action.waiting : undefined;
+    switch (action?.kind) {
+      case "update":
+        await this.#write(action);
+        return true;
+      case "change":
+        await membership.changeAsLeader(
+          action.change,
+          () => this.#leads() && this.#record() === facts.record,
+        );
+        return true;
+      case "hand-over":
+        await leaderTransfer.stepDown((id) => action.to.includes(id));
+        return false;
+      default:
+        return false;
+    }
+  }
+
+  /** Creates the record, in a new cluster or in one whose members have all been restarted in managed mode. */
+  async #becomeManaged(): Promise<boolean> {
+    const { state } = this.#parts;
+    const { formed, size: flag } = this.#options;
+    this.#waiting = formed === undefined ? this.#adoptionObstacle() : undefined;
+    if (this.#waiting !== undefined) return false;
+    if (state.featureLevel < hardeningLevel) {
+      // Every member has shown that it knows managed mode. A founder that lost its volume since would otherwise keep
+      // the level down, and could never be repaired.
+      const version = etcdClusterVersion;
+      const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel: hardeningLevel };
+      await this.#propose({ case: "clusterVersion", value });
+    }
+    const size = formed?.size ?? Math.max(flag, state.configuration().voters.length);
+    const step: NewStep =
+      formed === undefined
+        ? { kind: "adopted", reason: `all members run in managed mode; the intended size is ${size}` }
+        : {
+            kind: formed.isRestored ? "restored" : "formed",
+            reason: `the expected ${plural(size, "member")} answered, and no volume held data`,
+          };
+    const lists = { joins: [], departed: [], repairs: [], steps: [] };
+    await this.#write({ record: { size, isPaused: false, isShrinking: false, ...lists }, step });
+    return true;
+  }
+
+  #adoptionObstacle(): Waiting | undefined {
+    const members = this.#parts.state.members();
+    const sizeOf = (id: MemberId) => this.#probes.answerOf(id)?.size;
+    const names = (wanted: (size: number | undefined) => boolean) =>
+      members.flatMap(({ ID, name }) => (wanted(sizeOf(ID)) ? [name || hexId(ID)] : [])).join(", ");
+    const unmanaged = names((size) => size === undefined);
+    if (unmanaged !== "") {
+      const message = `the cluster becomes managed when all members run with --peers; waiting for ${unmanaged}`;
+      return { reason: "not-managed", message };
+    }
+    const { size: own } = this.#options;
+    const different = names((size) => size !== own);
+    if (different === "") return undefined;
+    const message = `--cluster-size is ${own} on the leader, but not on ${different}; use the same on all members`;
+    return { reason: "size-mismatch", message };
+  }
+
+  async #join(request: JoinRequest): Promise<JoinAnswer> {
+    if (this.#record() === undefined && this.#waiting !== undefined)
+      return { kind: "wait", waiting: this.#waiting };
+    const answer = await this.#admit(request);
+    this.#applicants.delete(request.name);
+    if (answer.kind === "wait" && this.#recentApplicants().length < applicantsMax) {
+      const atMs = this.#parts.clock.monotonicMs();
+      const facts = this.#facts();
+      const wantsFreePlace =
+        namesakesOf(facts, request).length === 0 &&
+        !placesOf(facts).some(({ name }) => name === request.name);
+      this.#applicants.set(request.name, { atMs, wantsFreePlace, waiting: answer.waiting });
+    }
+    return answer;
+  }
+
+  async #admit(request: JoinRequest): Promise<JoinAnswer> {
+    const { member, state } = this.#parts;
+    let admission = decideAdmission(request, this.#facts());
+    if (admission.kind === "begin") {
+      await this.#probes.refresh();
+      admission = decideAdmission(request, this.#facts());
+    }
+    if (admission.kind === "begin") {
+      if (!hasQuorumWithout(this.#facts(), admission.replaces))
+        return { kind: "wait", waiting: noQuorumWithout(request.name) };
+      await this.#write(admission.update);
+    } else if (admission.kind !== "begun") return admission;
+    const isAdded = () => memberOf(this.#facts(), request.memberId) !== undefined;
+    while (!isAdded() && (await this.#step()));
+    if (!isAdded()) {
+      const waiting = this.#waiting ?? { reason: "busy", message: "the member list has changed meanwhile" };
+      return { kind: "wait", waiting };
+    }
+    const members = state.members().map(({ ID, peerURLs }) => ({ id: hexId(ID), peerUrls: peerURLs }));
+    const others = members.filter(({ id }) => id !== request.memberId);
+    return { kind: "admitted", clusterId: hexId(member.clusterId), members: others };
+  }
+
+  /** Writes even if nothing changes: only a commit proves that this member still leads. */
+  async #scale(size: number, record: ManagedRecord): Promise<Verdict> {
+    const isShrinking = placesOf(this.#facts()).length > size;
+    const departed = size > record.size ? [] : record.departed;
+    const next = { ...record, size, isShrinking, departed, handover: undefined };
+    const step: NewStep = { kind: "size-changed", reason: `scaled from ${record.size} to ${size}` };
+    await this.#write(size === record.size ? { record: next } : { record: next, step });
+    this.#checkedAtMs = Number.NEGATIVE_INFINITY;
+    this.#waiting = undefined;
+    return {};
+  }
+
+  async #pause(isPaused: boolean, record: ManagedRecord): Promise<Verdict> {
+    const step: NewStep = { kind: isPaused ? "paused" : "resumed", reason: "requested by an operator" };
+    await this.#write(isPaused === record.isPaused ? { record } : { record: { ...record, isPaused }, step });
+    this.#checkedAtMs = Number.NEGATIVE_INFINITY;
+    this.#waiting = isPaused ? paused : undefined;
+    return {};
+  }
+
+  /** The vote of a damaged member still counts, so it must not stop unless it is repaired right away. */
+  async #mayStop(id: MemberId): Promise<Verdict> {
+    await this.#probes.refresh();
+    const facts = this.#facts();
+    const nowMs = this.#parts.clock.monotonicMs();
+    const name = memberOf(facts, hexId(id))?.name ?? "";
+    const permit = this.#stopPermit;
+    if (facts.record.isPaused) return { waiting: paused };
+    if (id === facts.self || !hasQuorumWithout(facts, id)) return { waiting: noQuorumWithout(name) };
+    if (permit !== undefined && permit.id !== id && nowMs - permit.atMs < stopPermitMs)
+      return { waiting: { reason: "busy", message: "another damaged member is repaired first" } };
+    const waiting = repairObstacle(name, facts);
+    if (waiting !== undefined) return { waiting };
+    this.#stopPermit = { id, atMs: nowMs };
+    return {};
+  }
+
+  async #mayDelete(id: MemberId, record: ManagedRecord): Promise<Verdict> {
+    if (record.isPaused) return { waiting: paused };
+    const voter = votersOf(this.#facts()).find(({ ID }) => ID === id);
+    if (voter === undefined) return { waiting: { reason: "catching-up", message: "it is not a voter yet" } };
+    const reason = "the member is a voter again, so the files that it set aside are no longer needed";
+    await this.#write({
+      record,
+      step: { kind: "files-deleted", member: voter.name, memberId: hexId(id), reason },
+    });
+    return {};
+  }
+
+  #recentApplicants(): [string, Applicant][] {
+    const nowMs = this.#parts.clock.monotonicMs();
+    for (const [name, { atMs }] of this.#applicants)
+      if (nowMs - atMs > applicantMs) this.#applicants.delete(name);
+    return [...this.#applicants];
+  }
+
+  #facts(): AdmissionFacts {
+    const { self, state, peers, clock, member } = this.#parts;
+    const probes = this.#probes;
+    const record = this.#record();
+    if (record === undefined) throw refuse("notManaged");
+    return {
+      self,
+      record,
+      members: state.members(),
+      nowMs: Math.round(member.logTimeMs()),
+      leadingMs: clock.monotonicMs() - this.#sinceMs,
+      applicants: this.#recentApplicants().flatMap(([name, { wantsFreePlace }]) =>
+        wantsFreePlace ? [name] : [],
+      ),
+      isRemoved: (id) => state.isRemovedMember(id),
+      isConnected: (id) => id === self || peers.activeSinceMs(id) !== undefined,
+      isResponsive: (id) => probes.answerOf(id) !== undefined,
+      isInSync: (id) => probes.isInSync(id),
+      silentMs: (id) => probes.silentMs(id),
+      stalledMs: (id) => probes.stalledMs(id),
+    };
+  }
+
+  /** The caller must not have awaited anything since it read the record. */
+  async #write({ record, step }: Update): Promise<void> {
+    const { self, state, member } = this.#parts;
+    const steps = [...record.steps];
+    if (step !== undefined) {
+      const sequence = (steps.at(-1)?.sequence ?? 0) + 1;
+      steps.push({ sequence, ...step, atMs: Math.round(member.logTimeMs()), by: hexId(self) });
+    }
+    const next = { ...record, steps };
+    const isTooLarge = () => Buffer.byteLength(managedKind.codec.encode(next)) > recordLimits.valueBytes;
+    while (steps.length > stepsMax || (steps.length > 1 && isTooLarge())) steps.shift();
+    const ifVersion = state.namedRecords.versionOf(managedKind, managedName);
+    const value = state.namedRecords.changeOf(managedKind, managedName, next, { ifVersion, byMember: true });
+    await this.#propose({ case: "record", value });
+  }
+
+  async #propose(operation: Command["operation"]): Promise<void> {
+    const result = await this.#parts.member.propose(operation, undefined, this.term);
+    if (result.kind === "refused") throw refuseApplied(result);
+  }
+}

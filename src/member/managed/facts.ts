@@ -1,0 +1,113 @@
+/** What the leader knows when it decides a step, and the questions that several decisions ask. */
+import { hexId, type MemberId } from "../../base/ids";
+import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
+import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
+
+export interface Facts {
+  readonly self: MemberId;
+  readonly record: ManagedRecord;
+  readonly members: readonly MemberRecord[];
+  /** In log time. */
+  readonly nowMs: number;
+  isRemoved(id: MemberId): boolean;
+  isConnected(id: MemberId): boolean;
+  /** Whether the member answered the latest probe. */
+  isResponsive(id: MemberId): boolean;
+  /** Whether it also has a healthy disk, and has applied what was committed before that probe. */
+  isInSync(id: MemberId): boolean;
+  /** For how long this leader has had no answer from the member. */
+  silentMs(id: MemberId): number;
+  /** For how long the member has been behind without applying an entry. */
+  stalledMs(id: MemberId): number;
+}
+
+export interface NewStep {
+  readonly kind: StepKind;
+  readonly member?: string;
+  readonly memberId?: string | undefined;
+  readonly reason: string;
+}
+
+/** The next value of the record, and the step to add to it. */
+export interface Update {
+  readonly record: ManagedRecord;
+  readonly step?: NewStep;
+}
+
+/** One unit of the intended size. A voter holds it, or a join. */
+export interface Place {
+  readonly name: string;
+  /** Absent between the removal of an old id and the addition of the new one. */
+  readonly member: MemberRecord | undefined;
+  readonly join?: Join;
+}
+
+export function idOf(hex: string): MemberId {
+  return BigInt(`0x${hex}`);
+}
+
+export function memberOf({ members }: Pick<Facts, "members">, hex: string | undefined) {
+  return members.find(({ ID }) => hexId(ID) === hex);
+}
+
+/** Compares names as a StatefulSet orders its pods: `m-9` comes before `m-10`. Independent of the locale. */
+export function compareNames(a: string, b: string): number {
+  const [left, right] = [a, b].map((name) => name.replaceAll(/\d+/g, (digits) => digits.padStart(20, "0")));
+  if (left !== right) return left! < right! ? -1 : 1;
+  return a < b ? -1 : Number(a > b);
+}
+
+/**
+ * The occupied places in the order of their names. A voter that has never started has no name, and comes last. A learner
+ * that an operator has added holds no place.
+ */
+export function placesOf(facts: Pick<Facts, "record" | "members">): Place[] {
+  const joining = facts.record.joins.map((join): Place => ({
+    name: join.name,
+    member: memberOf(facts, join.memberId) ?? memberOf(facts, join.replaces),
+    join,
+  }));
+  const voters = votersOf(facts)
+    .filter((voter) => !joining.some(({ member }) => member === voter))
+    .map((member): Place => ({ name: member.name, member }));
+  return [...voters, ...joining].sort(
+    (a, b) => Number(a.name === "") - Number(b.name === "") || compareNames(a.name, b.name),
+  );
+}
+
+/** The places that scaling is about to remove. */
+export function surplusOf(facts: Pick<Facts, "record" | "members">): Place[] {
+  return facts.record.isShrinking ? placesOf(facts).slice(facts.record.size) : [];
+}
+
+export function votersOf({ members }: Pick<Facts, "members">): MemberRecord[] {
+  return members.filter(({ isLearner }) => !isLearner);
+}
+
+export function activeJoin({ joins }: ManagedRecord): Join | undefined {
+  return joins.find(({ isSuspended }) => !isSuspended);
+}
+
+/** The members that have this name or one of these peer URLs. */
+export function namesakesOf(
+  { members, record }: Pick<Facts, "record" | "members">,
+  { name, peerUrls }: Pick<Join, "name" | "peerUrls">,
+): MemberRecord[] {
+  // A learner publishes its name only when it has started.
+  const learnerId = record.joins.find((join) => join.name === name)?.memberId;
+  return members.filter(
+    (member) =>
+      member.name === name ||
+      hexId(member.ID) === learnerId ||
+      member.peerURLs.some((url) => peerUrls.includes(url)),
+  );
+}
+
+export function isMajority(voters: readonly MemberRecord[], counts: (id: MemberId) => boolean): boolean {
+  return voters.filter(({ ID }) => counts(ID)).length > voters.length / 2;
+}
+
+/** Whether a majority of all voters, not counting `id`, has just answered. */
+export function hasQuorumWithout(facts: Facts, id: MemberId | undefined): boolean {
+  return isMajority(votersOf(facts), (voter) => voter !== id && facts.isResponsive(voter));
+}

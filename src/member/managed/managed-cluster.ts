@@ -1,0 +1,305 @@
+/** Managed mode as one running member sees it: the replicated record, requests to the leader, and its own health. */
+import { type Static, type TSchema, Type } from "@sinclair/typebox";
+import { isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
+import { hexId, type MemberId, noMember } from "../../base/ids";
+import { managedKind, managedName, type ManagedRecord, type ManagedStep } from "../../state/managed-record";
+import type { ClusterView } from "../membership/cluster-view";
+import { PeerCallError } from "../requests/peer-calls";
+import { decodeJson, encodeJson } from "../requests/peer-json";
+import type { PeerMessage } from "../requests/peer-message";
+import { Controller, type ControllerParts } from "./controller";
+import { probeMethod } from "./probes";
+import {
+  type Acknowledged,
+  AcknowledgedShape,
+  clusterSizeMax,
+  type JoinAnswer,
+  JoinAnswerShape,
+  type JoinRequest,
+  type LeaderRequest,
+  LeaderRequestShape,
+  type ManagedOptions,
+  type Probe,
+  type Trouble,
+  VerdictShape,
+  type Waiting,
+  WaitingShape,
+} from "./protocol";
+import { acknowledgedBy, lossOf } from "./rollback";
+
+interface ManagedParts extends ControllerParts {
+  readonly member: ControllerParts["member"] & {
+    readonly isStuck: boolean;
+    readonly damage: { readonly current: string | undefined };
+    pause(durationMs: number): Promise<void>;
+  };
+  /** Undefined outside managed mode. */
+  readonly managed: ManagedOptions | undefined;
+  readonly view: ClusterView;
+  readonly report: (level: "info" | "warn", message: string, fields: Record<string, unknown>) => void;
+}
+
+const requestMethod = "managed-request";
+const waitingMethod = "managed-waiting";
+const WaitingListShape = Type.Array(WaitingShape);
+/** Time between two attempts while the leader changes. */
+const retryMs = 100;
+/** A member reports a lost quorum after this time without a leader. */
+const leaderlessMs = 5_000;
+/** How often a damaged member asks whether it may stop. */
+const damageAskMs = 2_000;
+
+export const lostQuorum: Waiting = {
+  reason: "no-quorum",
+  message:
+    "the cluster has no leader; start the members that are down, or raise the number of replicas again. If most " +
+    "volumes are lost, nothing is repaired automatically: start one intact member with --force-new-cluster, or empty " +
+    "all volumes and use --restore-from",
+};
+
+export class ManagedCluster {
+  readonly #parts: ManagedParts;
+  readonly #trouble = Promise.withResolvers<Trouble>();
+  readonly #listeners = new Set<(step: ManagedStep) => void>();
+  #controller: Controller | undefined;
+  #cached: { readonly version: number; readonly record: ManagedRecord | undefined } | undefined;
+  #reportedSequence: number | undefined;
+  #reportedWaiting = "";
+  #isRolledBack = false;
+  #hadLeaderAtMs: number;
+  #damageAskedAtMs = Number.NEGATIVE_INFINITY;
+  #damageWaiting: Waiting | undefined;
+
+  constructor(parts: ManagedParts) {
+    this.#parts = parts;
+    const { calls, clock } = parts;
+    this.#hadLeaderAtMs = clock.monotonicMs();
+    calls.answer(probeMethod, async (_from, body) =>
+      encodeJson(this.#probe(decodeJson(AcknowledgedShape, body))),
+    );
+    calls.answer(waitingMethod, async () => encodeJson(this.#leading().waiting()));
+    calls.answer(requestMethod, async (from, body) =>
+      encodeJson(await this.#leading().answer(from, decodeJson(LeaderRequestShape, body))),
+    );
+  }
+
+  /** Whether this member runs in managed mode. Its cluster is managed once {@link record} exists. */
+  get isEnabled(): boolean {
+    return this.#parts.managed !== undefined;
+  }
+
+  /** The record as this member has applied it. The object stays the same until the record changes. */
+  get record(): ManagedRecord | undefined {
+    const { namedRecords: records } = this.#parts.state;
+    const version = records.versionOf(managedKind, managedName);
+    if (this.#cached?.version !== version)
+      this.#cached = { version, record: records.get(managedKind, managedName)?.value };
+    return this.#cached.record;
+  }
+
+  /** Resolves when this member must be stopped, because its data can no longer be used. */
+  get trouble(): Promise<Trouble> {
+    return this.#trouble.promise;
+  }
+
+  /** What this member itself knows to be waiting. The leader knows the most. */
+  get waiting(): Waiting[] {
+    if (!this.isEnabled) return [];
+    const own = [this.isLeaderless ? lostQuorum : undefined, this.#damageWaiting];
+    return [...own.filter((one) => one !== undefined), ...(this.#controller?.waiting() ?? [])];
+  }
+
+  /** True if no leader has been known for several seconds. */
+  get isLeaderless(): boolean {
+    return this.#parts.clock.monotonicMs() - this.#hadLeaderAtMs >= leaderlessMs;
+  }
+
+  /** Like {@link waiting}, with what the leader knows if it answers. */
+  async waitingInCluster(): Promise<Waiting[]> {
+    const { view, calls, electionTimeoutMs } = this.#parts;
+    if (view.isLeader || view.leader === noMember || !this.isEnabled) return this.waiting;
+    try {
+      const answer = await calls.call(view.leader, waitingMethod, new Uint8Array(0), electionTimeoutMs);
+      return [...this.waiting, ...decodeJson(WaitingListShape, answer)];
+    } catch (error) {
+      if (error instanceof StoreError || error instanceof PeerCallError) return this.waiting;
+      throw error;
+    }
+  }
+
+  /** Calls `listener` for each step that this member records as leader, so once in the whole cluster. */
+  onStep(listener: (step: ManagedStep) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /**
+   * Sets the intended size, and resolves when that is committed. The leader then removes or admits members. Refusals:
+   * `badClusterSize`, `notManaged`.
+   */
+  async scale(size: number): Promise<void> {
+    if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax) throw refuse("badClusterSize");
+    await this.#ask({ kind: "scale", size }, VerdictShape);
+  }
+
+  /** Pauses or resumes all automatic steps. No step starts after a pause has resolved. Refusal: `notManaged`. */
+  async setPaused(isPaused: boolean): Promise<void> {
+    await this.#ask({ kind: "pause", isPaused }, VerdictShape);
+  }
+
+  /** Passes the request of a machine that is not a member to the leader. */
+  async join(request: JoinRequest): Promise<JoinAnswer> {
+    const wait = (waiting: Waiting): JoinAnswer => ({ kind: "wait", waiting });
+    const own = hexId(this.#parts.member.clusterId);
+    if (request.clusterId !== undefined && request.clusterId !== own)
+      return wait({ reason: "other-cluster", message: `the volume does not belong to cluster ${own}` });
+    if (this.#parts.view.leader === noMember) return wait(lostQuorum);
+    try {
+      return await this.#ask({ kind: "join", request }, JoinAnswerShape);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return wait({
+        reason: isRefusal(error, "notManaged") ? "not-managed" : "busy",
+        message: error.message,
+      });
+    }
+  }
+
+  /** Whether the leader agrees that this member deletes the files that it has set aside. */
+  async mayDeleteSetAside(): Promise<boolean> {
+    return (await this.#verdictOn({ kind: "may-delete" })) === undefined;
+  }
+
+  /** Undefined unless this member leads. */
+  acknowledgedBy(id: MemberId): Acknowledged | undefined {
+    return acknowledgedBy(this.#parts.raft, id);
+  }
+
+  /** In managed mode, a member that has lost entries ignores all messages, so it neither votes nor acknowledges. */
+  filter(message: PeerMessage): PeerMessage | undefined {
+    if (!this.isEnabled) return message;
+    if (message.kind === "heartbeat") this.#verify({ index: message.commit });
+    if (this.#isRolledBack) return undefined;
+    if (message.kind !== "heartbeat" || this.#parts.raft.briefStatus().lastTerm >= message.term)
+      return message;
+    // A rolled-back log may end with entries that this leader had replaced. A heartbeat would commit them unchecked.
+    return { ...message, commit: 0 };
+  }
+
+  rolledBack(reason: string): void {
+    this.#isRolledBack = true;
+    this.#trouble.resolve({ cause: "rolled-back", reason });
+  }
+
+  /** Must be called every 250 ms in managed mode. */
+  check(): void {
+    const { view, clock, report } = this.#parts;
+    if (view.leader !== noMember) this.#hadLeaderAtMs = clock.monotonicMs();
+    if (view.isRemoved)
+      this.#trouble.resolve({ cause: "removed", reason: "it was removed from the cluster" });
+    this.#updateController();
+    this.#reportSteps();
+    this.#reportWaiting();
+    Promise.all([this.#controller?.check(), this.#checkDamage()]).catch((error: unknown) =>
+      report("warn", "an automatic step failed", { error: messageOf(error) }),
+    );
+  }
+
+  #updateController(): void {
+    const { managed, raft, state } = this.#parts;
+    const { role, term } = raft.briefStatus();
+    if (managed === undefined || role !== "leader" || state.appliedTerm !== term)
+      this.#controller = undefined;
+    else if (this.#controller?.term !== term) {
+      this.#reportedSequence ??= this.record?.steps.at(-1)?.sequence ?? 0;
+      this.#controller = new Controller(this.#parts, managed, () => this.record);
+    }
+  }
+
+  #leading(): Controller {
+    if (!this.isEnabled) throw refuse("notManaged");
+    this.#updateController();
+    if (this.#controller === undefined) throw refuse("notLeader");
+    return this.#controller;
+  }
+
+  /** Steps are read back from the record, because a proposal can be committed after its timeout. */
+  #reportSteps(): void {
+    const { self, report } = this.#parts;
+    for (const step of this.record?.steps ?? []) {
+      if (this.#reportedSequence === undefined || step.sequence <= this.#reportedSequence) continue;
+      this.#reportedSequence = step.sequence;
+      if (step.by !== hexId(self)) continue;
+      const { kind, member, memberId, reason } = step;
+      report("info", "managed mode: step completed", { step: kind, member, memberId, reason });
+      for (const listener of this.#listeners) listener(step);
+    }
+  }
+
+  #reportWaiting(): void {
+    const [waiting] = this.waiting;
+    const message = waiting?.message ?? "";
+    if (message === this.#reportedWaiting) return;
+    this.#reportedWaiting = message;
+    if (waiting === undefined) return;
+    const level = waiting.reason === "no-quorum" ? "warn" : "info";
+    this.#parts.report(level, `managed mode: ${message}`, { reason: waiting.reason, member: waiting.member });
+  }
+
+  async #checkDamage(): Promise<void> {
+    const { member, clock } = this.#parts;
+    const damage = member.damage.current;
+    if (damage === undefined) this.#damageWaiting = undefined;
+    if (damage === undefined || clock.monotonicMs() - this.#damageAskedAtMs < damageAskMs) return;
+    this.#damageAskedAtMs = clock.monotonicMs();
+    const waiting = await this.#verdictOn({ kind: "may-stop" });
+    this.#damageWaiting = waiting && {
+      reason: waiting.reason,
+      message: `the database of this member is damaged, and its repair must wait: ${waiting.message}`,
+    };
+    if (waiting === undefined) this.#trouble.resolve({ cause: "damaged", reason: damage });
+  }
+
+  #verify(acknowledged: Acknowledged): void {
+    const loss = lossOf(this.#parts.raft, acknowledged);
+    if (loss !== undefined) this.rolledBack(loss);
+  }
+
+  #probe(acknowledged: Acknowledged): Probe {
+    const { managed, member, state } = this.#parts;
+    if (managed !== undefined) this.#verify(acknowledged);
+    if (this.#isRolledBack) throw refuse("stopped");
+    const isHealthy = member.damage.current === undefined && !member.isStuck;
+    return { ...(managed && { size: managed.size }), isHealthy, appliedIndex: state.appliedIndex };
+  }
+
+  /** Resolves with undefined if the leader agrees. */
+  async #verdictOn(request: LeaderRequest): Promise<Waiting | undefined> {
+    if (this.#parts.view.leader === noMember) return lostQuorum;
+    try {
+      return (await this.#ask(request, VerdictShape)).waiting;
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return { reason: "busy", message: error.message };
+    }
+  }
+
+  /** Sends a request to the leader. It is repeated only after an error that proves that it had no effect. */
+  async #ask<Shape extends TSchema>(request: LeaderRequest, shape: Shape): Promise<Static<Shape>> {
+    const { view, calls, clock, member, requestTimeoutMs } = this.#parts;
+    const endMs = clock.monotonicMs() + requestTimeoutMs;
+    for (let leftMs = requestTimeoutMs; leftMs > 0; leftMs = endMs - clock.monotonicMs()) {
+      try {
+        if (view.leader !== noMember)
+          return decodeJson(shape, await calls.call(view.leader, requestMethod, encodeJson(request), leftMs));
+      } catch (error) {
+        // A leader of an earlier release does not know the call.
+        if (error instanceof PeerCallError)
+          throw refuse(this.record === undefined ? "notManaged" : "timeout");
+        if (!isRefusal(error, "notLeader", "leaderChanged", "recordChanged")) throw error;
+      }
+      await member.pause(retryMs);
+    }
+    throw refuse("noLeader");
+  }
+}

@@ -1,0 +1,194 @@
+/**
+ * Decides the leader's next step from the record and the member list. Nothing else is remembered between steps, so a
+ * new leader continues where the previous one stopped.
+ */
+import { formatDurationMs } from "../../base/duration";
+import { hexId, type MemberId } from "../../base/ids";
+import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
+import type { MembershipChange } from "../membership/membership-rules";
+import { paused } from "./admission";
+import {
+  activeJoin,
+  type Facts,
+  hasQuorumWithout,
+  idOf,
+  isMajority,
+  memberOf,
+  namesakesOf,
+  type Place,
+  placesOf,
+  surplusOf,
+  type Update,
+  votersOf,
+} from "./facts";
+import type { Waiting } from "./protocol";
+
+/** A join stops blocking others when its learner has been unreachable, or has applied nothing, for this long. */
+export const silentLearnerMs = 60_000;
+const stalledLearnerMs = 600_000;
+const departedMax = 32;
+
+export type Action =
+  | ({ readonly kind: "update" } & Update)
+  | { readonly kind: "change"; readonly change: MembershipChange }
+  | { readonly kind: "hand-over"; readonly to: readonly MemberId[] }
+  | { readonly kind: "wait"; readonly waiting: Waiting };
+
+export const noQuorumWithout = (name: string): Waiting => ({
+  reason: "no-quorum",
+  member: name,
+  message: `the other voters have no quorum without ${name}; start the members that are down`,
+});
+
+/** Undefined if the cluster is as intended. */
+export function nextAction(facts: Facts): Action | undefined {
+  const update = completedStep(facts);
+  if (update !== undefined) return { kind: "update", ...update };
+  const { record } = facts;
+  if (record.isPaused) return { kind: "wait", waiting: paused };
+  const surplus = surplusOf(facts);
+  const staying = record.joins.filter((join) => !surplus.some((place) => place.join === join));
+  const joining = staying.map((join) => advanceJoin(join, facts));
+  const action = joining.find(({ kind }) => kind !== "wait");
+  if (action !== undefined) return action;
+  const active = staying.findIndex((join) => join === activeJoin(record));
+  if (active >= 0) return joining[active];
+  if (surplus.length > 0) return shrink(surplus, facts);
+  const { length } = placesOf(facts);
+  if (length >= record.size) return joining[0];
+  const message =
+    `the intended size is ${record.size}, but the cluster has ${length}; start the missing members, or run ` +
+    `\`keelson scale ${length}\``;
+  return { kind: "wait", waiting: { reason: "missing-members", message } };
+}
+
+/** Records a change that has already happened. So the list of steps shows no change that failed. */
+function completedStep(facts: Facts): Update | undefined {
+  const { record } = facts;
+  const { removing, handover, size } = record;
+  if (removing !== undefined && facts.isRemoved(idOf(removing.memberId))) {
+    const { name, memberId } = removing;
+    const joins = record.joins.filter((join) => join.name !== name);
+    return {
+      record: { ...record, joins, removing: undefined },
+      step: { kind: "member-removed", member: name, memberId, reason: `the intended size is ${size}` },
+    };
+  }
+  const leader = memberOf(facts, hexId(facts.self))?.name ?? "";
+  if (handover !== undefined && handover !== leader) {
+    return {
+      record: { ...record, handover: undefined },
+      step: { kind: "leader-moved", member: leader, reason: `scaling to ${size} removes ${handover}` },
+    };
+  }
+  for (const join of record.joins) {
+    const update = completedJoinStep(join, facts);
+    if (update !== undefined) return update;
+  }
+  if (record.isShrinking && surplusOf(facts).length === 0)
+    return { record: { ...record, isShrinking: false, removing: undefined, handover: undefined } };
+  return undefined;
+}
+
+function completedJoinStep(join: Join, facts: Facts): Update | undefined {
+  const { record } = facts;
+  const { memberId, replaces, reason } = join;
+  if (replaces !== undefined && memberOf(facts, replaces) === undefined)
+    return joinStep(record, join, { replaces: undefined }, "member-removed", reason, replaces);
+  if (facts.isRemoved(idOf(memberId)))
+    return joinStep(record, join, undefined, "join-canceled", "its learner was removed");
+  const member = memberOf(facts, memberId);
+  if (member === undefined) return undefined;
+  if (!join.isAdded) return joinStep(record, join, { isAdded: true }, "learner-added", reason);
+  return member.isLearner ? undefined : joinStep(record, join, undefined, "promoted", "it has caught up");
+}
+
+/** Changes a join, or ends it if `changes` is undefined. */
+function joinStep(
+  record: ManagedRecord,
+  join: Join,
+  changes: Partial<Join> | undefined,
+  kind: StepKind,
+  reason: string,
+  memberId = join.memberId,
+): Update {
+  const changed = changes === undefined ? [] : [{ ...join, ...changes }];
+  const joins = record.joins.flatMap((other) => (other === join ? changed : [other]));
+  return { record: { ...record, joins }, step: { kind, member: join.name, memberId, reason } };
+}
+
+function cancel(join: Join, reason: string, { record }: Facts): Action {
+  return { kind: "update", ...joinStep(record, join, undefined, "join-canceled", reason) };
+}
+
+function advanceJoin(join: Join, facts: Facts): Action {
+  if (join.isAdded) return advanceLearner(join, facts);
+  const old = memberOf(facts, join.replaces);
+  if (namesakesOf(facts, join).some((member) => member !== old))
+    return cancel(join, "another member has taken its name or peer URL", facts);
+  if (old === undefined) {
+    const { memberId, peerUrls } = join;
+    return { kind: "change", change: { type: "add", id: idOf(memberId), peerUrls, isLearner: true } };
+  }
+  if (!old.isLearner && facts.isConnected(old.ID))
+    return cancel(join, "the member is connected again", facts);
+  if (!hasQuorumWithout(facts, old.ID)) return { kind: "wait", waiting: noQuorumWithout(join.name) };
+  return { kind: "change", change: { type: "remove", id: old.ID } };
+}
+
+function advanceLearner(join: Join, facts: Facts): Action {
+  const { name } = join;
+  const learner = memberOf(facts, join.memberId)!;
+  const id = learner.ID;
+  // Peers recognise a member that has lost its data only once it has published itself (`member/connect.ts`).
+  const isReady = learner.name !== "" && facts.isInSync(id);
+  if (isReady && isMajority([...votersOf(facts), learner], facts.isResponsive))
+    return { kind: "change", change: { type: "promote", id } };
+  const isSilent = facts.silentMs(id) >= silentLearnerMs;
+  if (!join.isSuspended && (isSilent || facts.stalledMs(id) >= stalledLearnerMs)) {
+    const reason = isSilent
+      ? `it has been unreachable for ${formatDurationMs(silentLearnerMs)}`
+      : `it has not advanced for ${formatDurationMs(stalledLearnerMs)}`;
+    return {
+      kind: "update",
+      ...joinStep(facts.record, join, { isSuspended: true }, "join-suspended", reason),
+    };
+  }
+  const waiting: Waiting = isSilent
+    ? { reason: "unreachable", member: name, message: `the learner ${name} is unreachable; start it` }
+    : { reason: "catching-up", member: name, message: `the learner ${name} is catching up` };
+  return { kind: "wait", waiting };
+}
+
+function shrink(surplus: readonly Place[], facts: Facts): Action {
+  const { record, self } = facts;
+  const blocked = (why: string): Action => ({
+    kind: "wait",
+    waiting: {
+      reason: "no-quorum",
+      message: `scaling to ${record.size} is blocked: ${why}; start or repair the members that remain, or scale back`,
+    },
+  });
+  const unstarted = surplus.find(({ join }) => join?.isAdded === false)?.join;
+  if (unstarted !== undefined) return cancel(unstarted, `the intended size is ${record.size}`, facts);
+  const voters = votersOf(facts);
+  const own = surplus.find(({ member }) => member?.ID === self);
+  if (own !== undefined) {
+    const to = voters
+      .filter((voter) => facts.isInSync(voter.ID) && !surplus.some(({ member }) => member === voter))
+      .map(({ ID }) => ID);
+    if (to.length === 0) return blocked("none of the remaining members can take over as leader");
+    if (record.handover === own.name) return { kind: "hand-over", to };
+    return { kind: "update", record: { ...record, handover: own.name } };
+  }
+  // Members that do not help the quorum go first.
+  const isIdle = ({ member }: Place) => member!.isLearner || !facts.isInSync(member!.ID);
+  const { name, member } = surplus.findLast(isIdle) ?? surplus.at(-1)!;
+  const rest = voters.filter((voter) => voter !== member);
+  if (!isMajority(rest, facts.isInSync)) return blocked(`there would be no quorum without ${name}`);
+  const memberId = hexId(member!.ID);
+  if (record.removing?.memberId === memberId)
+    return { kind: "change", change: { type: "remove", id: member!.ID } };
+  const departed = [...record.departed.filter((other) => other !== name), name].slice(-departedMax);
+  return { kind: "update", record: { ...record, departed, removing: { name, memberId } } };
+}

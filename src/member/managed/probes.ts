@@ -1,0 +1,109 @@
+/** The leader asks all members how they are, so that each step rests on fresh answers. */
+import { StoreError } from "../../base/errors";
+import type { LogIndex, MemberId } from "../../base/ids";
+import type { Raft } from "../../consensus/raft";
+import type { Clock, Peers } from "../../ports";
+import type { StateMachine } from "../../state/state-machine";
+import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
+import { decodeJson, encodeJson } from "../requests/peer-json";
+import { type Probe, ProbeShape } from "./protocol";
+import { acknowledgedBy } from "./rollback";
+
+export const probeMethod = "managed-probe";
+
+export interface ProbeParts {
+  readonly self: MemberId;
+  readonly raft: Raft;
+  readonly state: StateMachine;
+  readonly calls: PeerCalls;
+  readonly peers: Peers;
+  readonly clock: Clock;
+  readonly electionTimeoutMs: number;
+}
+
+interface Observation {
+  /** Undefined if the member did not answer the latest probe. */
+  readonly probe: Probe | undefined;
+  readonly isInSync: boolean;
+  readonly appliedIndex: LogIndex;
+  readonly answeredAtMs: number;
+  readonly advancedAtMs: number;
+}
+
+/** A member is in sync if it has applied what was committed this long ago. Under load, none has the latest entry. */
+const lagMs = 500;
+
+/** The observations of one term. */
+export class Probes {
+  readonly #parts: ProbeParts;
+  #observed = new Map<MemberId, Observation>();
+  /** Earlier commit indexes, oldest first. */
+  #commits: { readonly index: LogIndex; readonly atMs: number }[] = [];
+
+  constructor(parts: ProbeParts) {
+    this.#parts = parts;
+  }
+
+  /** Must be called regularly, also while nothing is probed. */
+  noteCommit(): void {
+    const { raft, clock } = this.#parts;
+    const atMs = clock.monotonicMs();
+    this.#commits.push({ index: raft.briefStatus().commit, atMs });
+    while (this.#commits.length > 1 && atMs - this.#commits[1]!.atMs >= lagMs) this.#commits.shift();
+  }
+
+  async refresh(): Promise<void> {
+    const { state, clock } = this.#parts;
+    this.noteCommit();
+    const needed = this.#commits[0]!.index;
+    const ids = state.members().map(({ ID }) => ID);
+    const probes = await Promise.all(ids.map((id) => this.#ask(id)));
+    const nowMs = clock.monotonicMs();
+    const observe = (probe: Probe | undefined, before: Observation | undefined): Observation => {
+      const isInSync = probe !== undefined && probe.isHealthy && probe.appliedIndex >= needed;
+      const appliedIndex = probe?.appliedIndex ?? before?.appliedIndex ?? 0;
+      const hasAdvanced = before === undefined || isInSync || appliedIndex > before.appliedIndex;
+      return {
+        probe,
+        isInSync,
+        appliedIndex,
+        answeredAtMs: before === undefined || probe !== undefined ? nowMs : before.answeredAtMs,
+        advancedAtMs: hasAdvanced ? nowMs : before.advancedAtMs,
+      };
+    };
+    this.#observed = new Map(ids.map((id, at) => [id, observe(probes[at], this.#observed.get(id))]));
+  }
+
+  async #ask(id: MemberId): Promise<Probe | undefined> {
+    const { self, raft, calls, peers, electionTimeoutMs } = this.#parts;
+    if (id !== self && peers.activeSinceMs(id) === undefined) return undefined;
+    const body = encodeJson(acknowledgedBy(raft, id) ?? { index: 0 });
+    try {
+      return decodeJson(ProbeShape, await calls.call(id, probeMethod, body, electionTimeoutMs));
+    } catch (error) {
+      // Earlier releases do not know the call.
+      if (error instanceof StoreError || error instanceof PeerCallError) return undefined;
+      throw error;
+    }
+  }
+
+  answerOf(id: MemberId): Probe | undefined {
+    return this.#observed.get(id)?.probe;
+  }
+
+  isInSync(id: MemberId): boolean {
+    return this.#observed.get(id)?.isInSync ?? false;
+  }
+
+  silentMs(id: MemberId): number {
+    return this.#since(this.#observed.get(id)?.answeredAtMs);
+  }
+
+  stalledMs(id: MemberId): number {
+    return this.#since(this.#observed.get(id)?.advancedAtMs);
+  }
+
+  #since(atMs: number | undefined): number {
+    return atMs === undefined ? 0 : this.#parts.clock.monotonicMs() - atMs;
+  }
+}

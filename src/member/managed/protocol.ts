@@ -1,0 +1,122 @@
+/** The requests and answers of managed mode that reach the leader, and the reasons for which it waits. */
+import { type Static, Type } from "@sinclair/typebox";
+import { HexId, oneOf } from "../requests/peer-json";
+
+/** The largest size that can be requested. */
+export const clusterSizeMax = 15;
+
+export const waitReasons = [
+  "back-off",
+  "busy",
+  "catching-up",
+  "configuration",
+  "discovery",
+  "disk",
+  "duplicate",
+  "forming",
+  "missing-members",
+  "no-place",
+  "no-quorum",
+  "not-empty",
+  "not-managed",
+  "other-cluster",
+  "paused",
+  "removed",
+  "restore",
+  "size-mismatch",
+  "unreachable",
+] as const;
+export type WaitReason = (typeof waitReasons)[number];
+
+export const WaitingShape = Type.Object({
+  reason: oneOf(...waitReasons),
+  /** Says what is awaited and what an operator can do. It stays the same while the cause does. */
+  message: Type.String(),
+  /** The name of the member that waits, if the leader reports it. */
+  member: Type.Optional(Type.String()),
+});
+export type Waiting = Readonly<Static<typeof WaitingShape>>;
+
+/** Names end up in log lines and in the replicated record. */
+export const NameShape = Type.String({ minLength: 1, maxLength: 253, pattern: "^[^\\x00-\\x1f\\x7f]+$" });
+export const PeerUrlsShape = Type.Array(
+  Type.String({ maxLength: 300, pattern: "^(?:http|unix)s?://[\\x21-\\x7e]+$" }),
+  { minItems: 1, maxItems: 4 },
+);
+export const reasonCharactersMax = 300;
+
+/** Why a member's data cannot be used. */
+export type TroubleCause = "damaged" | "rolled-back" | "removed";
+export interface Trouble {
+  readonly cause: TroubleCause;
+  readonly reason: string;
+}
+
+export const JoinRequestShape = Type.Object({
+  name: NameShape,
+  peerUrls: PeerUrlsShape,
+  /** A random id, new for each attempt. */
+  memberId: HexId,
+  /** The cluster that the volume belongs to, if it tells. */
+  clusterId: Type.Optional(HexId),
+  /** The id that has this name or these URLs now. The request has no effect if that is wrong. */
+  replaces: Type.Optional(HexId),
+  reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
+});
+export type JoinRequest = Static<typeof JoinRequestShape>;
+
+export const JoinAnswerShape = Type.Union([
+  Type.Object({
+    kind: Type.Literal("admitted"),
+    clusterId: HexId,
+    /** The other members. */
+    members: Type.Array(Type.Object({ id: HexId, peerUrls: Type.Array(Type.String()) })),
+  }),
+  /** Ask again with this value of `replaces`. */
+  Type.Object({ kind: Type.Literal("replaces"), id: Type.Optional(HexId) }),
+  /** Ask again with another `memberId`. */
+  Type.Object({ kind: Type.Literal("id-used") }),
+  Type.Object({ kind: Type.Literal("wait"), waiting: WaitingShape }),
+]);
+export type JoinAnswer = Static<typeof JoinAnswerShape>;
+
+export const LeaderRequestShape = Type.Union([
+  Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
+  Type.Object({ kind: Type.Literal("scale"), size: Type.Integer({ minimum: 1, maximum: clusterSizeMax }) }),
+  Type.Object({ kind: Type.Literal("pause"), isPaused: Type.Boolean() }),
+  /** The sender has found damage, and asks whether it would be repaired now if it stopped. */
+  Type.Object({ kind: Type.Literal("may-stop") }),
+  /** The sender asks whether it may delete the files that it has set aside. */
+  Type.Object({ kind: Type.Literal("may-delete") }),
+]);
+export type LeaderRequest = Static<typeof LeaderRequestShape>;
+
+/** The answer to all requests but "join". Without `waiting`, the request is granted. */
+export const VerdictShape = Type.Object({ waiting: Type.Optional(WaitingShape) });
+export type Verdict = Static<typeof VerdictShape>;
+
+/** A committed entry that a member has acknowledged. Its log must still have it. */
+export const AcknowledgedShape = Type.Object({
+  index: Type.Integer({ minimum: 0 }),
+  term: Type.Optional(Type.Integer()),
+});
+export type Acknowledged = Static<typeof AcknowledgedShape>;
+
+/** What a member answers to the leader's probe. */
+export const ProbeShape = Type.Object({
+  /** Its `--cluster-size`. Absent if it does not run in managed mode. */
+  size: Type.Optional(Type.Integer({ minimum: 1 })),
+  /** False if its database is damaged or its disk is full. */
+  isHealthy: Type.Boolean(),
+  appliedIndex: Type.Integer(),
+});
+export type Probe = Static<typeof ProbeShape>;
+
+export interface ManagedOptions {
+  /** `--cluster-size`. It counts only when the cluster becomes managed. */
+  readonly size: number;
+  /** Present if this member formed its cluster in managed mode. */
+  readonly formed?: { readonly size: number; readonly isRestored: boolean } | undefined;
+  /** What the leader remembered of this member just before the start. */
+  readonly acknowledged?: Acknowledged | undefined;
+}

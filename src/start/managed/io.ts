@@ -1,0 +1,47 @@
+/** What managed mode needs from the process around it. The simulator provides the same. */
+import type { Waiting } from "../../member/managed/protocol";
+import type { Founding } from "../../member/membership/bootstrap";
+import type { Clock, Disk, Rng } from "../../ports";
+
+export interface NodeOptions {
+  readonly name: string;
+  /** The advertised peer URLs. */
+  readonly peerUrls: readonly string[];
+  /** `--cluster-size`. */
+  readonly size: number;
+  /** `--peers` as given. What a volume has learned through other peers is forgotten when it changes. */
+  readonly peers: string;
+  /** How long discovery must give the same founders before they form a cluster. 0 for a fixed list. */
+  readonly settleMs: number;
+  readonly dataDirectory: string;
+  readonly walDirectory?: string | undefined;
+  readonly forceNewCluster?: boolean | undefined;
+  readonly logSegmentBytes?: number | undefined;
+}
+
+/** `--restore-from`. Each error is shown as the reason for waiting, and the call is repeated. */
+export interface RestoreHook {
+  /** Names the destination, without credentials. All founders must have the same. */
+  readonly source: string;
+  /** Returns the point from which all founders restore, as text. Only one of them is asked. */
+  choose(): Promise<string>;
+  /**
+   * Creates this founder's log and database. The database must appear last. After a crash before that, this is called
+   * again with the same arguments.
+   */
+  build(point: string, founding: Founding): Promise<void>;
+}
+
+export interface NodeIo {
+  readonly clock: Clock;
+  readonly rng: Rng;
+  readonly disk: Disk;
+  readonly restore?: RestoreHook | undefined;
+  /** The peer URLs that `--peers` stands for now, including this member's. Rejects if any lookup fails. */
+  discover(): Promise<readonly string[]>;
+  /** Delivers `body` to `ManagedNode.answer` at `url`. The message of a rejection is shown to the operator. */
+  request(url: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
+  log(level: "info" | "warn", message: string, fields: Record<string, unknown>): void;
+  /** Called when the reason for waiting changes, and with undefined when the member can start. */
+  waiting?(waiting: Waiting | undefined): void;
+}

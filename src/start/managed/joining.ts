@@ -1,0 +1,133 @@
+/** How a volume without usable data asks a running cluster to admit it. */
+import { messageOf } from "../../base/errors";
+import { hexId } from "../../base/ids";
+import { printable } from "../../member/managed/admission";
+import { idOf } from "../../member/managed/facts";
+import { JoinAnswerShape, type JoinRequest, type Waiting } from "../../member/managed/protocol";
+import { writeJoinPlan, type JoinPlan } from "../../member/membership/join-plan";
+import { createLog } from "../../storage/wal/open-log";
+import { notListed } from "./forming";
+import type { NodeIo, NodeOptions } from "./io";
+import { ask, type Survey } from "./survey";
+import type { Volume, VolumeNote } from "./volume";
+
+/** The leader removes the old id and adds the new one before it answers. */
+const joinTimeoutMs = 10_000;
+
+/** The entry of {@link VolumeNote} for a member that starts with these options. */
+export function memberNote(
+  { clusterId, memberId }: Pick<JoinPlan, "clusterId" | "memberId">,
+  { name, walDirectory }: NodeOptions,
+): NonNullable<VolumeNote["member"]> {
+  const ids = { clusterId: hexId(clusterId), memberId: hexId(memberId) };
+  return walDirectory === undefined ? { ...ids, name } : { ...ids, name, walDirectory };
+}
+
+export class Joining {
+  readonly #options: NodeOptions;
+  readonly #io: NodeIo;
+  readonly #volume: Volume;
+  readonly #incarnation: string;
+  /** Never stored, and dropped once a log may exist: a log that was lost must not come back empty under its id. */
+  #memberId: string | undefined;
+  #replaces: string | undefined;
+
+  constructor(options: NodeOptions, io: NodeIo, volume: Volume, incarnation: string) {
+    this.#options = options;
+    this.#io = io;
+    this.#volume = volume;
+    this.#incarnation = incarnation;
+  }
+
+  /** Asks once. At least one peer of `survey` must run a member. Resolves with undefined if there is no need to wait. */
+  async advance(survey: Survey, reason: string): Promise<Waiting | undefined> {
+    const options = this.#options;
+    const io = this.#io;
+    const volume = this.#volume;
+    const clusterId = volume.note.member?.clusterId;
+    const running = [...survey.answers].flatMap(([url, { cluster }]) =>
+      cluster ? [{ url, ...cluster }] : [],
+    );
+    const wanted = running.filter(({ id }) => id === (clusterId ?? running[0]!.id));
+    const clusters = running.map(({ url, id }) => `${id} at ${url}`).join(", ");
+    if (wanted.length === 0) {
+      const message =
+        `the volume belongs to cluster ${clusterId}, but --peers leads to cluster ${clusters}; fix --peers, or ` +
+        `empty ${options.dataDirectory} to join that cluster`;
+      return { reason: "other-cluster", message };
+    }
+    if (clusterId === undefined) {
+      if (wanted.length < running.length)
+        return {
+          reason: "other-cluster",
+          message: `--peers leads to different clusters: ${clusters}; fix --peers`,
+        };
+      // A list without this member is probably that of another cluster.
+      const isListed = survey.discovered.some(
+        (url) => options.peerUrls.includes(url) || survey.answers.get(url)?.incarnation === this.#incarnation,
+      );
+      if (!isListed) return notListed(options);
+    }
+    const { url, voterUrls } =
+      wanted.find(({ isLeader }) => isLeader) ?? wanted[io.rng.below(wanted.length)]!;
+    if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });
+    const memberId = (this.#memberId ??= hexId(io.rng.bits64()));
+    const request: JoinRequest = {
+      name: options.name,
+      peerUrls: [...options.peerUrls],
+      memberId,
+      reason: printable(reason),
+      ...(clusterId !== undefined && { clusterId }),
+      ...(this.#replaces !== undefined && { replaces: this.#replaces }),
+    };
+    const answer = await ask(io, url, { kind: "join", request }, JoinAnswerShape, joinTimeoutMs).catch(
+      (error: unknown) => ({ kind: "failed", why: printable(messageOf(error)) }) as const,
+    );
+    switch (answer.kind) {
+      case "failed":
+        return { reason: "unreachable", message: `no answer from ${url} (${answer.why})` };
+      case "wait":
+        return { reason: answer.waiting.reason, message: answer.waiting.message };
+      case "replaces":
+        this.#replaces = answer.id;
+        return undefined;
+      case "id-used":
+        this.#memberId = undefined;
+        return undefined;
+      case "admitted": {
+        const members = answer.members.map(({ id, peerUrls }) => ({ id: idOf(id), peerUrls }));
+        const ids = { clusterId: idOf(answer.clusterId), memberId: idOf(memberId) };
+        // The leader promotes the learner, so that the pause switch holds that too.
+        await this.#begin({ ...ids, name: options.name, members, promote: false }, reason);
+        return undefined;
+      }
+    }
+  }
+
+  /** Sets the old data aside, and creates the log of the new learner. */
+  async #begin(plan: JoinPlan, reason: string): Promise<void> {
+    const { dataDirectory, logSegmentBytes: segmentBytes } = this.#options;
+    const { disk } = this.#io;
+    const volume = this.#volume;
+    const note = { volumeId: volume.note.volumeId, member: memberNote(plan, this.#options) };
+    const hasData = volume.hasLog() || volume.hasDatabase();
+    await volume.store(hasData ? { ...note, settingAside: volume.nextSetAside() } : note);
+    await this.finishSettingAside();
+    await writeJoinPlan(dataDirectory, disk, plan);
+    this.#memberId = undefined;
+    this.#replaces = undefined;
+    await (await createLog({ directory: volume.logDirectory, disk, identity: plan, segmentBytes })).close();
+    this.#io.log("info", "managed mode: admitted as a learner", { memberId: hexId(plan.memberId), reason });
+  }
+
+  /** Also continues after a crash. */
+  async finishSettingAside(): Promise<void> {
+    const { settingAside, ...rest } = this.#volume.note;
+    if (settingAside === undefined) return;
+    const folder = this.#volume.moveAside(settingAside);
+    await this.#volume.store(rest);
+    this.#io.log("warn", "managed mode: moved the old data aside until this member is a voter again", {
+      folder,
+    });
+  }
+}

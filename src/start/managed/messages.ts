@@ -1,0 +1,89 @@
+/** The requests that managed members send to each other's peer URLs, also while they belong to no cluster. */
+import { createHash } from "node:crypto";
+import { type Static, Type } from "@sinclair/typebox";
+import {
+  AcknowledgedShape,
+  clusterSizeMax,
+  JoinRequestShape,
+  NameShape,
+  PeerUrlsShape,
+} from "../../member/managed/protocol";
+import { foundCluster, type Founding } from "../../member/membership/bootstrap";
+import { HexId, oneOf } from "../../member/requests/peer-json";
+
+export const VolumeId = Type.String({ pattern: "^[0-9a-f]{32}$" });
+const RestoreSource = Type.String({ maxLength: 2_048 });
+
+const FounderShape = Type.Object({ volumeId: VolumeId, name: NameShape, peerUrls: PeerUrlsShape });
+export type Founder = Static<typeof FounderShape>;
+
+export const FormationShape = Type.Object({
+  /** Sorted by volume id. */
+  founders: Type.Array(FounderShape, { minItems: 1, maxItems: clusterSizeMax }),
+  restore: Type.Optional(Type.Object({ source: RestoreSource, point: Type.String({ maxLength: 16_384 }) })),
+});
+/** Everything that the founders of a cluster must agree on. */
+export type Formation = Static<typeof FormationShape>;
+
+/** A withdrawn promise counts for nobody, but still keeps its volume from promising another formation. */
+export const PromiseShape = Type.Object({ formation: FormationShape, isWithdrawn: Type.Boolean() });
+export type FormationPromise = Static<typeof PromiseShape>;
+
+export const RequestShape = Type.Union([
+  Type.Object({
+    kind: Type.Literal("hello"),
+    /** The sender's id, if it wants to know what the cluster remembers of it. */
+    memberId: Type.Optional(HexId),
+  }),
+  /** A leader tells the machine at the peer URL of an unreachable member that the cluster exists. */
+  Type.Object({ kind: Type.Literal("cluster-exists"), name: NameShape }),
+  Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
+]);
+export type ManagedRequest = Static<typeof RequestShape>;
+
+export const HelloShape = Type.Object({
+  /** Differs for each process. */
+  incarnation: HexId,
+  volumeId: VolumeId,
+  name: NameShape,
+  peerUrls: PeerUrlsShape,
+  size: Type.Integer(),
+  restoreSource: Type.Optional(RestoreSource),
+  /** "used": the volume holds or held a member's data. */
+  volume: oneOf("unknown", "empty", "used"),
+  promise: Type.Optional(PromiseShape),
+  founded: Type.Optional(FormationShape),
+  /** Present while its member runs. */
+  cluster: Type.Optional(
+    Type.Object({
+      id: HexId,
+      isLeader: Type.Boolean(),
+      /** The first peer URL of each voter. */
+      voterUrls: Type.Array(Type.String()),
+      /** These two concern the `memberId` of the request. */
+      isRemoved: Type.Boolean(),
+      acknowledged: Type.Optional(AcknowledgedShape),
+    }),
+  ),
+});
+export type Hello = Static<typeof HelloShape>;
+
+/** Identifies a formation. It is also the cluster token, so ids never repeat with other volumes. */
+export function tokenOf({ founders, restore }: Formation): string {
+  const parts = [
+    founders.map(({ volumeId, name, peerUrls }) => [volumeId, name, peerUrls]),
+    restore?.source,
+    restore?.point,
+  ];
+  return createHash("sha256").update(JSON.stringify(parts)).digest("hex");
+}
+
+export function isSameFormation(a: Formation | undefined, b: Formation): boolean {
+  return a !== undefined && tokenOf(a) === tokenOf(b);
+}
+
+/** The ids and first log entries of the founder with this volume. */
+export function foundingFor(formation: Formation, volumeId: string): Founding {
+  const { name } = formation.founders.find((founder) => founder.volumeId === volumeId)!;
+  return foundCluster(name, formation.founders, tokenOf(formation));
+}

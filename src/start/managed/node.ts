@@ -1,0 +1,381 @@
+/**
+ * A process in managed mode. It outlives its members: it prepares the volume, waits where it must, and says when the
+ * running member has to be stopped for a repair.
+ */
+import { Value } from "@sinclair/typebox/value";
+import { messageOf } from "../../base/errors";
+import { hexId, type MemberId } from "../../base/ids";
+import { forcedFileName, RemovedMemberError } from "../../member/data-directory";
+import { idOf } from "../../member/managed/facts";
+import { lostQuorum } from "../../member/managed/managed-cluster";
+import {
+  clusterSizeMax,
+  type JoinAnswer,
+  NameShape,
+  PeerUrlsShape,
+  type Trouble,
+  type Waiting,
+} from "../../member/managed/protocol";
+import { RolledBackError } from "../../member/managed/rollback";
+import { removeJoinPlan } from "../../member/membership/join-plan";
+import type { Member, MemberOptions } from "../../member/member";
+import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { LogFullError } from "../../storage/wal/errors";
+import { createLog } from "../../storage/wal/open-log";
+import type { LogIdentity } from "../../storage/wal/types";
+import { Forming } from "./forming";
+import type { NodeIo, NodeOptions } from "./io";
+import { Joining, memberNote } from "./joining";
+import { type Formation, foundingFor, type Hello, RequestShape } from "./messages";
+import { removed, supervise } from "./supervision";
+import { incompleteness, survey, type Survey } from "./survey";
+import { Volume, type VolumeNote } from "./volume";
+
+/** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
+export type ManagedStart = Required<Pick<MemberOptions, "managed" | "initialClusterState">>;
+
+const surveyTimeoutMs = 3_000;
+/** A member with data waits at most twice this long for its peers: once for DNS, once for their answers. */
+const startCheckMs = 1_000;
+const retryMs = 500;
+/** Failures that are expensive to repeat. */
+const slowRetryMs = 5_000;
+/** A member that stopped for a repair starts again after this time without a leader, because its vote may be needed. */
+const returnToVoteMs = 15_000;
+
+export class ManagedNode {
+  readonly #options: NodeOptions;
+  readonly #io: NodeIo;
+  readonly #incarnation: string;
+  readonly #volume: Volume;
+  readonly #forming: Forming;
+  readonly #joining: Joining;
+  #volumeState: Hello["volume"] = "unknown";
+  #member: Member | undefined;
+  /** The member whose log is on the volume, and why it cannot start. */
+  #memberId: MemberId | undefined;
+  #trouble: Trouble | undefined;
+  /** Set while the data is damaged but can still vote: when a leader was last seen. */
+  #sawLeaderAtMs: number | undefined;
+  #waiting: Waiting | undefined;
+  #isClosed = false;
+  #wake = () => {};
+
+  /** The data directory must exist and be locked. Throws if the options or the volume's file cannot be used. */
+  constructor(options: NodeOptions, io: NodeIo) {
+    checkOptions(options);
+    this.#options = options;
+    this.#io = io;
+    this.#incarnation = hexId(io.rng.bits64());
+    this.#volume = new Volume(options, io);
+    this.#forming = new Forming(options, io, this.#volume, this.#incarnation);
+    this.#joining = new Joining(options, io, this.#volume, this.#incarnation);
+  }
+
+  /** Why {@link prepare} is waiting. */
+  get waiting(): Waiting | undefined {
+    return this.#waiting;
+  }
+
+  /** Answers the request of an authenticated peer, at any time. Rejects with a `PeerJsonError` if it is malformed. */
+  async answer(body: Uint8Array): Promise<Uint8Array> {
+    const request = decodeJson(RequestShape, body);
+    const member = this.#member?.stopping === false ? this.#member : undefined;
+    switch (request.kind) {
+      case "hello":
+        return encodeJson(this.#hello(member, request.memberId));
+      case "cluster-exists":
+        if (request.name === this.#options.name) this.#forming.clusterExists();
+        return encodeJson({});
+      case "join": {
+        const stopped: JoinAnswer = {
+          kind: "wait",
+          waiting: { reason: "busy", message: "the peer is restarting" },
+        };
+        return encodeJson((await member?.managed.join(request.request)) ?? stopped);
+      }
+    }
+  }
+
+  /**
+   * Waits until the volume holds a member that may start: its own, a founder, or a new learner. Resolves with undefined
+   * after {@link close}.
+   */
+  async prepare(): Promise<ManagedStart | undefined> {
+    const { clock, rng } = this.#io;
+    this.#member = undefined;
+    while (!this.#isClosed) {
+      const outcome = await this.#attempt().catch((error: unknown) => this.#diskProblem(error));
+      if (this.#isClosed) break;
+      if (outcome === undefined) continue;
+      this.#report("reason" in outcome ? outcome : undefined);
+      if (!("reason" in outcome)) return outcome;
+      const isExpensive = outcome.reason === "disk" || outcome.message.startsWith("cannot restore");
+      await new Promise<void>((resolve) => {
+        const cancel = clock.after((isExpensive ? slowRetryMs : retryMs) + rng.below(retryMs), resolve);
+        this.#wake = () => {
+          cancel();
+          resolve();
+        };
+      });
+    }
+    return undefined;
+  }
+
+  /**
+   * Call this when the member could not start, or failed. Returns true if {@link prepare} will repair it. Otherwise the
+   * process should exit. `isDamage` must be false for a newer format, a permission error and a full disk.
+   */
+  async failed(error: unknown, isDamage: boolean): Promise<boolean> {
+    if (error instanceof RemovedMemberError) await this.#retire(removed);
+    else if (error instanceof RolledBackError)
+      await this.#retire({ cause: "rolled-back", reason: error.message });
+    else if (isDamage) await this.#retire({ cause: "damaged", reason: messageOf(error) });
+    else return false;
+    return true;
+  }
+
+  /**
+   * Call this as soon as the member has started. If it resolves with a trouble, stop the member and call {@link prepare}
+   * again. It resolves with undefined if the member stops for another reason.
+   */
+  async supervise(member: Member): Promise<Trouble | undefined> {
+    this.#member = member;
+    const trouble = await supervise(member, this.#volume, this.#io);
+    this.#member = undefined;
+    if (trouble === undefined) return undefined;
+    await this.#retire(trouble);
+    if (trouble.cause === "damaged") this.#sawLeaderAtMs = this.#io.clock.monotonicMs();
+    return trouble;
+  }
+
+  /** Ends {@link prepare} after its current step. */
+  close(): void {
+    this.#isClosed = true;
+    this.#wake();
+  }
+
+  #hello(member: Member | undefined, about: string | undefined): Hello {
+    const { name, peerUrls, size } = this.#options;
+    const { volumeId, promise, founded } = this.#volume.note;
+    const { restore } = this.#io;
+    const hello: Hello = {
+      incarnation: this.#incarnation,
+      volumeId,
+      name,
+      peerUrls: [...peerUrls],
+      size,
+      volume: founded === undefined ? this.#volumeState : "used",
+      ...(restore && { restoreSource: restore.source }),
+      ...(promise && { promise }),
+      ...(founded && { founded }),
+    };
+    if (member === undefined) return hello;
+    const acknowledged = about === undefined ? undefined : member.managed.acknowledgedBy(idOf(about));
+    const cluster = {
+      id: hexId(member.clusterId),
+      isLeader: member.isLeader,
+      voterUrls: member.state
+        .members()
+        .flatMap(({ isLearner, peerURLs }) => (isLearner ? [] : peerURLs.slice(0, 1))),
+      isRemoved: about !== undefined && member.state.isRemovedMember(idOf(about)),
+      ...(acknowledged && { acknowledged }),
+    };
+    return { ...hello, cluster };
+  }
+
+  /** Takes one step. Resolves with undefined if the next one can follow at once. */
+  async #attempt(): Promise<ManagedStart | Waiting | undefined> {
+    const volume = this.#volume;
+    const { dataDirectory, walDirectory } = this.#options;
+    await this.#joining.finishSettingAside();
+    const isEmpty = volume.isEmpty();
+    if (isEmpty) await volume.store(volume.note);
+    this.#volumeState = isEmpty ? "empty" : "used";
+    const { founded, member } = volume.note;
+    const isFounding = founded !== undefined && member === undefined;
+    if (volume.hasLog() && !(isFounding && founded.restore !== undefined && !volume.hasDatabase())) {
+      const identity = volume.logIdentity();
+      if (identity !== undefined && identity.memberId !== this.#memberId) await this.#adopt(identity);
+      const trouble = this.#trouble;
+      return trouble === undefined ? this.#checkBeforeStart(identity) : this.#find(reasonOf(trouble));
+    }
+    if (this.#isForced()) {
+      const message = `--force-new-cluster needs a member's data, and ${dataDirectory} has none; remove the flag`;
+      return { reason: "configuration", message };
+    }
+    if (isFounding) return this.#found(founded);
+    if (volume.hasDatabase() && (member === undefined || member.walDirectory !== walDirectory)) {
+      const message =
+        `${dataDirectory} holds a database, but its log is not in ${volume.logDirectory}; start the member with its ` +
+        "previous --wal-dir, or empty the data directory";
+      return { reason: "configuration", message };
+    }
+    return this.#find(isEmpty ? "its volume is empty" : "its Raft log is missing");
+  }
+
+  /** The flag takes effect once. */
+  #isForced(): boolean {
+    const { forceNewCluster, dataDirectory } = this.#options;
+    return forceNewCluster === true && !this.#io.disk.list(dataDirectory).includes(forcedFileName);
+  }
+
+  /** Called when this process first sees the log of a member. */
+  async #adopt(identity: LogIdentity): Promise<void> {
+    const { volumeId, founded, member, retired } = this.#volume.note;
+    const isKnown =
+      member?.memberId === hexId(identity.memberId) && member.clusterId === hexId(identity.clusterId);
+    this.#memberId = identity.memberId;
+    this.#sawLeaderAtMs = undefined;
+    this.#trouble = isKnown && !this.#isForced() ? retired : undefined;
+    if (isKnown) return;
+    // The log is of a founder, of a member from before managed mode, or was put here by an operator.
+    const isFounder =
+      founded !== undefined && foundingFor(founded, volumeId).identity.memberId === identity.memberId;
+    const note = { volumeId, member: memberNote(identity, this.#options), ...(isFounder && { founded }) };
+    await this.#storeIfPossible(note);
+  }
+
+  /** Asks the peers what they remember of this member, before it can vote. It starts without their answers too. */
+  async #checkBeforeStart(identity: LogIdentity | undefined): Promise<ManagedStart | Waiting | undefined> {
+    const { name, size } = this.#options;
+    const { note } = this.#volume;
+    const { founded } = note;
+    const formed = founded && { size: founded.founders.length, isRestored: founded.restore !== undefined };
+    const start = { initialClusterState: "existing", managed: { size, formed } } as const;
+    if (identity === undefined) return start;
+    if (this.#isForced()) {
+      const { retired: _retired, ...rest } = note;
+      await this.#storeIfPossible(rest);
+      return start;
+    }
+    const clusterId = hexId(identity.clusterId);
+    const isRenamed = note.member !== undefined && note.member.name !== name;
+    const { answers } = await survey(this.#io, {
+      timeoutMs: startCheckMs,
+      memberId: hexId(identity.memberId),
+      isEnough: ({ cluster }) => !isRenamed && cluster?.id === clusterId && cluster.isLeader,
+    });
+    const hellos = [...answers.values()];
+    const original = hellos.find(
+      (hello) => hello.volumeId === note.volumeId && hello.name === note.member?.name,
+    );
+    if (isRenamed && original !== undefined) {
+      const message = `the data directory is a copy of that of ${original.name}; empty it to join the cluster`;
+      return { reason: "duplicate", message };
+    }
+    const clusters = hellos.flatMap(({ cluster }) => (cluster?.id === clusterId ? [cluster] : []));
+    if (clusters.some(({ isRemoved }) => isRemoved)) {
+      await this.#retire(removed);
+      return undefined;
+    }
+    await this.#storeIfPossible({ ...note, member: memberNote(identity, this.#options) });
+    const acknowledged = clusters.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
+    return { ...start, managed: { ...start.managed, acknowledged } };
+  }
+
+  /** Looks for a cluster to join, or for empty peers with which to form one. */
+  async #find(reason: string): Promise<Waiting | undefined> {
+    const isEmpty = this.#volumeState === "empty";
+    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: this.#forming.promisedUrls() });
+    if (this.#isClosed || (isEmpty && (await this.#forming.follow(found)))) return undefined;
+    if (this.#shouldReturnToVote(found)) {
+      this.#trouble = this.#sawLeaderAtMs = undefined;
+      return undefined;
+    }
+    const isRunning = [...found.answers.values()].some(({ cluster }) => cluster !== undefined);
+    if (isEmpty && !isRunning) return this.#forming.advance(found);
+    const waiting = isRunning
+      ? await this.#joining.advance(found, reason)
+      : (incompleteness(found) ?? lostQuorum);
+    return (
+      waiting && { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` }
+    );
+  }
+
+  #shouldReturnToVote({ answers }: Survey): boolean {
+    if (this.#sawLeaderAtMs === undefined) return false;
+    const nowMs = this.#io.clock.monotonicMs();
+    if ([...answers.values()].some(({ cluster }) => cluster?.isLeader)) this.#sawLeaderAtMs = nowMs;
+    return nowMs - this.#sawLeaderAtMs >= returnToVoteMs;
+  }
+
+  /** Creates the first state of a founder. */
+  async #found(formation: Formation): Promise<Waiting | undefined> {
+    const { disk, restore: hook } = this.#io;
+    const { dataDirectory, logSegmentBytes: segmentBytes } = this.#options;
+    const { note, logDirectory: directory } = this.#volume;
+    const founding = foundingFor(formation, note.volumeId);
+    const { identity, first } = founding;
+    const { restore } = formation;
+    removeJoinPlan(dataDirectory, disk);
+    if (restore === undefined)
+      await (await createLog({ directory, disk, identity, first, segmentBytes })).close();
+    else {
+      try {
+        if (hook?.source !== restore.source)
+          throw new Error("the founders agreed on it; set --restore-from again");
+        await hook.build(restore.point, founding);
+      } catch (error) {
+        return { reason: "restore", message: `cannot restore from ${restore.source}: ${messageOf(error)}` };
+      }
+    }
+    const members = formation.founders.map(({ name }) => name).sort();
+    this.#io.log("info", "managed mode: formed a new cluster", {
+      clusterId: hexId(identity.clusterId),
+      members,
+    });
+    return undefined;
+  }
+
+  async #retire(trouble: Trouble): Promise<void> {
+    const { cause, reason } = trouble;
+    this.#trouble = trouble;
+    this.#sawLeaderAtMs = undefined;
+    this.#io.log("warn", "managed mode: this member cannot continue with its data", { cause, reason });
+    if (cause !== "damaged")
+      await this.#storeIfPossible({ ...this.#volume.note, retired: { cause, reason } });
+  }
+
+  /** A member with data must start on a full disk too. */
+  async #storeIfPossible(note: VolumeNote): Promise<void> {
+    try {
+      await this.#volume.store(note);
+    } catch (error) {
+      this.#io.log("warn", `managed mode: ${this.#diskProblem(error).message}`, {});
+    }
+  }
+
+  /** Throws `error` unless it comes from the file system. */
+  #diskProblem(error: unknown): Waiting {
+    const { code } = Object(error) as { code?: unknown };
+    if (!(error instanceof LogFullError) && !/^E[A-Z]+$/.test(String(code))) throw error;
+    return { reason: "disk", message: `cannot use ${this.#options.dataDirectory}: ${messageOf(error)}` };
+  }
+
+  #report(waiting: Waiting | undefined): void {
+    if (waiting?.message === this.#waiting?.message) return;
+    this.#waiting = waiting;
+    if (waiting !== undefined) {
+      const level = waiting.reason === "forming" || waiting.reason === "busy" ? "info" : "warn";
+      this.#io.log(level, `managed mode: ${waiting.message}`, { reason: waiting.reason });
+    }
+    this.#io.waiting?.(waiting);
+  }
+}
+
+function reasonOf({ cause, reason }: Trouble): string {
+  return cause === "damaged" ? `its data is damaged: ${reason}` : reason;
+}
+
+/** Peers would reject each message of a member with other values. */
+function checkOptions({ name, peerUrls, size }: NodeOptions): void {
+  if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax)
+    throw new RangeError(`--cluster-size must be between 1 and ${clusterSizeMax}`);
+  if (!Value.Check(NameShape, name))
+    throw new RangeError("--name must have 1 to 253 characters in managed mode, and no control characters");
+  if (!Value.Check(PeerUrlsShape, peerUrls))
+    throw new RangeError(
+      "--initial-advertise-peer-urls must have 1 to 4 URLs of at most 300 characters in managed mode",
+    );
+}

@@ -1,0 +1,86 @@
+/** What a managed process does beside its running member. */
+import { Type } from "@sinclair/typebox";
+import { messageOf } from "../../base/errors";
+import { hexId } from "../../base/ids";
+import type { Trouble } from "../../member/managed/protocol";
+import type { Member } from "../../member/member";
+import type { NodeIo } from "./io";
+import { ask, survey } from "./survey";
+import type { Volume } from "./volume";
+
+const intervalMs = 2_000;
+
+export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
+
+/** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
+export async function supervise(member: Member, volume: Volume, io: NodeIo): Promise<Trouble | undefined> {
+  const ended = Promise.withResolvers<Trouble | undefined>();
+  const forget = member.onStop(() => ended.resolve(undefined));
+  let cancel = () => {};
+  let isOver = false;
+  let warned = "";
+  const warn = (message: string, fields: Record<string, unknown>) => {
+    if (message !== warned) io.log("warn", `managed mode: ${message}`, fields);
+    warned = message;
+  };
+
+  /** Its peers tell a removed member so, but all that it knows may have been replaced since. */
+  async function lookForCluster(): Promise<void> {
+    const { answers } = await survey(io, { timeoutMs: intervalMs, memberId: hexId(member.id) });
+    const clusters = [...answers].flatMap(([url, { cluster }]) => (cluster ? [{ url, ...cluster }] : []));
+    const own = hexId(member.clusterId);
+    if (clusters.some(({ id, isRemoved }) => id === own && isRemoved)) ended.resolve(removed);
+    const other = clusters.find(({ id }) => id !== own);
+    if (other === undefined) return;
+    warn("--peers leads to another cluster than the data belongs to; fix --peers or --data-dir", {
+      clusterId: own,
+      url: other.url,
+      otherClusterId: other.id,
+    });
+  }
+
+  /** A wiped member whose DNS answer lists only itself must not form a cluster of one. */
+  async function announceCluster(): Promise<void> {
+    const absent = member.state
+      .members()
+      .filter(({ ID, name }) => name !== "" && member.newestLevelOf(ID) === undefined);
+    await Promise.allSettled(
+      absent.map(({ name, peerURLs }) =>
+        ask(io, peerURLs[0]!, { kind: "cluster-exists", name }, Type.Unknown(), intervalMs),
+      ),
+    );
+  }
+
+  async function deleteSetAside(): Promise<void> {
+    const folders = volume.setAside();
+    const isVoter = member.state.configuration().voters.includes(member.id);
+    if (folders.length === 0 || !isVoter || member.damage.current !== undefined) return;
+    if (!(await member.managed.mayDeleteSetAside()) || isOver) return;
+    for (const folder of folders) await io.disk.removeTree(folder);
+    io.log("info", "managed mode: deleted the data that was set aside", { folders });
+  }
+
+  let hasSetAside = true;
+  async function round(): Promise<void> {
+    try {
+      if (member.managed.isLeaderless) await lookForCluster();
+      else if (member.isLeader) await announceCluster();
+      if (hasSetAside && !isOver) {
+        await deleteSetAside();
+        hasSetAside = volume.setAside().length > 0;
+      }
+    } catch (error) {
+      // Each attempt is recorded as a step, so the next one waits for the next start.
+      hasSetAside = false;
+      if (!isOver) warn("cannot delete the data that was set aside", { error: messageOf(error) });
+    }
+    if (!isOver) cancel = io.clock.after(intervalMs, () => void round());
+  }
+
+  cancel = io.clock.after(intervalMs, () => void round());
+  const trouble = await Promise.race([member.managed.trouble, ended.promise]);
+  isOver = true;
+  cancel();
+  forget();
+  return trouble;
+}

@@ -1,0 +1,168 @@
+/** The data directory of a managed member: the file `managed.json`, and the data that a repair has set aside. */
+import { join, resolve } from "node:path";
+import { type Static, Type } from "@sinclair/typebox";
+import { Value } from "@sinclair/typebox/value";
+import { crc32c } from "../../base/checksum";
+import { hex16 } from "../../base/ids";
+import { removeJoinPlan } from "../../member/membership/join-plan";
+import { HexId, oneOf } from "../../member/requests/peer-json";
+import type { Disk } from "../../ports";
+import { readLogIdentity } from "../../storage/wal/identity";
+import { logExists } from "../../storage/wal/open-log";
+import type { LogIdentity } from "../../storage/wal/types";
+import { segmentPattern } from "../first-state";
+import { hasDatabase, moveInto } from "../previous-data";
+import type { NodeIo, NodeOptions } from "./io";
+import { FormationShape, PromiseShape, VolumeId } from "./messages";
+
+export const volumeFileName = "managed.json";
+const fileFormat = 1;
+const fileBytesMax = 1024 ** 2;
+const setAsidePattern = /^set-aside-(\d+)$/;
+const dataPattern = /^(?:state-\d+|restores)$/;
+
+const NoteShape = Type.Object({
+  volumeId: VolumeId,
+  promise: Type.Optional(PromiseShape),
+  founded: Type.Optional(FormationShape),
+  /** The member whose data the volume holds or held. */
+  member: Type.Optional(
+    Type.Object({
+      clusterId: HexId,
+      memberId: HexId,
+      name: Type.String(),
+      walDirectory: Type.Optional(Type.String()),
+    }),
+  ),
+  /** Why that member must never run again. Damage is not stored: each start finds it again, unless it was fixed. */
+  retired: Type.Optional(Type.Object({ cause: oneOf("rolled-back", "removed"), reason: Type.String() })),
+  /** The folder into which the data is being moved. */
+  settingAside: Type.Optional(Type.String({ pattern: setAsidePattern.source })),
+  /** The voters of the cluster that this volume last asked to join, and the `--peers` that led there. */
+  seen: Type.Optional(Type.Object({ peers: Type.String(), voterUrls: Type.Array(Type.String()) })),
+  /** True if this file was found damaged, so that the volume's past is unknown. */
+  wasDamaged: Type.Optional(Type.Boolean()),
+});
+export type VolumeNote = Static<typeof NoteShape>;
+
+export class Volume {
+  readonly logDirectory: string;
+  readonly #options: NodeOptions;
+  readonly #disk: Disk;
+  #note: VolumeNote;
+  #isStored = false;
+
+  /** Throws if the file cannot be read, or has a newer format. */
+  constructor(options: NodeOptions, { disk, rng }: Pick<NodeIo, "disk" | "rng">) {
+    const { dataDirectory, walDirectory } = options;
+    this.#options = options;
+    this.#disk = disk;
+    this.logDirectory = walDirectory ?? join(dataDirectory, "log");
+    this.#note = { volumeId: hex16(rng.bits64()) + hex16(rng.bits64()) };
+    if (!disk.list(dataDirectory).includes(volumeFileName)) return;
+    // The previous process may have ended between the rename and the sync. Peers must see only what is durable.
+    disk.syncDirectory(dataDirectory);
+    const stored = readNote(join(dataDirectory, volumeFileName), disk);
+    this.#isStored = stored !== undefined;
+    this.#note = stored ?? { ...this.#note, wasDamaged: true };
+  }
+
+  get note(): VolumeNote {
+    return this.#note;
+  }
+
+  /** Makes `note` durable, and then visible. Calls must not overlap. */
+  async store(note: VolumeNote): Promise<void> {
+    if (this.#isStored && Bun.deepEquals(note, this.#note)) return;
+    const { dataDirectory } = this.#options;
+    const disk = this.#disk;
+    const path = join(dataDirectory, volumeFileName);
+    this.#isStored = false;
+    if (disk.list(dataDirectory).includes(`${volumeFileName}.tmp`)) disk.remove(`${path}.tmp`);
+    const file = disk.open(`${path}.tmp`, "create");
+    try {
+      const content = { format: fileFormat, checksum: checksumOf(note), note };
+      file.write(0, Buffer.from(`${JSON.stringify(content, undefined, 2)}\n`));
+      await file.sync();
+    } finally {
+      file.close();
+    }
+    disk.rename(`${path}.tmp`, path);
+    disk.syncDirectory(dataDirectory);
+    this.#note = note;
+    this.#isStored = true;
+  }
+
+  hasLog(): boolean {
+    return logExists(this.logDirectory, this.#disk);
+  }
+
+  hasDatabase(): boolean {
+    return hasDatabase(this.#options.dataDirectory, this.#disk);
+  }
+
+  logIdentity(): LogIdentity | undefined {
+    return readLogIdentity(this.logDirectory, this.#disk);
+  }
+
+  /** Whether the volume has never held a member's data. */
+  isEmpty(): boolean {
+    const { member, founded, wasDamaged } = this.#note;
+    if (member !== undefined || founded !== undefined || wasDamaged === true) return false;
+    return !this.hasLog() && !this.hasDatabase() && this.setAside().length === 0;
+  }
+
+  /** The paths of the folders with data that was set aside. */
+  setAside(): string[] {
+    const { dataDirectory, walDirectory = dataDirectory } = this.#options;
+    const directories =
+      resolve(walDirectory) === resolve(dataDirectory) ? [dataDirectory] : [walDirectory, dataDirectory];
+    return directories.flatMap((directory) =>
+      this.#disk
+        .list(directory)
+        .flatMap((name) => (setAsidePattern.test(name) ? [join(directory, name)] : [])),
+    );
+  }
+
+  /** An unused name for {@link VolumeNote.settingAside}. */
+  nextSetAside(): string {
+    const numbers = this.setAside().map((path) => Number(/\d+$/.exec(path)![0]));
+    return `set-aside-${Math.max(0, ...numbers) + 1}`;
+  }
+
+  /** Moves the data into `folder`, or continues to. Returns its path. */
+  moveAside(folder: string): string {
+    const { dataDirectory, walDirectory } = this.#options;
+    const isData = (name: string) => dataPattern.test(name) || (name === "log" && walDirectory === undefined);
+    moveInto(dataDirectory, folder, isData, this.#disk);
+    // The log may be on another file system, so it stays in its own directory.
+    if (walDirectory !== undefined)
+      moveInto(walDirectory, folder, (name) => segmentPattern.test(name), this.#disk);
+    removeJoinPlan(dataDirectory, this.#disk);
+    return join(dataDirectory, folder);
+  }
+}
+
+function checksumOf(note: unknown): number {
+  return crc32c(Buffer.from(JSON.stringify(note) ?? ""));
+}
+
+/** Undefined if the file is damaged. */
+function readNote(path: string, disk: Disk): VolumeNote | undefined {
+  const file = disk.open(path, "read");
+  let content: { readonly format?: unknown; readonly checksum?: unknown; readonly note?: unknown };
+  try {
+    content = Object(JSON.parse(Buffer.from(file.read(0, fileBytesMax)).toString()));
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  } finally {
+    file.close();
+  }
+  const { format, checksum, note } = content;
+  if (typeof format === "number" && format > fileFormat)
+    throw new Error(
+      `${path} has format ${format}, and this build reads up to ${fileFormat}: start the newer release`,
+    );
+  return checksum === checksumOf(note) && Value.Check(NoteShape, note) ? note : undefined;
+}
