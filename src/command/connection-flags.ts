@@ -5,13 +5,14 @@ import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
 import { parseClientEndpoints } from "../config/client-endpoints";
 import { parseDurationMs } from "../base/duration";
 import { boolean } from "../config/flag-types";
-import { file, flag, textAs } from "./framework/flag";
+import { directory, file, flag, textAs } from "./framework/flag";
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
 export const endpointDefault = "127.0.0.1:2379";
 
 export const clientTlsFlags = {
+  "certs-dir": flag(directory, "directory with the CA, client certificate and key (KEELSON_CERTS_DIR)"),
   cacert: flag(file, "CA of the server's certificate (ETCDCTL_CACERT)"),
   cert: flag(file, "client certificate (ETCDCTL_CERT)"),
   key: flag(file, "key of the client certificate (ETCDCTL_KEY)"),
@@ -35,6 +36,7 @@ export const tokenFileFlag = flag(file, "file with the admin token, as for the s
 
 export interface ConnectionFlags {
   readonly endpoints?: string | undefined;
+  readonly certsDir?: string | undefined;
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -48,10 +50,8 @@ export interface ConnectionFlags {
 
 /** Reads the environment variable for a flag, such as ETCDCTL_USER for --user. Undefined if it is unset or empty. */
 export function variableOf(name: string, environment: Variables): Setting | undefined {
-  const shownAs =
-    name === "endpoints" && environment["KEELSON_ENDPOINTS"]
-      ? "KEELSON_ENDPOINTS"
-      : `ETCDCTL_${name.toUpperCase().replaceAll("-", "_")}`;
+  const isOurs = name === "certs-dir" || (name === "endpoints" && environment["KEELSON_ENDPOINTS"]);
+  const shownAs = `${isOurs ? "KEELSON" : "ETCDCTL"}_${name.toUpperCase().replaceAll("-", "_")}`;
   const text = environment[shownAs];
   return text ? { text, shownAs } : undefined;
 }
@@ -70,6 +70,7 @@ export async function readConnection(
   const plain = setting("insecure-transport", flags.insecureTransport);
   const prefersTls =
     (["cacert", "cert", "key"] as const).some((name) => setting(name, flags[name])?.text) ||
+    Boolean(setting("certs-dir", flags.certsDir)?.text) ||
     (plain !== undefined && !inPlace(plain.shownAs, () => boolean.parse(plain.text)));
   const listed = setting("endpoints", flags.endpoints) ?? { text: endpointDefault, shownAs: "--endpoints" };
   const endpoints = inPlace(listed.shownAs, () => parseClientEndpoints(listed.text, prefersTls));

@@ -7,7 +7,7 @@ import { parseClientEndpoints } from "../config/client-endpoints";
 import { ClientTlsSettings } from "../config/client-tls";
 import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
 import type { Environment } from "../config/parse";
-import { clientTlsFlags, variableOf } from "./connection-flags";
+import { clientTlsFlags, endpointDefault, variableOf } from "./connection-flags";
 import { type CallWith, type Command, command } from "./framework/command-line";
 import { flag, textAs } from "./framework/flag";
 import { printLines } from "./framework/output";
@@ -85,14 +85,18 @@ async function membersToAsk(
   // list all members.
   const isOwn = () => serverFlags.length > 0 || findServer() !== undefined;
   const variable = variableOf("endpoints", environment);
-  const named = givenEndpoints(call) ?? (variable === undefined || isOwn() ? undefined : variable);
+  const fallback =
+    variable ?? (flags.certsDir ? { text: endpointDefault, shownAs: "--endpoints" } : undefined);
+  const named = givenEndpoints(call) ?? (fallback === undefined || isOwn() ? undefined : fallback);
   if (named !== undefined) {
     const endpoints = inPlace(named.shownAs, () => parseClientEndpoints(named.text, settings.prefersTls));
     return { endpoints, tls: settings.for(endpoints, say) };
   }
-  const options = await ownOptions(serverFlags, environment, findServer);
+  // Among flags of the server, --certs-dir is one of them.
+  const certsDir = serverFlags.length > 0 && flags.certsDir ? [`--certs-dir=${flags.certsDir}`] : [];
+  const options = await ownOptions([...serverFlags, ...certsDir], environment, findServer);
   const endpoints = [endpointOf(options)];
-  return { endpoints, tls: settings.prefersTls ? settings.for(endpoints, say) : tlsToItself(options) };
+  return { endpoints, tls: settings.namesFiles ? settings.for(endpoints, say) : tlsToItself(options) };
 }
 
 /**

@@ -161,6 +161,8 @@ export function readJoinTls(
   warnings: string[],
 ): ClientTls {
   const flags = {
+    // KEELSON_CERTS_DIR is the server's own setting here, and has been applied already.
+    certsDir: "",
     cacert: values.cacert || undefined,
     cert: values.cert || undefined,
     key: values.key || undefined,

@@ -5,11 +5,15 @@ import type { ClientTls } from "../client/tls";
 import { keyUsageFix, lacksDigitalSignature } from "../client/x509/key-usage";
 import { readCertificates, readPrivateKey } from "../client/x509/pem";
 import { messageOf } from "../base/errors";
+import { clientCaIn, clientPairIn, requireFile } from "./certs-dir";
 import { boolean } from "./flag-types";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 
 /** The values of the TLS flags of a command. */
 export interface ClientTlsFlags {
+  readonly certsDir?: string | undefined;
+  /** "name[:password]". Selects the client certificate in `certsDir`. */
+  readonly user?: string | undefined;
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -21,26 +25,33 @@ export class ClientTlsSettings {
   readonly #ca: Setting | undefined;
   readonly #certificate: Setting | undefined;
   readonly #key: Setting | undefined;
+  readonly #directory: Setting | undefined;
+  readonly #user: string | undefined;
   readonly #insecureSkipVerify: boolean;
 
   /** Throws {@link BadUsage} if an environment variable has an invalid value. */
   constructor(flags: ClientTlsFlags, environment: Readonly<Record<string, string | undefined>>) {
-    const setting = (name: "cacert" | "cert" | "key"): Setting | undefined => {
-      const variable = `ETCDCTL_${name.toUpperCase()}`;
-      const [text, shownAs] =
-        flags[name] === undefined ? [environment[variable], variable] : [flags[name], `--${name}`];
+    const setting = (name: string, given: string | undefined, variable: string): Setting | undefined => {
+      const [text, shownAs] = given === undefined ? [environment[variable], variable] : [given, `--${name}`];
       return text ? { text, shownAs } : undefined;
     };
-    this.#ca = setting("cacert");
-    this.#certificate = setting("cert");
-    this.#key = setting("key");
+    this.#ca = setting("cacert", flags.cacert, "ETCDCTL_CACERT");
+    this.#certificate = setting("cert", flags.cert, "ETCDCTL_CERT");
+    this.#key = setting("key", flags.key, "ETCDCTL_KEY");
+    this.#directory = setting("certs-dir", flags.certsDir, "KEELSON_CERTS_DIR");
+    this.#user = (flags.user ?? environment["ETCDCTL_USER"])?.split(":")[0];
     const variable = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY";
     const skips = environment[variable] || "false";
     this.#insecureSkipVerify = flags.insecureSkipTlsVerify ?? inPlace(variable, () => boolean.parse(skips));
   }
 
-  /** Whether endpoints without a scheme use TLS. As in etcdctl, they do if a CA, certificate or key file is given. */
+  /** Whether endpoints without a scheme use TLS. As in etcdctl, they do if TLS files are given. */
   get prefersTls(): boolean {
+    return this.namesFiles || this.#directory !== undefined;
+  }
+
+  /** Whether a CA, certificate or key file is given, other than through `--certs-dir`. */
+  get namesFiles(): boolean {
     return (this.#ca ?? this.#certificate ?? this.#key) !== undefined;
   }
 
@@ -54,15 +65,33 @@ export class ClientTlsSettings {
    * expired certificate or a world-readable key.
    */
   checked(warn: (line: string) => void): ClientTls {
-    if (this.#ca !== undefined) readIn(this.#ca, readCertificates);
-    if (this.#certificate !== undefined || this.#key !== undefined)
-      checkPair(this.#certificate, this.#key, warn);
+    const ca = this.#ca ?? this.#caInDirectory();
+    const hasPair = (this.#certificate ?? this.#key) !== undefined;
+    const [certificate, key] = hasPair ? [this.#certificate, this.#key] : this.#pairInDirectory();
+    if (ca !== undefined) readIn(ca, readCertificates);
+    if (certificate !== undefined || key !== undefined) checkPair(certificate, key, warn);
     return {
-      caFile: this.#ca?.text,
-      certFile: this.#certificate?.text,
-      keyFile: this.#key?.text,
+      caFile: ca?.text,
+      certFile: certificate?.text,
+      keyFile: key?.text,
       insecureSkipVerify: this.#insecureSkipVerify,
     };
+  }
+
+  #caInDirectory(): Setting | undefined {
+    if (this.#directory === undefined) return undefined;
+    const text = readIn(this.#directory, clientCaIn);
+    return text === undefined ? undefined : { ...this.#directory, text };
+  }
+
+  #pairInDirectory(): Setting[] {
+    if (this.#directory === undefined) return [];
+    const { shownAs } = this.#directory;
+    return readIn(this.#directory, (directory) => {
+      const pair = clientPairIn(directory, this.#user);
+      const files = pair === undefined ? [] : [pair.certFile, pair.keyFile];
+      return files.map((file) => ({ text: requireFile(file, "add it, or pass --cert and --key"), shownAs }));
+    });
   }
 }
 

@@ -4,6 +4,7 @@ import { hostname } from "node:os";
 import { quotaBytesDefault } from "../base/limits";
 import { readBackupSettings } from "./backup-settings";
 import { BootstrapProblems, readBootstrapFlags, readJoinLogin, readJoinTls } from "./bootstrap-flags";
+import { withCertsDir } from "./certs-dir-flags";
 import { formatDurationMs } from "../base/duration";
 import { isLoopbackHost, isUnspecifiedHost } from "../base/loopback";
 import { withoutRepetition } from "./endpoint";
@@ -67,7 +68,7 @@ export function buildOptions(
   environment: Readonly<Record<string, string | undefined>>,
   hostName = hostname(),
 ): ServerOptions {
-  const { settings, managed } = withManagedDefaults(withoutAbsent(given), hostName);
+  const { settings, managed } = withManagedDefaults(withCertsDir(withoutAbsent(given), hostName), hostName);
   const problems = new BootstrapProblems();
   for (const [name, setting] of settings.byFlag) {
     const look = (): string[] => missingFeature(name, setting);

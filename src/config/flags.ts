@@ -585,6 +585,11 @@ const flags = {
     "10000",
     "REST requests of one address; 0 is any number; callers on this machine count only if this is given",
   ),
+  "certs-dir": security(
+    text,
+    "",
+    'directory from "keelson certs", or a Kubernetes TLS secret; sets the certificates, keys and CAs, and --client-cert-auth',
+  ),
   "cert-file": security(text, "", "certificate of the client listener, with its chain"),
   "key-file": security(text, "", "key of the client listener"),
   "client-cert-auth": security(boolean, "false", "clients need a certificate"),

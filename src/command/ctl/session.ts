@@ -112,6 +112,7 @@ export class Session extends Printer {
     const insecureSkipTlsVerify = prefix === "" && line.isOn("insecure-skip-tls-verify");
     const flags = {
       endpoints,
+      certsDir: prefix === "" ? line.given("certs-dir") : undefined,
       cert,
       key,
       cacert,
@@ -128,7 +129,13 @@ export class Session extends Printer {
     return {
       ...options,
       // Pass the TLS files even if no given endpoint uses TLS. The command may also dial URLs from the member list.
-      tls: { caFile: cacert, certFile: cert, keyFile: key, insecureSkipVerify: insecureSkipTlsVerify },
+      tls: {
+        caFile: cacert,
+        certFile: cert,
+        keyFile: key,
+        insecureSkipVerify: insecureSkipTlsVerify,
+        ...options.tls,
+      },
       waitsForServer: true,
       keepAlive:
         intervalMs > 0

@@ -2,7 +2,7 @@
 import { boolean, duration, list, text } from "../../config/flag-types";
 import { endpointDefault } from "../connection-flags";
 import type { Command } from "../framework/command-line";
-import { file, flag } from "../framework/flag";
+import { directory, file, flag } from "../framework/flag";
 import { commonCommands, etcdConventions, int64, uint64, writeOutFlag } from "./common";
 import { confirm, consistency, keyCommands, prefix, previous, rangeFlags } from "./key-commands";
 import { inSession, type Session } from "./session";
@@ -215,6 +215,7 @@ export const ctlTree: Command = {
     hex: flag(boolean, "print keys, values and ids in hexadecimal"),
     user: flag(text, "name[:password]; asks for a missing password"),
     password: flag(text, "the password; all of --user is then the name"),
+    "certs-dir": flag(directory, "directory with the CA, own certificate and key; also KEELSON_CERTS_DIR"),
     cacert: flag(file, "authority of the server's certificate"),
     cert: flag(file, "own certificate"),
     key: flag(file, "key of the own certificate"),

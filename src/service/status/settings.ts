@@ -22,12 +22,14 @@ const personal =
 
 /** Whether a setting is a file of credentials. Its path may differ between members, but all should have one or none. */
 export function isCredentialFile(name: string): boolean {
-  return name.endsWith("-file") && !personal.test(name);
+  return (name.endsWith("-file") || name === "certs-dir") && !personal.test(name);
 }
 
 /** The settings that a new member should get too: those that the operator has set, except the personal ones. */
 export function inheritedSettings(settings: readonly Setting[]): Setting[] {
-  return settings.filter(({ name, from }) => from !== undefined && !personal.test(name));
+  const directory = settings.find(({ name }) => name === "certs-dir");
+  const isDerived = (setting: Setting): boolean => setting !== directory && setting.from === directory?.from;
+  return settings.filter((one) => one.from !== undefined && !personal.test(one.name) && !isDerived(one));
 }
 
 /** The settings that should be the same on all members, by name, without the paths in their values. */
