@@ -140,7 +140,13 @@ function systemSources(): NameSources {
   };
 }
 
-export const names = new Names(systemSources());
+const sources = systemSources();
+export const names = new Names(sources);
+
+/** Looks a name up in /etc/hosts and DNS. Unlike `names.addresses`, it never returns an earlier answer. */
+export function currentAddresses(host: string): Promise<readonly Address[]> {
+  return sources.ask(host);
+}
 
 /** Looks up the SRV records of a name. Rejects when there are none. */
 export async function serviceRecords(

@@ -40,6 +40,8 @@ export interface TlsOptions {
   readonly serverName?: string;
   /** The name or IP address that the server's certificate must have. Default: the host being connected to. */
   readonly verifiedName?: string;
+  /** Verifies the chain, but not the name. Only for a server that proves its identity in another way. */
+  readonly acceptsAnyName?: boolean;
 }
 
 /** Loads the PEM files that `tls` names. On failure, throws an error that names the file. */

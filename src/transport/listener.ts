@@ -83,8 +83,10 @@ export interface BoundPorts {
   readonly urls: readonly string[];
   /** How many connections are open. */
   readonly connections: number;
-  /** Starts passing connections to `handlers`, including connections that are already waiting. Call it only once. */
+  /** Starts passing connections to `handlers`, including connections that are already waiting. A later call affects only new connections. */
   open(handlers: Handlers): Listener;
+  /** Closes the connections that were open at the last call of `open`. */
+  closeEarlier(): void;
   /** Accepts no further connections. Open ones stay open. */
   stopAccepting(): void;
   /** Releases the ports and closes all connections. */
@@ -106,6 +108,8 @@ export interface Listener {
   /** The URLs with the actual port numbers. */
   readonly urls: readonly string[];
   counts(): ListenerCounts;
+  /** Detects the protocol of an open connection again, after an exchange that precedes the real one. */
+  serveAgain(socket: Socket): void;
   /** Accepts no further connections. Open ones stay open. */
   stopAccepting(): void;
   /** Releases the ports and closes all connections. Resolves when all are closed. */
@@ -166,6 +170,7 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
   /** Maps each configured URL, normalized by `withoutTls`, to the bound URL with its actual port. */
   readonly #bound = new Map<string, string>();
   readonly #sockets = new Set<Socket>();
+  readonly #earlier = new Set<Socket>();
   #handlers: Handlers | undefined;
   /** One callback per connection that arrived before `open`. Each passes its connection to the gRPC or HTTP server. */
   readonly #early = new Set<() => void>();
@@ -218,10 +223,18 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
   }
 
   open(handlers: Handlers): Listener {
-    assert(this.#handlers === undefined, "a port has its handlers already");
+    if (this.#handlers !== undefined) for (const socket of this.#sockets) this.#earlier.add(socket);
     this.#handlers = handlers;
     for (const handOn of this.#early) handOn();
     return this;
+  }
+
+  closeEarlier(): void {
+    for (const socket of this.#earlier) socket.destroy();
+  }
+
+  serveAgain(socket: Socket): void {
+    if (!socket.destroyed) this.#awaitFirstBytes(socket);
   }
 
   counts(): ListenerCounts {
@@ -265,6 +278,7 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
     this.#sockets.add(socket);
     socket.on("close", () => {
       this.#sockets.delete(socket);
+      this.#earlier.delete(socket);
       this.#connectionLimit.leave();
     });
     this.#awaitFirstBytes(socket, schemes);

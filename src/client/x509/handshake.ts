@@ -40,10 +40,14 @@ export function sentChain(
 export function serverProblem(
   first: SentCertificate | null | undefined,
   host: string,
-  { rejectUnauthorized, ca, verifiedName = host }: TlsOptions,
+  { rejectUnauthorized, ca, verifiedName = host, acceptsAnyName = false }: TlsOptions,
 ): CertificateError | undefined {
   if (!rejectUnauthorized) return undefined;
   const chain = sentChain(first, true);
   if (chain instanceof CertificateError) return chain;
-  return verifyChain(chain, { trust: trustStoreOf(ca), usage: "server", host: verifiedName });
+  return verifyChain(chain, {
+    trust: trustStoreOf(ca),
+    usage: "server",
+    ...(!acceptsAnyName && { host: verifiedName }),
+  });
 }

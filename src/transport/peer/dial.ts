@@ -12,6 +12,7 @@ import {
 import type { TlsOptions } from "../../client/tls";
 import { socketPathOf, socketProblemOf } from "../../base/socket-url";
 import { badCertificateNotice, handshakeProblem } from "../tls/rejections";
+import { missingSecret, type SecretGate, wrongSecret } from "./secret-gate";
 
 /** How connections to members are secured. */
 export interface OutgoingTls {
@@ -60,10 +61,19 @@ const absences: ReadonlySet<string | undefined> = new Set([
   "ENOENT",
 ]);
 
-interface DialOptions {
+export interface DialOptions {
   readonly clock: Clock;
   readonly outgoingTls?: OutgoingTls;
   readonly localAddress?: string;
+  readonly gate?: SecretGate | undefined;
+  /** Rejects a peer without the secret even while the gate tolerates such peers. */
+  readonly requiresSecret?: boolean;
+}
+
+/** Why a peer may have closed a connection without an answer. With TLS 1.3, that is all a rejected dialer sees. */
+export function closedProblem(target: PeerTarget): string {
+  const hint = target.isSecure ? "; its log says whether it rejects this member's certificate" : "";
+  return `the peer closed the connection${hint}`;
 }
 
 /**
@@ -71,6 +81,45 @@ interface DialOptions {
  * function cancels the attempt, and then neither is called.
  */
 export function dial(
+  target: PeerTarget,
+  timeoutMs: number,
+  options: DialOptions,
+  connected: (socket: Socket) => void,
+  failed: (reason: string, isAbsent: boolean) => void,
+): () => void {
+  const { gate, clock, requiresSecret = false } = options;
+  if (gate === undefined) return connect(target, timeoutMs, options, connected, failed);
+  const withoutSecret = (socket: Socket): void => {
+    if (gate.admits(socket)) return connected(socket);
+    socket.destroy();
+    failed(missingSecret, false);
+  };
+  const authenticate = async (socket: Socket): Promise<void> => {
+    let isCanceled = false;
+    let problem = closedProblem(target);
+    const cancelTimer = clock.after(timeoutMs, () => {
+      problem = `no answer from ${target.authority} in time`;
+      socket.destroy();
+    });
+    cancel = () => {
+      isCanceled = true;
+      socket.destroy();
+    };
+    const outcome = await gate.prove(socket, target.authority).catch(() => "closed" as const);
+    cancelTimer();
+    if (isCanceled) return;
+    cancel = () => {};
+    if (outcome === "accepted" && !socket.destroyed) return connected(socket);
+    socket.destroy();
+    if (outcome !== "missing") failed(outcome === "wrong" ? wrongSecret : problem, false);
+    else if (requiresSecret || gate.isRequired()) failed(missingSecret, false);
+    else cancel = connect(target, timeoutMs, options, withoutSecret, failed);
+  };
+  let cancel = connect(target, timeoutMs, options, (socket) => void authenticate(socket), failed);
+  return () => cancel();
+}
+
+function connect(
   { place, authority, isSecure: secure }: PeerTarget,
   timeoutMs: number,
   { clock, outgoingTls = systemTls, localAddress }: DialOptions,

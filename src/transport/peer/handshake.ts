@@ -73,6 +73,11 @@ export const refusals = {
     retry: true,
     text: "the member is not (yet) part of the cluster as this member knows it",
   },
+  "secret-required": {
+    status: 401,
+    retry: false,
+    text: "the cluster secret is required; start all members with --peers and the same --cluster-secret-file",
+  },
   "not-ready": { status: 503, retry: true, text: "this member is starting" },
 } as const;
 export type RefusalReason = keyof typeof refusals;

@@ -64,7 +64,7 @@ export interface IncomingPort {
   readonly budget: OutputBudget;
   readonly helloTimeoutMs: number;
   nowMs(): number;
-  judge(hello: Hello | undefined): RefusalReason | undefined;
+  judge(hello: Hello | undefined, socket: Duplex): RefusalReason | undefined;
   ownHeaders(): HeaderList;
   warnRefused(reason: string, hello: Hello | undefined, address: string): void;
   warnEnded(reason: string, from: MemberId | undefined, address: string): void;
@@ -73,6 +73,7 @@ export interface IncomingPort {
 export class IncomingConnection implements SessionHandler {
   readonly #port: IncomingPort;
   readonly #session: Http2Session;
+  readonly #socket: Duplex;
   readonly #address: string;
   readonly #whenClosed: () => void;
   readonly #isOffered: boolean;
@@ -90,6 +91,7 @@ export class IncomingConnection implements SessionHandler {
 
   constructor(port: IncomingPort, socket: Duplex, whenClosed: () => void, isOffered: boolean) {
     this.#port = port;
+    this.#socket = socket;
     this.#isOffered = isOffered;
     this.#startedMs = port.nowMs();
     this.#whenClosed = whenClosed;
@@ -216,7 +218,7 @@ export class IncomingConnection implements SessionHandler {
    */
   #introduced(stream: Http2Stream, headers: RequestHeaders): Hello | undefined {
     const hello = readHello((name) => headers.get(name));
-    let reason = this.#port.judge(hello);
+    let reason = this.#port.judge(hello, this.#socket);
     const known = this.#hello;
     if (
       reason === undefined &&

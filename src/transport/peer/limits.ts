@@ -47,6 +47,11 @@ export const pageTimeoutMs = 5_000;
  */
 export const pageLingerBytesMax = 1024 ** 2;
 export const pageLingerMs = 1_000;
+/** Limits for the requests of managed mode. A waiting member sends about two per second. */
+export const managedRequestBytesMax = 16 * 1024;
+export const managedAnswerBytesMax = 256 * 1024;
+export const managedRequestsAtOnceMax = 64;
+export const managedRequestsPerSecondMax = 200;
 /**
  * How many idle reverse connections this member keeps per peer. On a reverse connection, one member dials and the other
  * sends (see `transport/peer/offers.ts`).

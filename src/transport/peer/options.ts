@@ -4,6 +4,7 @@ import type { Clock, Peers, Rng } from "../../ports";
 import type { Metrics } from "../../metrics/metrics";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "./dial";
+import type { SecretGate } from "./secret-gate";
 
 /** One member in the response to `GET /members` on the peer port. etcd serves the same endpoint. */
 export interface MemberPage {
@@ -39,6 +40,10 @@ export interface PeerTransportOptions {
   readonly outgoingTls?: OutgoingTls;
   /** The source address for connections to other members. If absent, the operating system picks one. */
   readonly localAddress?: string;
+  /** Present if the cluster has a secret. */
+  readonly gate?: SecretGate | undefined;
+  /** Answers the requests of managed mode, from `listen` on. */
+  readonly answerManaged?: (body: Uint8Array) => Promise<Uint8Array>;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly log: Logger;

@@ -5,8 +5,12 @@
 import { hexId } from "../../base/ids";
 import type { HttpServerLike } from "../listener";
 import type { MemberPage, PeerPages } from "./options";
-import { offerPath } from "./handshake";
-import { createSingleRequestServer, type PageAnswer, type PageRequest } from "./single-request";
+import {
+  createSingleRequestServer,
+  type PageAnswer,
+  type PageOutcome,
+  type PageRequest,
+} from "./single-request";
 
 export class PeerPageServer {
   constructor(
@@ -37,14 +41,15 @@ export class PeerPageServer {
   }
 
   /**
-   * Creates the HTTP/1.1 server. The callback `offered` handles requests for reverse connections (see
-   * `transport/peer/offers.ts`). The callback returns undefined if it has taken over the socket.
+   * Creates the HTTP/1.1 server. `routes` has the handlers of the paths that peers use. A handler returns undefined if it
+   * has taken over the socket.
    */
-  http1(offered: (request: PageRequest) => PageAnswer | undefined): HttpServerLike {
+  http1(routes: ReadonlyMap<string, (request: PageRequest) => PageOutcome>): HttpServerLike {
     return createSingleRequestServer({
       answer: (request) => {
         const { method, path, address } = request;
-        if (path === offerPath) return offered(request);
+        const route = routes.get(path);
+        if (route !== undefined) return route(request);
         if (path.startsWith("/v3")) this.mistaken("a JSON client came to the peer port", address);
         else if (isEtcdPath(path)) this.mistaken("a member of etcd came; it and Keelson cannot mix", address);
         return this.answer(method, path);

@@ -1,4 +1,5 @@
 /** The peer transport: HTTP/2 streams between members. See README.md. */
+import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { hexId, type MemberId } from "../../base/ids";
 import { OncePerMinute } from "../../base/log";
@@ -9,6 +10,8 @@ import { OutputBudget } from "../../proto/http2/output";
 import { type Listener, listen } from "../listener";
 import { type PeerContext, timesOf, warnSeldom } from "./context";
 import { FileClient } from "./file-client";
+import { offerPath } from "./handshake";
+import { managedPath, ManagedRequestServer } from "./managed-requests";
 import { Offers } from "./offers";
 import { Lane, type LaneEvents } from "./lane";
 import {
@@ -23,7 +26,9 @@ import { PeerPageServer } from "./pages";
 import type { PortHost } from "./incoming";
 import { PeerPort } from "./port";
 import { Presence } from "./presence";
+import { type SecretGate, secretPath, wrongSecret } from "./secret-gate";
 import { leadsHere } from "./self-check";
+import type { PageOutcome, PageRequest } from "./single-request";
 import { etcdLines } from "./etcd-log-lines";
 
 /** Creates the transport of one member. Nothing is opened before `listen` and `start` are called. */
@@ -79,14 +84,36 @@ class HttpPeers implements PeerTransport, PortHost {
     this.#listener = await listen({
       urls: this.#options.listenUrls,
       grpc: this.#port,
-      http: this.pages.http1((request) => this.#port.offered(request)),
+      http: this.pages.http1(this.#routes()),
       firstByteTimeoutMs: this.#options.helloTimeoutMs ?? helloTimeoutMs,
       connectionsMax,
       reserved: reservedFor.peers,
       ...this.#options.security,
       log: (message, fields) => this.#options.log.warn(message, { ...fields, port: "peer" }),
     });
+    // A managed member can wait for a long time before it starts, and idle connections must not pile up meanwhile.
+    if (this.#options.answerManaged !== undefined) this.#scheduleCheck(timesOf(this.#options).checkMs);
     return this.#listener.urls;
+  }
+
+  #routes(): Map<string, (request: PageRequest) => PageOutcome> {
+    const { gate, answerManaged } = this.#options;
+    const routes = new Map<string, (request: PageRequest) => PageOutcome>();
+    routes.set(offerPath, (request) => this.#port.offered(request));
+    if (gate !== undefined) routes.set(secretPath, (request) => void this.#authenticate(gate, request));
+    if (answerManaged !== undefined) {
+      const refused = (reason: string, address: string) => this.#port.warnRefused(reason, undefined, address);
+      const server = new ManagedRequestServer(answerManaged, gate, refused);
+      routes.set(managedPath, (request) => server.answer(request));
+    }
+    return routes;
+  }
+
+  async #authenticate(gate: SecretGate, request: PageRequest): Promise<void> {
+    const socket = request.takeOver();
+    const outcome = await gate.verify(socket);
+    if (outcome === "accepted") this.#listener?.serveAgain(socket as Socket);
+    else if (outcome === "wrong") this.#port.warnRefused(wrongSecret, undefined, request.address);
   }
 
   // The methods of `Peers`.
@@ -294,6 +321,7 @@ class HttpPeers implements PeerTransport, PortHost {
   #scheduleCheck(checkMs: number): void {
     const { clock } = this.#options;
     const dueMs = clock.monotonicMs() + checkMs;
+    this.#cancelCheck?.();
     this.#cancelCheck = clock.after(checkMs, () => {
       const nowMs = clock.monotonicMs();
       const lateMs = Math.max(0, nowMs - dueMs);
@@ -305,6 +333,7 @@ class HttpPeers implements PeerTransport, PortHost {
         offers.check(urgent.url, this.presence.activeSinceMs(id) !== undefined);
       }
       this.#port.check(nowMs, lateMs);
+      this.#options.gate?.check();
       this.#scheduleCheck(checkMs);
     });
   }

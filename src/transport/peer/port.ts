@@ -55,11 +55,12 @@ export class PeerPort implements IncomingPort {
   }
 
   /** The reason for refusing a peer handshake. Undefined if the member may connect. */
-  judge(hello: Hello | undefined): RefusalReason | undefined {
+  judge(hello: Hello | undefined, socket: Duplex): RefusalReason | undefined {
     const { context, presence } = this.host;
     if (hello === undefined) return "malformed-hello";
     if (context === undefined) return "not-ready";
-    const { identity, handler } = context;
+    const { identity, handler, options } = context;
+    if (options.gate?.admits(socket) === false) return "secret-required";
     if (commonLevel(hello.levels, identity.levels()) === undefined) return "incompatible-protocol";
     if (hello.clusterId !== identity.clusterId) return "wrong-cluster";
     if (hello.from === identity.memberId) return "myself";
@@ -81,7 +82,7 @@ export class PeerPort implements IncomingPort {
    */
   offered(request: PageRequest): PageAnswer | undefined {
     const hello = readHello((name) => request.header(name));
-    const reason = this.judge(hello);
+    const reason = this.judge(hello, request.socket);
     if (reason === undefined) {
       this.host.spared(hello!.from, request.takeOver());
       return undefined;
@@ -111,7 +112,7 @@ export class PeerPort implements IncomingPort {
     if (reason === "wrong-cluster") message = etcdLines.otherClusterCame;
     else if (reason === "wrong-member" && known) message = etcdLines.idMismatch;
     warnSeldom(this.logging, `${reason}:${who}`, message, {
-      reason,
+      reason: reason === "secret-required" ? refusals[reason].text : reason,
       remoteAddress: address,
       ...(hello === undefined
         ? {}

@@ -1,5 +1,5 @@
 /**
- * Plain HTTP/1.1 on the peer port. Each connection gets one answer to one small request
+ * Plain HTTP/1.1 for the peer port and for a waiting member. Each connection gets one answer to one small request
  * and is then closed. Pipelined requests are ignored.
  */
 import { STATUS_CODES } from "node:http";
@@ -7,16 +7,22 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { HttpServerLike } from "../listener";
 import { pageHeadBytesMax, pageLingerBytesMax, pageLingerMs, pageTimeoutMs } from "./limits";
+import { SocketReader } from "./socket-reader";
 
 export interface PageRequest {
   readonly method: string;
   /** The path without the query. */
   readonly path: string;
   readonly address: string;
+  readonly socket: Duplex;
   header(name: string): string | undefined;
+  /** Reads a body of this length. Call it before awaiting anything else. */
+  body(bytes: number): Promise<Buffer>;
   /** Accepts a protocol upgrade and returns the socket. After calling this, the handler must return undefined. */
   takeOver(): Duplex;
 }
+
+export type PageOutcome = PageAnswer | Promise<PageAnswer> | undefined;
 
 export interface PageAnswer {
   readonly status: number;
@@ -26,7 +32,7 @@ export interface PageAnswer {
 
 interface ServerParts {
   /** Returns the response to a request, or undefined after calling `request.takeOver()`. */
-  answer(request: PageRequest): PageAnswer | undefined;
+  answer(request: PageRequest): PageOutcome;
   /** Called when the first bytes are neither HTTP/2 nor HTTP/1.1. */
   malformed(address: string): void;
 }
@@ -53,6 +59,7 @@ function serveOne(socket: Duplex, { answer, malformed }: ServerParts): void {
   const stopTimer = (): void => clearTimeout(timer);
   const end = (bytes: Buffer): void => {
     answered = true;
+    if (socket.destroyed) return;
     socket.end(bytes);
     clearTimeout(timer);
     // Keep reading for a while. Closing with unread input causes a TCP reset, which can lose the response.
@@ -64,6 +71,7 @@ function serveOne(socket: Duplex, { answer, malformed }: ServerParts): void {
       if (readBytes > pageLingerBytesMax) socket.destroy();
       return;
     }
+    const headBytesBefore = head.length;
     head += chunk.toString("latin1", 0, pageHeadBytesMax - head.length);
     const complete = head.includes("\r\n\r\n");
     const [line = ""] = head.split("\r\n", 1);
@@ -73,11 +81,21 @@ function serveOne(socket: Duplex, { answer, malformed }: ServerParts): void {
       malformed(address);
       end(Buffer.from("HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"));
     } else if (complete) {
+      head = head.slice(0, head.indexOf("\r\n\r\n") + 4);
+      answered = true;
       const request: PageRequest = {
         method: method!,
         path: target!.split("?", 1)[0]!,
         address,
+        socket,
         header: (name) => headerOf(head, name),
+        async body(bytes) {
+          using reader = new SocketReader(socket, bytes, chunk.subarray(head.length - headBytesBefore));
+          const body = await reader.bytes(bytes);
+          // The handler limits its own time.
+          stopTimer();
+          return body;
+        },
         takeOver() {
           stopTimer();
           socket.removeListener("close", stopTimer);
@@ -89,7 +107,9 @@ function serveOne(socket: Duplex, { answer, malformed }: ServerParts): void {
         },
       };
       const page = answer(request);
-      if (page !== undefined) end(written(request.method, page));
+      const send = (ready: PageAnswer) => end(written(request.method, ready));
+      if (page instanceof Promise) page.then(send, () => socket.destroy());
+      else if (page !== undefined) send(page);
     }
   };
   socket.on("error", () => {});
@@ -97,8 +117,8 @@ function serveOne(socket: Duplex, { answer, malformed }: ServerParts): void {
   socket.on("data", onData);
 }
 
-/** The value of a header, from a complete request head. */
-function headerOf(head: string, name: string): string | undefined {
+/** The value of a header, from a complete head. */
+export function headerOf(head: string, name: string): string | undefined {
   const line = head.split("\r\n").find((one) => one.toLowerCase().startsWith(`${name}:`));
   return line?.slice(name.length + 1).trim();
 }

@@ -10,7 +10,7 @@ import { SeededRng } from "../../base/rng";
 import type { TlsSettings } from "../../config/server-options";
 import { listenerTls, outgoingTls } from "../tls/security";
 import { TlsFiles } from "../tls/tls-files";
-import type { PeerPages, PeerTransport } from "./options";
+import type { PeerPages, PeerTransport, PeerTransportOptions } from "./options";
 import { createPeers } from "./peers";
 
 export const clusterId = 0xec78_35e4_33d9_e2c0n;
@@ -31,6 +31,7 @@ export interface TestMemberOptions extends StubMemberOptions {
   readonly rng?: Rng;
   readonly tls?: TlsSettings;
   readonly localAddress?: string;
+  readonly managed?: Pick<PeerTransportOptions, "gate" | "answerManaged">;
 }
 
 /** A fake member that has only a peer transport. It records the messages that it receives. */
@@ -154,6 +155,7 @@ export class TestMember extends StubMember {
         outgoingTls: outgoingTls(options.tls),
       }),
       ...(options.localAddress === undefined ? {} : { localAddress: options.localAddress }),
+      ...options.managed,
       pages: () => options.pages,
       ...(options.metrics === undefined ? {} : { metrics: options.metrics }),
       fatal: (error) => this.failures.push(error),
