@@ -16,6 +16,7 @@ import installText from "../../../web/docs/install.md" with { type: "text" };
 import keysText from "../../../web/docs/keys.md" with { type: "text" };
 import kubeadmText from "../../../web/docs/kubeadm.md" with { type: "text" };
 import limitsText from "../../../web/docs/limits.md" with { type: "text" };
+import managedText from "../../../web/docs/managed.md" with { type: "text" };
 import movingText from "../../../web/docs/moving.md" with { type: "text" };
 import runbooksText from "../../../web/docs/runbooks.md" with { type: "text" };
 import performanceText from "../../../web/docs/performance.md" with { type: "text" };
@@ -51,6 +52,10 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
   [
     "clusters",
     { text: markdown(clustersText), about: "From one member to three, a dead one, a lost majority." },
+  ],
+  [
+    "managed",
+    { text: markdown(managedText), about: "A cluster that forms, repairs and scales automatically." },
   ],
   ["service", { text: markdown(serviceText), about: "systemd, Kubernetes static pods, logs, monitoring." }],
   ["etcd", { text: markdown(etcdText), about: "What is the same, what is missing." }],
