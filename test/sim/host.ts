@@ -29,7 +29,7 @@ interface Services {
   readonly maintenance: MaintenanceService;
 }
 
-interface HostSurroundings {
+export interface HostSurroundings {
   readonly clock: VirtualClock;
   readonly network: Links;
   /** Runs one event of a host. Everything that the taps observe meanwhile was done by this host. */
@@ -43,10 +43,23 @@ interface HostSurroundings {
   trace(host: SimulatedHost, what: string): void;
 }
 
+/** What a process gets that starts its members itself. */
+export interface HostProcess {
+  /** Each member needs its own. */
+  ports(): Ports;
+  readonly events: MemberEvents;
+  isAlive(): boolean;
+  /** Must be called when a member has started, and when it has stopped. */
+  began(member: Member): void;
+  ended(): void;
+}
+
 interface HostOptions {
   readonly number: number;
   readonly member: MemberOptions;
   readonly joining?: JoinPlan;
+  /** Runs the process, instead of starting one member. */
+  readonly run?: (process: HostProcess) => Promise<void>;
   /** Returns how long a sync of the disk takes now. */
   readonly syncMs: () => number;
   /** The delay of `soon`. Everything that arrives in this time is handled in the same turn. */
@@ -146,6 +159,7 @@ export class SimulatedHost {
     };
     this.#surroundings.clock.after(0, () =>
       this.enter(life, () => {
+        if (this.options.run !== undefined) return this.#run(this.options.run, life, events);
         const startOptions: MemberOptions & { readonly joining?: JoinPlan } =
           joining === undefined
             ? { ...options, newestLevel: known }
@@ -161,6 +175,19 @@ export class SimulatedHost {
         );
       }),
     );
+  }
+
+  #run(run: NonNullable<HostOptions["run"]>, life: number, events: MemberEvents): void {
+    const isAlive = () => life === this.life && this.state !== "down";
+    const ended = (): void => {
+      this.state = "starting";
+      this.member = undefined;
+      this.services = undefined;
+    };
+    const began = (member: Member) => this.#began(member);
+    run({ ports: () => this.#ports(life), events, isAlive, began, ended }).catch((error: unknown) => {
+      if (isAlive()) this.#surroundings.startFailed(this, error);
+    });
   }
 
   #began(member: Member): void {

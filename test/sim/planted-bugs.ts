@@ -10,6 +10,8 @@ export interface PlantedBug {
   readonly what: string;
   /** A seed that has found the bug. It is tried first. */
   readonly seed: number;
+  /** True if it takes a run in managed mode. */
+  readonly managed?: boolean;
   /** Seeds whose options do not pass this are left out of the search. */
   readonly needs?: (options: SimulationOptions) => boolean;
   readonly patches: readonly { readonly file: string; readonly find: string; readonly replace: string }[];
@@ -614,6 +616,88 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ migration }) => migration,
     patches: [
       { file: "src/member/assembly/leases.ts", find: "() => state.isMigrating", replace: "() => false" },
+    ],
+  },
+  {
+    name: "forming-with-majority",
+    what: "a majority of empty volumes forms a cluster, although other members do not answer",
+    seed: 1,
+    managed: true,
+    patches: [
+      {
+        file: "src/start/managed/forming.ts",
+        find: "if (incomplete !== undefined) return incomplete;",
+        replace: "",
+      },
+      {
+        file: "src/start/managed/forming.ts",
+        find: "if (peers.length !== size) {",
+        replace: "if (peers.length <= size / 2) {",
+      },
+      // The smaller clusters that this forms must not be what fails the run.
+      {
+        file: "src/start/managed/node.ts",
+        find: "size: founded.founders.length,",
+        replace: "size,",
+      },
+    ],
+  },
+  {
+    name: "repair-reuses-id",
+    what: "a member that has lost its data comes back under its old id",
+    seed: 1,
+    managed: true,
+    patches: [
+      {
+        file: "src/start/managed/joining.ts",
+        find: "this.#replaces = answer.id;",
+        replace: "this.#memberId = this.#replaces = answer.id;",
+      },
+      {
+        file: "src/member/managed/admission.ts",
+        find: "const id = idOf(memberId);",
+        replace: 'const id = idOf(memberId); if (request.replaces === memberId) return { kind: "begun" };',
+      },
+    ],
+  },
+  {
+    name: "two-repairs-at-once",
+    what: "a repair starts while another member is still joining",
+    seed: 1,
+    managed: true,
+    patches: [
+      {
+        file: "src/member/managed/admission.ts",
+        find: "return otherJoin(name, facts.record);",
+        replace: "return undefined;",
+      },
+    ],
+  },
+  {
+    name: "rollback-ignored",
+    what: "a member takes part although its log lacks what it acknowledged",
+    seed: 1,
+    managed: true,
+    patches: [
+      {
+        file: "src/member/managed/rollback.ts",
+        find: "const { lastIndex } = raft.briefStatus();",
+        replace: "const lastIndex = Infinity;",
+      },
+    ],
+  },
+  {
+    name: "set-aside-deleted-by-learner",
+    what: "old data is deleted before its member is a voter again",
+    seed: 1,
+    managed: true,
+    patches: [
+      { file: "src/start/managed/supervision.ts", find: " || !isVoter", replace: "" },
+      {
+        file: "src/member/managed/controller.ts",
+        find: "votersOf(this.#facts()).find(",
+        replace: "this.#facts().members.find(",
+      },
     ],
   },
 ];

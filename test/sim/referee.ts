@@ -94,6 +94,12 @@ export class Referee {
     return standing;
   }
 
+  /** Called before a process starts another member. A new member owes nothing that the previous one promised. */
+  restarted(host: SimulatedHost, isNewMember: boolean): void {
+    if (isNewMember) this.#standings.delete(host);
+    else this.#standing(host).life = 0;
+  }
+
   status(host: SimulatedHost): BriefStatus | undefined {
     const standing = this.#standings.get(host);
     return standing !== undefined && standing.life === host.life && host.state === "up"

@@ -5,6 +5,7 @@
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { SingleBar } from "cli-progress";
+import { runManagedSeed } from "./managed/run-seed";
 import { faultFamilies, parseFamilies } from "./options";
 import { plantedBugs } from "./planted-bugs";
 import { seedsFor } from "./planted-seeds";
@@ -16,6 +17,7 @@ import type { SeedRequest } from "./worker";
 const usage = `bun run sim -- [options]
   --seeds A..B      seeds to run; default: 1..300. --random begins anywhere
   --seconds S       virtual seconds under faults, for each seed; default: 60
+  --managed         machines in managed mode, with wiped, damaged and rolled-back disks, and size changes
   --seed N          one seed, in this process
   --trace           with --seed: prints what happens
   --without F,…     without these families of faults: ${faultFamilies.join(", ")}
@@ -31,6 +33,7 @@ const { values } = parseArgs({
   args: process.argv.slice(2),
   options: {
     seeds: { type: "string", default: "1..300" },
+    managed: { type: "boolean", default: false },
     random: { type: "boolean", default: false },
     seconds: { type: "string" },
     seed: { type: "string" },
@@ -49,7 +52,10 @@ const { values } = parseArgs({
 
 const without = parseFamilies(values.without);
 const only = parseFamilies(values.only);
+if (values.managed && (without ?? only) !== undefined)
+  throw new Error("--managed has its own faults, so --only and --without do not apply");
 const overrides = {
+  ...(values.managed ? { managed: true } : {}),
   ...(without === undefined ? {} : { without }),
   ...(only === undefined ? {} : { only }),
 };
@@ -58,6 +64,7 @@ const workers = Number(values.workers);
 
 function replayCommand(seed: number): string {
   const faults =
+    (values.managed ? " --managed" : "") +
     (values.only === undefined ? "" : ` --only ${values.only}`) +
     (values.without === undefined ? "" : ` --without ${values.without}`);
   return `bun run sim -- --seed ${seed} --seconds ${seconds}${faults} --trace`;
@@ -66,7 +73,7 @@ function replayCommand(seed: number): string {
 /** Runs one seed in this process, so that a debugger can be used. */
 function replay(seed: number): never {
   const startedAtMs = performance.now();
-  const result = runSeed(seed, {
+  const result = (values.managed ? runManagedSeed : runSeed)(seed, {
     seconds,
     ...overrides,
     ...(values.trace ? { trace: (line) => void process.stdout.write(`${line}\n`) } : {}),
@@ -148,7 +155,10 @@ async function runSeeds(): Promise<number> {
     console.log(
       `\n${all.length} seeds, ${failed.length} failed; ${Math.round(sum.virtualMs / 1_000)} virtual seconds in ` +
         `${wallSeconds.toFixed(0)} s: ${speed.toFixed(1)} per second of one core, ${rate.toFixed(0)} client operations ` +
-        `per virtual second; ${totals["migration: completed"] ?? 0} migrations completed`,
+        `per virtual second; ` +
+        (values.managed
+          ? `${totals["step: repair-started"] ?? 0} repairs, ${totals["step: size-changed"] ?? 0} size changes`
+          : `${totals["migration: completed"] ?? 0} migrations completed`),
     );
   }
   return failed.length === 0 ? 0 : 1;
@@ -157,7 +167,9 @@ async function runSeeds(): Promise<number> {
 /** Tests the planted bugs. Each must cause a seed to fail, and the first failure ends its search. */
 async function findPlanted(): Promise<number> {
   const wanted = values.bugs?.split(",");
-  const bugs = plantedBugs.filter(({ name }) => wanted === undefined || wanted.includes(name));
+  const bugs = plantedBugs.filter(
+    ({ name, managed }) => wanted?.includes(name) ?? (!values.managed || managed === true),
+  );
   const seedsMax = values.seeds === "1..300" ? 1_000 : [...requests()].length;
   let missed = 0;
   for (const bug of bugs) {

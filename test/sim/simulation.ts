@@ -40,7 +40,7 @@ import { listen } from "./taps";
 import { Safeguards } from "./safeguards";
 import { emitUnhandledRejections, setTraps } from "./traps";
 import { type Step, Truth } from "./truth";
-import { claim, Violation } from "./violation";
+import { claim, textOf, Violation } from "./violation";
 import { loggedIn, Users } from "./users";
 import { Watchers } from "./watchers";
 import { memberDefaults } from "./world";
@@ -992,9 +992,4 @@ export class Simulation {
     add("load", { reads, writes, stale, entries: this.truth.appliedIndex, revisions: this.truth.revision });
     return counts;
   }
-}
-
-function textOf(error: unknown): string {
-  if (error instanceof Violation) return error.message;
-  return error instanceof Error ? `${error.stack ?? error.message}` : String(error);
 }

@@ -6,3 +6,8 @@ export class Violation extends Error {
 export function claim(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new Violation(typeof message === "string" ? message : message());
 }
+
+export function textOf(error: unknown): string {
+  if (error instanceof Violation) return error.message;
+  return error instanceof Error ? `${error.stack ?? error.message}` : String(error);
+}

@@ -8,6 +8,8 @@ import type { RunOptions } from "./simulation";
 
 export interface SeedRequest extends Omit<RunOptions, "trace"> {
   readonly seed: number;
+  /** Whether the machines run in managed mode (`managed/simulation.ts`). */
+  readonly managed?: boolean;
   /** Runs the seed twice, to compare the traces. */
   readonly twice?: boolean;
 }
@@ -15,10 +17,12 @@ export interface SeedRequest extends Omit<RunOptions, "trace"> {
 const planted = process.argv[2];
 if (planted !== undefined) plant(planted);
 // Imported only now, so that the planted bug is in the loaded code.
-const { runSeed } = await import("./simulation");
+const { runSeed: runPlainSeed } = await import("./simulation");
+const { runManagedSeed } = await import("./managed/run-seed");
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { seed, twice, ...options } = JSON.parse(line) as SeedRequest;
+  const { seed, twice, managed, ...options } = JSON.parse(line) as SeedRequest;
+  const runSeed = managed === true ? runManagedSeed : runPlainSeed;
   const before = process.cpuUsage();
   const result = runSeed(seed, options);
   const { user, system } = process.cpuUsage(before);

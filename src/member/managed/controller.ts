@@ -5,7 +5,7 @@
 import { refuse, refuseApplied, StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { plural } from "../../base/format";
-import { type ClusterId, hexId, type MemberId, type Term } from "../../base/ids";
+import { type ClusterId, hexId, type LogIndex, type MemberId, type Term } from "../../base/ids";
 import { etcdClusterVersion } from "../../base/version";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { recordLimits } from "../../state/database/named-records";
@@ -65,6 +65,7 @@ export class Controller {
   #waiting: Waiting | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #queued = 0;
+  #unsettledIndex: LogIndex = 0;
   #isChecking = false;
   #checkedAtMs = Number.NEGATIVE_INFINITY;
   #stopPermit: { readonly id: MemberId; readonly atMs: number } | undefined;
@@ -122,7 +123,7 @@ export class Controller {
   }
 
   async #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    const { clock, requestTimeoutMs } = this.#parts;
+    const { clock, raft, state, requestTimeoutMs } = this.#parts;
     if (this.#queued >= queuedMax) throw refuse("requestTooManyRequests");
     this.#queued++;
     const endMs = clock.monotonicMs() + requestTimeoutMs;
@@ -130,7 +131,13 @@ export class Controller {
       if (!this.#leads()) throw refuse("notLeader");
       // The caller has given up, and may have sent a different request since.
       if (clock.monotonicMs() >= endMs) throw refuse("timeout", true);
-      return work();
+      // A change that timed out may still be committed, and would invalidate what is decided now.
+      if (state.appliedIndex < this.#unsettledIndex) throw refuse("timeout", true);
+      return work().catch((error: unknown) => {
+        if (error instanceof StoreError && !error.definite)
+          this.#unsettledIndex = raft.briefStatus().lastIndex;
+        throw error;
+      });
     });
     this.#last = Promise.allSettled([mine]);
     try {

@@ -1,0 +1,307 @@
+/**
+ * The random faults of a run in managed mode. Disks are harmed only within what managed mode promises to survive: a
+ * minority at a time, and a rollback only while a leader can detect it.
+ */
+import type { Rng } from "../../../src/base/rng";
+import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
+import { dataDirectory, logDirectory, type Machine, urlOf, type VolumeImage } from "./machine";
+import type { ManagedFault } from "./options";
+import { machineCount, type ManagedSimulation } from "./simulation";
+
+/** A request to scale may take effect this long after it was sent. */
+const scaleDelayMsMax = 20_000;
+const notePath = `${dataDirectory}/managed.json`;
+
+export class ManagedFaults {
+  readonly #simulation: ManagedSimulation;
+  readonly #rng: Rng;
+  readonly #images = new Map<Machine, VolumeImage>();
+  #recentSizes: { readonly size: number; readonly atMs: number }[] = [];
+  /** The machine whose rollback is not detected yet. No other fault happens meanwhile. */
+  #undetected: Machine | undefined;
+  /** The machines that will die at a disk operation. */
+  readonly #doomed = new Set<Machine>();
+  #isStopped = false;
+
+  constructor(simulation: ManagedSimulation, rng: Rng) {
+    this.#simulation = simulation;
+    this.#rng = rng;
+  }
+
+  start(): void {
+    const { clock, options } = this.#simulation;
+    clock.after(this.#rng.below(2 * options.faultGapMs), () => {
+      if (this.#isStopped) return;
+      if (options.faults.length > 0) this.#inject(this.#pick(options.faults), this.#pick(this.#present()));
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const { host } of this.#doomed) host.disk.cutPowerAfter(Number.POSITIVE_INFINITY);
+  }
+
+  /** Called after each automatic step of `machine`. Sometimes interrupts it or a peer right there. */
+  stepTaken(machine: Machine): void {
+    const { clock, options } = this.#simulation;
+    if (this.#rng.below(100) >= options.stepFaultPercent) return;
+    const fault = this.#pick(["crash", "powerCut", "diskStep", "diskStep", "partition", "wipe"] as const);
+    const victim = this.#rng.below(2) === 0 ? machine : this.#pick(this.#present());
+    if (options.faults.includes(fault)) clock.after(this.#rng.below(20), () => this.#inject(fault, victim));
+  }
+
+  /** Called when a process has ended. */
+  crashed(machine: Machine): void {
+    this.#doomed.delete(machine);
+    if (this.#isStopped || !this.#simulation.options.faults.includes("rollBack")) return;
+    if (!this.#images.has(machine) || this.#rng.below(3) === 0) this.#images.set(machine, machine.image());
+  }
+
+  retired(machine: Machine): void {
+    if (this.#undetected === machine) this.#undetected = undefined;
+  }
+
+  #pick<Item>(items: readonly Item[]): Item {
+    return items[this.#rng.below(items.length)]!;
+  }
+
+  #present(): Machine[] {
+    return this.#simulation.machines.filter((machine) => this.#simulation.isDeployed(machine));
+  }
+
+  #later(withinMs: number, work: () => void): void {
+    this.#simulation.clock.after(this.#rng.below(withinMs), work);
+  }
+
+  #inject(fault: ManagedFault, machine: Machine): void {
+    const simulation = this.#simulation;
+    if (this.#isStopped || this.#undetected !== undefined) return;
+    const detail = this.#cause(fault, machine);
+    if (detail === false) return;
+    const name = detail === true ? fault : `${fault}: ${detail}`;
+    simulation.trace(machine.host, `FAULT ${name}`);
+    simulation.count(`fault: ${name}`);
+  }
+
+  /** Returns false if the fault is not possible now, and a text if it has several forms. */
+  #cause(fault: ManagedFault, machine: Machine): boolean | string {
+    const simulation = this.#simulation;
+    const { network } = simulation;
+    const rng = this.#rng;
+    const { host } = machine;
+    switch (fault) {
+      case "crash":
+      case "powerCut": {
+        const victims = rng.below(6) === 0 ? this.#present() : [machine];
+        for (const victim of victims) simulation.restart(victim, fault === "powerCut", rng.below(6_000));
+        return victims.length > 1 ? "all" : true;
+      }
+      case "diskStep":
+        return this.#doom(machine);
+      case "freeze":
+        host.pause();
+        this.#later(5_000, () => host.resume());
+        return true;
+      case "partition":
+        if (network.isPartitioned) return false;
+        network.isolate([machine, ...this.#present().filter(() => rng.below(4) === 0)], rng.below(4) === 0);
+        this.#later(12_000, () => network.heal());
+        return simulation.judge.record === undefined
+          ? "while forming"
+          : this.#isRepairing()
+            ? "during a join"
+            : true;
+      case "dns":
+        return this.#spoilDns();
+      case "wipe":
+        return this.#wipe(machine);
+      case "damage":
+        return this.#damage(machine);
+      case "rollBack":
+        return this.#rollBack(machine);
+      case "scale": {
+        if (simulation.judge.record === undefined) return false;
+        const size = this.#pick([1, 2, 3, 3, 3, 4, 5, 5]);
+        const before = simulation.replicas;
+        const atMs = simulation.clock.monotonicMs();
+        this.#recentSizes.push({ size: Math.min(size, before), atMs });
+        simulation.scale(size);
+        return size === before ? "same" : size > before ? "up" : "down";
+      }
+      case "pause":
+        if (simulation.judge.record === undefined) return false;
+        simulation.setPaused(true);
+        this.#later(10_000, () => simulation.setPaused(false));
+        return true;
+      case "transfer": {
+        const leader = simulation.leader();
+        const to = machine.member?.id;
+        if (leader === undefined || to === undefined) return false;
+        simulation.ask(leader, (member) => member.transferLeader(to));
+        return true;
+      }
+    }
+  }
+
+  #isRepairing(): boolean {
+    return (this.#simulation.judge.record?.joins.length ?? 0) > 0;
+  }
+
+  /** The process dies at one of its next disk operations, or of those of its successor if it is down. */
+  #doom(machine: Machine): boolean {
+    this.#doomed.add(machine);
+    machine.host.disk.cutPowerAfter(1 + this.#rng.below(30));
+    return true;
+  }
+
+  #spoilDns(): boolean | string {
+    const { network, options } = this.#simulation;
+    if (!options.usesDns) return false;
+    const kind = this.#pick(["partial", "partial", "stale", "failure"] as const);
+    for (const machine of this.#present()) {
+      if (this.#rng.below(3) === 0) continue;
+      const hidden = this.#rng.below(2 ** machineCount);
+      network.dnsFaults.set(machine, (urls) => {
+        if (kind === "failure") throw new Error("SERVFAIL");
+        return kind === "stale" ? [...urls, urlOf(9)] : urls.filter((_, at) => (hidden & (1 << at)) === 0);
+      });
+    }
+    this.#later(12_000, () => network.dnsFaults.clear());
+    return kind;
+  }
+
+  /** Whether the harmed disks, with that of `machine`, are a minority of each size that the cluster may have. */
+  #mayHarm(machine: Machine): boolean {
+    const simulation = this.#simulation;
+    const { judge, options, clock, replicas } = simulation;
+    const { record } = judge;
+    if (record === undefined && options.converts) return false;
+    const nowMs = clock.monotonicMs();
+    this.#recentSizes = this.#recentSizes.filter(({ atMs }) => nowMs - atMs < scaleDelayMsMax);
+    const repairs = record?.joins.filter(({ isRepair, name }) => isRepair && name !== machine.name) ?? [];
+    // A repair takes its voter out for a while.
+    const voters =
+      judge.voters + (record?.joins.filter((join) => join.isRepair && !join.replaces).length ?? 0);
+    const sizes =
+      record === undefined ? [] : [record.size, voters, ...this.#recentSizes.map(({ size }) => size)];
+    const harmed = new Set([machine, ...judge.faulty.keys()].map(({ name }) => name));
+    for (const { name } of repairs) harmed.add(name);
+    const intact = simulation.machines.filter(
+      (other) => !harmed.has(other.name) && judge.members.get(judge.idAt(other) ?? 0n)?.isLearner === false,
+    );
+    return (
+      harmed.size < Math.min(replicas, ...sizes) / 2 &&
+      (record === undefined || intact.length > judge.voters / 2)
+    );
+  }
+
+  /** Stops the process, lets `change` harm the volume, and starts the process again. */
+  #harm(machine: Machine, change: () => void, downMs = this.#rng.below(4_000)): void {
+    const simulation = this.#simulation;
+    simulation.restart(machine, true, downMs);
+    simulation.judge.faulty.set(machine, machine.host.id);
+    change();
+    if (
+      this.#undetected === undefined &&
+      this.#rng.below(4) === 0 &&
+      simulation.options.faults.includes("diskStep")
+    )
+      this.#doom(machine);
+  }
+
+  #wipe(machine: Machine): boolean | string {
+    const simulation = this.#simulation;
+    const { disk } = machine.host;
+    const isForming = simulation.judge.record === undefined;
+    if (isForming && !simulation.options.converts && !disk.isCut) {
+      const notes = disk.list(dataDirectory).filter((name) => name.startsWith("managed.json"));
+      const isBound = notes.some((name) =>
+        /founders|member/.test(Buffer.from(disk.content(`${dataDirectory}/${name}`)).toString()),
+      );
+      if (!isBound) {
+        simulation.restart(machine, true, this.#rng.below(4_000));
+        machine.replaceVolume();
+        return "unused volume";
+      }
+    }
+    if (!this.#mayHarm(machine)) return false;
+    this.#harm(machine, () => machine.replaceVolume());
+    const second = this.#pick(this.#present());
+    if (second !== machine && this.#mayHarm(second)) this.#harm(second, () => second.replaceVolume());
+    return isForming ? "founder" : true;
+  }
+
+  #damage(machine: Machine): boolean | string {
+    const { member, host } = machine;
+    if (member === undefined || member.state.appliedIndex === 0 || !this.#mayHarm(machine)) return false;
+    const kind = this.#pick([
+      "log",
+      "log and note",
+      "log deleted",
+      "database",
+      "found while running",
+    ] as const);
+    if (kind === "found while running") {
+      this.#simulation.judge.faulty.set(machine, member.id);
+      machine.latentDamage = member.id;
+      member.damage.note(new DatabaseDamagedError("a page is damaged"));
+      return kind;
+    }
+    this.#harm(machine, () => {
+      const { disk, databases } = host;
+      if (kind === "database") {
+        const folders = disk.list(dataDirectory).filter((name) => name.startsWith("state-"));
+        for (const path of folders.map((name) => `${dataDirectory}/${name}`)) {
+          if (disk.list(path).includes("state.db"))
+            databases.openDatabase(`${path}/state.db`).run("UPDATE members SET checksum = checksum + 1");
+        }
+        // An image is synced, so no power failure undoes the damage.
+        return machine.replaceVolume(machine.image());
+      }
+      if (kind === "log deleted") {
+        const image = machine.image();
+        const files = new Map([...image.files].filter(([path]) => !path.startsWith(logDirectory)));
+        machine.replaceVolume({ ...image, files });
+        return machine.logLost();
+      }
+      for (const name of disk.list(logDirectory)) disk.flipBit(`${logDirectory}/${name}`, 70, 1);
+      if (kind === "log and note") disk.flipBit(notePath, 60, 1);
+    });
+    return kind;
+  }
+
+  #rollBack(machine: Machine): boolean | string {
+    const simulation = this.#simulation;
+    const { judge, network, machines, clock } = simulation;
+    const image = this.#images.get(machine);
+    const leader = simulation.leader();
+    const id = machine.member?.id;
+    if (image === undefined && id !== undefined) {
+      // A restart leaves an image, which is out of date a little later.
+      simulation.restart(machine, false, 0);
+      clock.after(4_000, () => this.#inject("rollBack", machine));
+    }
+    if (image === undefined || leader === undefined || leader === machine || id === undefined) return false;
+    const isCalm =
+      !network.isPartitioned &&
+      this.#doomed.size === 0 &&
+      judge.record?.isShrinking === false &&
+      judge.record.size === simulation.replicas &&
+      leader.latentDamage !== leader.member!.id &&
+      leader.member!.briefStatus().transferee === 0n &&
+      machines.every(({ host }) => !host.paused) &&
+      machines.every((other) => judge.idAt(other) === undefined || other.member?.leader === leader.host.id);
+    const acknowledged = leader.member!.managed.acknowledgedBy(id);
+    if (!isCalm || acknowledged === undefined || !this.#mayHarm(machine)) return false;
+    const { last } = image;
+    const isSameId = last?.id === id;
+    if (isSameId && acknowledged.index <= last.lastIndex && (acknowledged.term ?? 0) <= last.lastTerm)
+      return false;
+    // The image may hold a founder that has not started yet, so its detection is awaited in any case.
+    this.#undetected = machine;
+    clock.after(8_000, () => this.retired(machine));
+    this.#harm(machine, () => machine.replaceVolume(image), this.#rng.below(2_000));
+    return isSameId ? true : "to an earlier member";
+  }
+}

@@ -1,0 +1,443 @@
+/**
+ * One run of machines in managed mode. They start empty, and an operator only scales and pauses. When the faults have
+ * ended, the cluster must reach its intended size with voters only, and hold every acknowledged write.
+ */
+import { create } from "@bufbuild/protobuf";
+import { setRandomSeed } from "bun:jsc";
+import { ownCall } from "../../../src/api/plain-call";
+import { StoreError } from "../../../src/base/errors";
+import { hexId, type MemberId } from "../../../src/base/ids";
+import { SeededRng } from "../../../src/base/rng";
+import type { Member } from "../../../src/member/member";
+import { PutRequestSchema, RangeRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
+import { managedKind } from "../../../src/state/managed-record";
+import { VirtualClock } from "../clock";
+import { PowerCutError } from "../disk";
+import { finalChecks } from "../final-checks";
+import type { SimulatedHost } from "../host";
+import { Links } from "../links";
+import { Referee } from "../referee";
+import { listen } from "../taps";
+import { emitUnhandledRejections } from "../traps";
+import { Truth } from "../truth";
+import { claim, textOf, Violation } from "../violation";
+import { ManagedJudge } from "./judge";
+import { dataDirectory, logDirectory, Machine, type MachineSurroundings } from "./machine";
+import { MachineNetwork } from "./network";
+import type { ManagedRunOptions } from "./options";
+
+export const machineCount = 5;
+/** The back-off of a member that was repaired several times takes minutes. */
+const convergenceMs = 40 * 60_000;
+const eventsMax = 3_000_000;
+
+/** What the faults want to know. Scripts have none. */
+export interface FaultListener {
+  stepTaken(machine: Machine): void;
+  crashed(machine: Machine): void;
+  retired(machine: Machine): void;
+}
+
+export class ManagedSimulation {
+  readonly clock = new VirtualClock();
+  readonly machines: Machine[] = [];
+  readonly network: MachineNetwork;
+  readonly judge = new ManagedJudge((what) => this.count(what));
+  readonly counts: Record<string, number> = {};
+  readonly options: ManagedRunOptions;
+  /** The size that the operator wants. As in a StatefulSet, the machines below it are kept running. */
+  replicas: number;
+  listener: FaultListener | undefined;
+  events = 0;
+  answered = 0;
+  hash = 0x811c9dc5;
+  readonly acknowledged: string[] = [];
+  #truth = new Truth();
+  #referee: Referee;
+  readonly #rng: SeededRng;
+  readonly #traceLine: ((line: string) => void) | undefined;
+  /** The id that the referee knows of each host. */
+  readonly #refereed = new WeakMap<SimulatedHost, MemberId>();
+  /** Machines that are deployed, and when each may start again. */
+  readonly #startAtMs = new Map<Machine, number>();
+  #current: SimulatedHost | undefined;
+  #hasMoved = false;
+  #failure: { readonly error: unknown } | undefined;
+  #wantsPause = false;
+  #isOperatorBusy = false;
+  #isLoaded = true;
+
+  constructor(options: ManagedRunOptions, trace?: (line: string) => void) {
+    this.options = options;
+    this.replicas = options.size;
+    this.#traceLine = trace;
+    this.#rng = new SeededRng(options.seed).fork(1);
+    this.#referee = this.#newReferee();
+    const links = new Links(this.clock, this.#rng.fork(2), options.link, {
+      leaves: (message) => this.#guarded(() => this.#referee.leaves(this.#current!, message)),
+      arrives() {},
+      arrived() {},
+    });
+    this.network = new MachineNetwork(this.clock, this.#rng.fork(3), links, this.machines, options);
+    const around = this.#surroundings(links);
+    for (let number = 0; number < machineCount; number++)
+      this.machines.push(new Machine(number, around, this.#rng.fork(100 + number)));
+  }
+
+  #newReferee(): Referee {
+    return new Referee(this.#truth, (host, what) => this.trace(host, what));
+  }
+
+  #surroundings(links: Links): MachineSurroundings {
+    const { clock, options, judge, network } = this;
+    return {
+      clock,
+      options,
+      network: links,
+      run: (host, work) => {
+        this.#current = host;
+        this.#guarded(work);
+      },
+      trace: (host, what) => this.trace(host, what),
+      // A surplus machine keeps the flag of the time when it was needed.
+      flagOf: ({ number }) => Math.max(this.replicas, number + 1),
+      discover: (machine, flag) => {
+        const deployed = Math.max(...[...this.#startAtMs.keys()].map(({ number }) => number + 1));
+        return network.discover(machine, options.usesDns ? deployed : flag);
+      },
+      request: (from, url, body) => network.request(from, url, body),
+      starting: (machine, identity) => {
+        if (identity === undefined) return;
+        const hadLeader = this.#referee.counts.leaderships > 0;
+        if (judge.clusterStarts(identity.clusterId, hadLeader, this.machines)) {
+          this.#truth = new Truth();
+          this.#referee = this.#newReferee();
+        }
+        judge.memberStarts(machine, identity.memberId);
+        this.#referee.restarted(machine.host, this.#refereed.get(machine.host) !== identity.memberId);
+        this.#refereed.set(machine.host, identity.memberId);
+      },
+      started: (machine, member) => {
+        this.#hasMoved = true;
+        network.applyCuts();
+        this.trace(machine.host, `runs as ${hexId(member.id)}`);
+      },
+      diskCall: (machine, call, path) => {
+        if (call === "rename" && path === logDirectory) {
+          this.#guarded(() => judge.logSetAside(machine));
+          machine.logLost();
+        }
+        if (call === "removeTree" && path.includes("set-aside"))
+          this.#guarded(() => judge.setAsideDeleted(machine));
+        if (call === "rename" && path.endsWith("managed.json.tmp")) this.listener?.stepTaken(machine);
+      },
+      retired: (machine, cause) => {
+        this.count(`retired: ${cause}`);
+        this.listener?.retired(machine);
+      },
+      failed: (machine, error) => {
+        if (machine.host.disk.isCut) return;
+        this.#fail(
+          error instanceof Violation ? error : new Violation(`${machine.name} exits: ${textOf(error)}`),
+        );
+      },
+    };
+  }
+
+  /** Starts the machines and the load, runs `script`, and ends all faults. Throws if a check fails. */
+  play(script: () => void): void {
+    setRandomSeed(this.options.seed);
+    const stopListening = this.#listen();
+    const unhandled = (error: unknown): void => {
+      if (!(error instanceof PowerCutError))
+        this.#fail(new Violation(`unhandled rejection: ${textOf(error)}`));
+    };
+    process.on("unhandledRejection", unhandled);
+    try {
+      this.#operate();
+      this.#load();
+      script();
+      this.#converge();
+    } finally {
+      emitUnhandledRejections();
+      process.off("unhandledRejection", unhandled);
+      for (const { host } of this.machines) host.dispose();
+      stopListening();
+    }
+  }
+
+  /** Lets time pass. Returns true as soon as `until` does. */
+  pass(durationMs: number, until: () => boolean = () => false): boolean {
+    const endMs = this.clock.monotonicMs() + durationMs;
+    while (this.clock.monotonicMs() < endMs) {
+      if (until()) return true;
+      const sliceEndMs = Math.min(endMs, this.clock.monotonicMs() + 50);
+      while (this.#step(sliceEndMs));
+      this.clock.run(sliceEndMs - this.clock.monotonicMs());
+    }
+    return until();
+  }
+
+  #step(untilMs: number): boolean {
+    this.#current = undefined;
+    if (!this.clock.step(untilMs)) return false;
+    if (++this.events % 64 === 0) emitUnhandledRejections();
+    claim(this.events < eventsMax, "P21: the members spin");
+    const host = this.#current as SimulatedHost | undefined;
+    if (host?.disk.isCut === true) {
+      this.count("deaths at a disk operation");
+      this.restart(this.machines[host.number]!, true, this.#rng.below(3_000));
+    } else if (host !== undefined && this.#hasMoved) {
+      this.#guarded(() => this.#referee.observe(host));
+      this.hash = Math.imul(this.hash ^ (this.clock.monotonicMs() * 1_000) ^ host.number, 0x01000193);
+    }
+    this.#hasMoved = false;
+    if (this.#failure !== undefined) throw this.#failure.error;
+    return true;
+  }
+
+  #guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      if (this.#current?.disk.isCut !== true || error instanceof Violation) this.#fail(error);
+    }
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+  }
+
+  #listen(): () => void {
+    const host = (): SimulatedHost => this.#current!;
+    const nowMs = () => this.clock.monotonicMs();
+    const stepTaken = () => this.listener?.stepTaken(this.machines[host().number]!);
+    return listen({
+      ready: (ready) => {
+        this.#hasMoved = true;
+        this.#guarded(() => this.#referee.ready(host(), ready));
+      },
+      // A log that is being created has no member yet.
+      logOpened: (log) => this.#ofMember(() => this.#referee.logOpened(host(), log)),
+      appended: (_log, batch) => this.#ofMember(() => this.#referee.given(host(), batch)),
+      durable: (_log, batch) => this.#ofMember(() => this.#referee.durable(host(), batch)),
+      applied: (_state, index, term, command, result, changes) =>
+        this.#guarded(() => {
+          this.#hasMoved = true;
+          const step = this.#truth.applied(index, term, command, result, changes, nowMs(), host().name);
+          const operation = step?.command?.operation;
+          if (
+            operation?.case !== "record" ||
+            operation.value.kind !== managedKind.id ||
+            result.kind !== "record"
+          )
+            return;
+          this.judge.recordChanged(operation.value.value!);
+          this.trace(
+            host(),
+            `record: ${JSON.stringify({ ...this.judge.record, steps: this.judge.record!.steps.at(-1) })}`,
+          );
+          stepTaken();
+        }),
+      configurationApplied: (_state, index, _term, change, isMade) =>
+        this.#guarded(() => {
+          this.#hasMoved = true;
+          if (!this.#truth.configurationApplied(index, change, host().name) || !isMade) return;
+          this.trace(host(), `${change.type} ${hexId(change.memberId)} at ${index}`);
+          this.judge.configurationChanged(change, nowMs());
+          stepTaken();
+        }),
+      replaced() {},
+      lessorPromoted() {},
+      leaseRenewed() {},
+    });
+  }
+
+  #ofMember(work: () => void): void {
+    if (this.machines[this.#current!.number]!.hasOpenMember) this.#guarded(work);
+  }
+
+  count(what: string): void {
+    this.counts[what] = (this.counts[what] ?? 0) + 1;
+  }
+
+  trace(host: SimulatedHost | undefined, what: string): void {
+    const at = (this.clock.monotonicMs() / 1_000).toFixed(3).padStart(9);
+    this.#traceLine?.(`${at} ${host?.name ?? "--"} ${what}`);
+  }
+
+  // The operator.
+
+  leader(): Machine | undefined {
+    const host = this.#referee.leader();
+    return this.machines.find((machine) => machine.host === host && machine.member !== undefined);
+  }
+
+  isDeployed(machine: Machine): boolean {
+    return this.#startAtMs.has(machine);
+  }
+
+  /** Ends the process, if it runs. It starts again after `downMs`. */
+  restart(machine: Machine, powerFails: boolean, downMs: number): void {
+    if (machine.host.state !== "down") {
+      this.trace(machine.host, powerFails ? "loses power" : "is killed");
+      machine.crash(powerFails);
+      this.listener?.crashed(machine);
+    }
+    if (this.isDeployed(machine)) this.#startAtMs.set(machine, this.clock.monotonicMs() + downMs);
+  }
+
+  scale(size: number): void {
+    this.trace(undefined, `the operator scales to ${size}`);
+    this.replicas = size;
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#wantsPause = isPaused;
+  }
+
+  /** Calls the running member of `machine`. Refusals are ignored. */
+  ask(machine: Machine, call: (member: Member) => Promise<unknown>): void {
+    const { host, member } = machine;
+    if (member === undefined) return;
+    const attempt = async (): Promise<unknown> => (member.stopping ? undefined : call(member));
+    const failed = (error: unknown): void => {
+      if (!(error instanceof StoreError) && machine.member === member && !host.disk.isCut) this.#fail(error);
+    };
+    this.clock.after(
+      0,
+      () => host.member === member && host.enter(host.life, () => void attempt().catch(failed)),
+    );
+  }
+
+  #someServing(): Machine | undefined {
+    const serving = this.machines.filter(({ member }) => member !== undefined);
+    return serving[this.#rng.below(Math.max(1, serving.length))];
+  }
+
+  /** Keeps the deployed machines running, and repeats the operator's commands until they have had their effect. */
+  #operate(): void {
+    this.clock.after(200, () => this.#operate());
+    const nowMs = this.clock.monotonicMs();
+    const { judge } = this;
+    const { record } = judge;
+    for (const machine of this.machines) {
+      const { host } = machine;
+      const isNeeded = machine.number < this.replicas;
+      if (isNeeded && !this.isDeployed(machine)) this.#startAtMs.set(machine, nowMs + this.#rng.below(4_000));
+      const isSurplus = !isNeeded && record?.size === this.replicas && !record.isShrinking;
+      const isConverted = !machine.isManaged && this.leader() !== undefined && this.#rng.below(10) === 0;
+      // Surplus machines keep their volumes, and often run for a while.
+      const isLast = !this.machines.slice(machine.number + 1).some((later) => this.isDeployed(later));
+      if (isSurplus && isLast && this.#rng.below(50) === 0 && this.#startAtMs.delete(machine))
+        this.restart(machine, false, 0);
+      else if (isConverted && host.state === "up") {
+        machine.isManaged = true;
+        this.restart(machine, false, 500);
+      } else if (host.state === "down" && nowMs >= (this.#startAtMs.get(machine) ?? Infinity)) host.start();
+      const isRepaired =
+        judge.isVoter(machine) && this.#isInSync(machine) && machine.latentDamage !== host.id;
+      const isGone = record !== undefined && isSurplus && judge.idAt(machine) === undefined;
+      if (isRepaired || isGone) judge.faulty.delete(machine);
+    }
+    const machine = this.#someServing();
+    if (record === undefined || machine === undefined || this.#isOperatorBusy) return;
+    const [size, isPaused] = [this.replicas, this.#wantsPause];
+    if (record.isPaused !== isPaused) this.ask(machine, ({ managed }) => managed.setPaused(isPaused));
+    else if (record.size !== size) this.ask(machine, ({ managed }) => managed.scale(size));
+    else return;
+    this.#isOperatorBusy = true;
+    this.clock.after(1_000, () => (this.#isOperatorBusy = false));
+  }
+
+  #isInSync({ member }: Machine): boolean {
+    return member !== undefined && member.state.appliedIndex >= this.#truth.committedIndex;
+  }
+
+  #load(): void {
+    this.clock.after(this.#rng.below(2_000 / this.options.putsPerSecond), () => {
+      if (!this.#isLoaded) return;
+      this.#load();
+      const machine = this.#someServing();
+      if (machine !== undefined) this.#put(machine);
+    });
+  }
+
+  #put(machine: Machine): void {
+    const key = `key-${this.answered++}`;
+    const request = create(PutRequestSchema, { key: Buffer.from(key), value: Buffer.from(machine.name) });
+    this.ask(machine, async () => {
+      await machine.host.services!.kv.put(request, ownCall);
+      this.acknowledged.push(key);
+    });
+  }
+
+  // The end of a run.
+
+  /** Whether exactly the wanted machines are intact voters, and nothing is left to do. */
+  isSettled(): boolean {
+    const { judge, replicas } = this;
+    const { record } = judge;
+    const wanted = this.machines.slice(0, replicas);
+    return (
+      record?.size === replicas &&
+      !record.isShrinking &&
+      record.joins.length === 0 &&
+      judge.members.size === replicas &&
+      wanted.every(
+        (machine) =>
+          judge.isVoter(machine) &&
+          !judge.faulty.has(machine) &&
+          !machine.host.disk.list(dataDirectory).some((name) => name.startsWith("set-aside")),
+      )
+    );
+  }
+
+  #converge(): void {
+    this.trace(undefined, "everything heals");
+    const { network, machines } = this;
+    network.heal();
+    network.dnsFaults.clear();
+    network.isNoisy = false;
+    this.#wantsPause = false;
+    this.#isLoaded = false;
+    for (const machine of machines) {
+      machine.host.resume();
+      if (this.isDeployed(machine)) this.#startAtMs.set(machine, 0);
+    }
+    const wanted = machines.slice(0, this.replicas);
+    const isDone = () => this.isSettled() && wanted.every((machine) => this.#isInSync(machine));
+    claim(this.pass(convergenceMs, isDone), () => `P21: the cluster does not converge: ${this.#waiting()}`);
+    const before = this.acknowledged.length;
+    for (let attempt = 0; this.acknowledged.length === before; attempt++) {
+      claim(attempt < 60, "P21: the cluster accepts no write");
+      this.#put(wanted[attempt % wanted.length]!);
+      this.pass(1_000, () => this.acknowledged.length > before);
+    }
+    const isEqual = () =>
+      wanted.every(({ member }) => member?.state.appliedIndex === this.#truth.appliedIndex);
+    claim(
+      this.pass(convergenceMs, () => isDone() && isEqual()),
+      "P21: the members do not catch up",
+    );
+    for (const { name, member } of wanted) {
+      const isLost = (key: string) =>
+        member!.state.range(create(RangeRequestSchema, { key: Buffer.from(key) })).count === 0;
+      const lost = this.acknowledged.find(isLost);
+      claim(lost === undefined, () => `P1: ${name} lacks the acknowledged write of ${lost}`);
+    }
+    finalChecks(
+      this.#truth,
+      wanted.map(({ host }) => host),
+    );
+  }
+
+  #waiting(): string {
+    const messages = this.machines.flatMap(({ name, node, member }) =>
+      [node?.waiting, ...(member?.managed.waiting ?? [])].flatMap((one) =>
+        one ? [`${name}: ${one.message}`] : [],
+      ),
+    );
+    return messages.join("; ");
+  }
+}
