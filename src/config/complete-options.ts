@@ -92,6 +92,12 @@ export function buildOptions(
 
   const listenClient = withoutRepetition(values["listen-client-urls"]);
   const listenHttp = withoutRepetition(values["listen-client-http-urls"]);
+  if (!values["http-client-cert-auth"] && listenHttp.length === 0) {
+    refuse(
+      "http-client-cert-auth",
+      "needs a separate listener, such as --listen-client-http-urls https://0.0.0.0:2382",
+    );
+  }
   const listenMetrics = withoutRepetition(values["listen-metrics-urls"]);
   refuseSharedPorts(listenHttp, listenClient, shown("listen-client-http-urls"), shown("listen-client-urls"));
   refuseSharedPorts(
@@ -168,6 +174,7 @@ export function buildOptions(
     clusterReadyTimeoutMs: values["wait-cluster-ready-timeout"],
     strictReconfigurationCheck: values["strict-reconfig-check"],
     preVote: values["pre-vote"],
+    leaderPriority: values["leader-priority"],
     learnersMax: values["max-learners"],
     heartbeatIntervalMs,
     electionTimeoutMs,
@@ -198,6 +205,7 @@ export function buildOptions(
     auditLog: values["audit-log"] || "default",
     auditLogRotation: values["audit-log-rotation-config-json"],
     namesUsers: values["client-cert-auth"],
+    hasPasswordListeners: !values["http-client-cert-auth"],
     jwt: values["auth-token"],
     tokenTtlMs: 1_000 * values["auth-token-ttl"],
     bcryptCost: values["bcrypt-cost"],

@@ -524,6 +524,11 @@ const flags = {
     "5s",
     "clients are served after this long even if no leader was found yet",
   ),
+  "leader-priority": clustering(
+    integer({ min: 0, max: 1_000 }),
+    "0",
+    "leadership moves to the healthy voter with the highest priority",
+  ),
   "pre-vote": clustering(
     boolean,
     "true",
@@ -593,6 +598,11 @@ const flags = {
   "cert-file": security(text, "", "certificate of the client listener, with its chain"),
   "key-file": security(text, "", "key of the client listener"),
   "client-cert-auth": security(boolean, "false", "clients need a certificate"),
+  "http-client-cert-auth": security(
+    boolean,
+    "true",
+    "if false, --listen-client-http-urls serves console, REST and health checks without client certificates",
+  ),
   "trusted-ca-file": security(text, "", "authorities of client certificates, which clients then need"),
   "client-cert-file": security(text, "", "certificate for calls to other servers; --cert-file by default"),
   "client-key-file": security(text, "", "key for calls to other servers"),

@@ -169,6 +169,8 @@ export interface ServerOptions {
   readonly clientTls: TlsSettings | undefined;
   /** Whether the common name of a client certificate is used as the user name (etcd's --client-cert-auth). */
   readonly namesUsers: boolean;
+  /** Whether {@link listenClientHttpEndpoints} take passwords instead of certificates (--http-client-cert-auth=false). */
+  readonly hasPasswordListeners: boolean;
   readonly peerTls: TlsSettings | undefined;
 
   /** The source address for connections to other members. If undefined, the system picks one. */
@@ -201,6 +203,7 @@ export interface ServerOptions {
   readonly clusterReadyTimeoutMs: number;
   readonly strictReconfigurationCheck: boolean;
   readonly preVote: boolean;
+  readonly leaderPriority: number;
   readonly learnersMax: number;
 
   readonly heartbeatIntervalMs: number;

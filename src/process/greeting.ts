@@ -52,11 +52,15 @@ function access(options: ServerOptions, hasUsers: boolean): string[] {
   const isLocked = clientTls?.needsClientCertificate === true && endpoints.every(hasTls);
   const authorities = clientTls?.trustedCaFile ?? "the system";
   const who = isLocked ? `whoever has a certificate of an authority in ${authorities}` : someone;
-  if (hasUsers) return [who, "They have to log in, and may do what their roles permit."];
+  const passwords = options.hasPasswordListeners
+    ? ["The console's port needs no certificate, but a password or the admin token."]
+    : [];
+  if (hasUsers) return [who, "They have to log in, and may do what their roles permit.", ...passwords];
   const token = options.adminTokenFile;
   return [
     who,
     "They may read and write everything: authentication is off.",
+    ...passwords,
     ...(token !== undefined ? [`Console and REST ask for the token in ${token}.`] : []),
     ...(token === undefined && open.length > 0
       ? ["Console and REST answer this machine only, unless --admin-token-file is given."]

@@ -15,10 +15,11 @@ import type { Measures } from "../service/status/member-status";
 import { slowRequestMs } from "../service/status/slowness";
 import type { DirectoryLock } from "../storage/lock";
 import { createClientHttpServer } from "../transport/http/client-server";
+import { forPasswordListener } from "../transport/http/password-listener";
 import { countClientErrors, openConnections, sampleClients } from "./client-metrics";
 import { exposureOf } from "./exposure";
 import { createHttpApis, type HttpApiBasics, httpApiBasics } from "./http-apis";
-import type { ServerPorts } from "./ports";
+import { type ServerPorts, servesOnlyGrpc } from "./ports";
 import { type MeterParts, rpcMeter } from "./request-meter";
 import { createRpcApis } from "./rpc-apis";
 import { RuntimeMonitor } from "./runtime-monitor";
@@ -96,8 +97,8 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
 
   if (parts.becomesReady === undefined) await publishBoundUrls(parts);
   else void publishWhenReady(parts);
-  ports.client.open(ports.http === undefined ? { grpc, http } : { grpc });
-  ports.http?.open({ http });
+  ports.client.open(servesOnlyGrpc(options) ? { grpc } : { grpc, http });
+  ports.http?.open({ http: options.hasPasswordListeners ? forPasswordListener(http) : http });
   sampleClients(metrics, ports, { grpc, gateway }, services);
   const stopMonitor = monitor.start(member, metrics, options.heartbeatIntervalMs);
   return {

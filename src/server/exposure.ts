@@ -19,7 +19,8 @@ export function exposureOf(
   const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined) =>
     endpoints.find((endpoint) => !hasTls(endpoint) || tls?.needsClientCertificate !== true);
   const clients = outside([...options.listenClientEndpoints, ...options.listenClientHttpEndpoints]);
-  const open = hasUsers ? undefined : unchecked(clients, options.clientTls);
+  const withoutLogin = options.hasPasswordListeners ? outside(options.listenClientEndpoints) : clients;
+  const open = hasUsers ? undefined : unchecked(withoutLogin, options.clientTls);
   const plain = clients.find((endpoint) => !hasTls(endpoint));
   const peer = unchecked(outside(options.listenPeerEndpoints), options.peerTls);
   const risks: string[] = [];

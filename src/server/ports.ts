@@ -35,6 +35,11 @@ export interface ServerPorts {
   close(): Promise<void>;
 }
 
+/** Beside listeners for passwords, the client listeners keep HTTP/1.1: only they accept certificates and the gateway. */
+export function servesOnlyGrpc({ listenClientHttpEndpoints, hasPasswordListeners }: ServerOptions): boolean {
+  return listenClientHttpEndpoints.length > 0 && !hasPasswordListeners;
+}
+
 /** Binds all ports or none. Rejects with the reason, such as a port in use or a wrong address. */
 export async function bindServerPorts(
   options: ServerOptions,
@@ -54,10 +59,18 @@ export async function bindServerPorts(
     const tell = (cause: Parameters<RejectionListener>[0], connection: RemoteEnd): void => {
       if (endpoints !== options.listenMetricsEndpoints) rejected?.(cause, formatRemote(connection));
     };
+    const takesPasswords = options.hasPasswordListeners && endpoints === options.listenClientHttpEndpoints;
     const ports = await bindPorts({
       urls: endpoints.map(({ url }) => url),
       reserved,
-      ...listenerTls(tls.client, "client", protocols, log, (connection) => tell("tls", connection)),
+      ...listenerTls(
+        tls.client,
+        "client",
+        protocols,
+        log,
+        (connection) => tell("tls", connection),
+        takesPasswords,
+      ),
       log: (message, fields) => log.warn(message, fields),
       onLimit: (socket) => tell("connection-limit", socket),
     });
@@ -70,7 +83,7 @@ export async function bindServerPorts(
   try {
     return {
       adminToken,
-      client: await bind(listenClientEndpoints, hasHttpPorts ? ["h2"] : ["http/1.1", "h2"]),
+      client: await bind(listenClientEndpoints, servesOnlyGrpc(options) ? ["h2"] : ["http/1.1", "h2"]),
       ...(hasHttpPorts ? { http: await bind(listenClientHttpEndpoints, ["http/1.1"]) } : {}),
       ...(listenMetricsEndpoints.length > 0
         ? { metrics: await bind(listenMetricsEndpoints, ["http/1.1"], reservedFor.metrics) }

@@ -15,6 +15,7 @@ import { isRefusal, type StoreError } from "../../base/errors";
 import { isLoopbackClient } from "../../base/loopback";
 import { clientNameOf } from "../tls/client-check";
 import type { NodeRequest } from "./node-request";
+import { isPasswordConnection } from "./password-listener";
 
 /** Headers that proxies add. Any of them shows that the request came through a proxy. */
 const forwardingHeaders = [
@@ -163,6 +164,11 @@ export class AdminAccess {
   callerOf(visitor: Visitor): Caller {
     if (this.logins?.enabled === true) return this.#userOf(this.logins, visitor);
     if (this.#tokenDigest === undefined) {
+      if (isPasswordConnection(visitor.socket)) {
+        throw new Problem("forbidden", "This port requires a login, but authentication is off.", {
+          fix: "Turn on authentication through --listen-client-urls, or start the member with --admin-token-file.",
+        });
+      }
       const passedOn = proxySign(visitor);
       if (isLoopbackClient(visitor.remoteAddress) && passedOn === undefined)
         return unauthenticated(this.logins?.namesUsers === true ? certificateNameOf(visitor) : undefined);

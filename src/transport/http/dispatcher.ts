@@ -11,6 +11,7 @@ import { corsHeaders } from "./cors";
 import { type Reply, textReply } from "./health-checks";
 import { malformation } from "./malformed-request";
 import type { Page } from "./pages";
+import { isPasswordConnection, passwordListenerDenial } from "./password-listener";
 import type { PathHandler } from "./path-handler";
 import { splitTarget } from "./target";
 import { tooManyWaiting, type WaitingAnswers } from "./waiting-answers";
@@ -65,10 +66,19 @@ export class Dispatcher {
   denialOf(request: IncomingMessage, path: string | undefined): Denial | undefined {
     const { access, pages } = this.#parts;
     const { method = "", headers } = request;
+    const unavailable = this.#needsCertificate(request, path);
+    if (unavailable !== undefined) return unavailable;
     const anyHost =
       (path !== undefined && pages.get(path)?.anyHost === true) ||
       (this.#isGatewayPath(path) && (method === "POST" || headers.upgrade !== undefined));
     return access.denial(method, headers, isEncrypted(request.socket), anyHost);
+  }
+
+  #needsCertificate({ socket, url = "" }: IncomingMessage, path: string | undefined): Denial | undefined {
+    if (!isPasswordConnection(socket)) return undefined;
+    const { rest, console: ui } = this.#parts;
+    const needsLogin = !this.#isGatewayPath(path) && (rest?.owns(url) === true || ui?.owns(url) === true);
+    return needsLogin ? undefined : passwordListenerDenial(path);
   }
 
   /**

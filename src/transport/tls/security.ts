@@ -19,12 +19,13 @@ export function listenerTls(
   protocols: TlsAcceptorOptions["protocols"],
   log: Logger,
   onRejected?: (connection: RefusedConnection) => void,
+  skipsClientCertificate = false,
 ): SecurityOptions {
   const rejections = new Rejections(log, kind, onRejected);
   return {
     rejections,
     ...(files !== undefined && {
-      tls: (secured) => new TlsAcceptor({ files, protocols, rejections }, secured),
+      tls: (secured) => new TlsAcceptor({ files, protocols, rejections, skipsClientCertificate }, secured),
     }),
   };
 }

@@ -42,6 +42,8 @@ export interface TlsAcceptorOptions {
    * gRPC clients offer only HTTP/2.
    */
   readonly protocols: readonly ("http/1.1" | "h2")[];
+  /** If true, clients are not asked for a certificate, whatever the settings of `files` say. */
+  readonly skipsClientCertificate?: boolean;
   readonly rejections: Rejections;
   readonly handshakeTimeoutMs?: number;
 }
@@ -69,7 +71,7 @@ export class TlsAcceptor {
     this.#server = createServer({
       ...this.#contextOptions(),
       ALPNProtocols: [...protocols],
-      requestCert: needsClientCertificate,
+      requestCert: needsClientCertificate && options.skipsClientCertificate !== true,
       // `#check` verifies the certificate by Go's rules.
       rejectUnauthorized: false,
       handshakeTimeout: options.handshakeTimeoutMs ?? handshakeTimeoutMs,
@@ -117,7 +119,7 @@ export class TlsAcceptor {
     const { settings, kind } = this.#options.files;
     const { trust, revoked } = this.#content;
     socket.on("error", () => {});
-    if (trust === undefined) return this.#admit(socket);
+    if (trust === undefined || this.#options.skipsClientCertificate === true) return this.#admit(socket);
     const chain = sentChain(socket.getPeerCertificate(true), kind === "peer");
     if (chain instanceof CertificateError) return this.#refuse(socket, chain.message);
     const [own] = chain;
