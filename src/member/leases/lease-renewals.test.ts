@@ -294,3 +294,27 @@ test("L16 during a migration, every stored lease is renewed and has its full TTL
   clock.run(3_000);
   expect(follower.state.lease(id)).toBeUndefined();
 });
+
+test.each([
+  ["a renewal", renewed],
+  ["a TTL request", async (member: Member) => (await member.leaseTimeToLive(id))?.grantedTtlSeconds],
+])(
+  "L15 %s never finds a lease gone because the leader steps down just after its confirmation",
+  (_name, ask) => {
+    const answers = new Set<unknown>();
+    for (let microtasks = 0; microtasks < 6; microtasks++) {
+      const cluster = granted(30);
+      const leader = cluster.leader();
+      const linearizable = leader.linearizable.bind(leader);
+      leader.linearizable = () => {
+        const confirmed = linearizable();
+        let later = confirmed;
+        for (let count = 0; count < microtasks; count++) later = later.then(() => undefined);
+        void later.then(() => leader.leases.demote());
+        return confirmed;
+      };
+      answers.add(cluster.clock.settle(ask(cluster.followers()[0]!).catch(() => "refused")));
+    }
+    expect(answers).toEqual(new Set(["refused", 30]));
+  },
+);

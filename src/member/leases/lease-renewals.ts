@@ -183,12 +183,15 @@ export class LeaseRenewals {
     if (term === undefined) throw refuse("notLeader");
     const ids = decodeIds(body);
     const renewed = ids.map((id) => lessor.renew(id));
-    if (renewed.some((outcome) => typeof outcome === "number")) await this.#confirmLeadership(term);
-    return encodeIds(
-      renewed.map((outcome, i) =>
-        typeof outcome === "number" ? (this.#ttlAfterConfirmation(ids[i]!, outcome) ?? mustWait) : mustWait,
-      ),
-    );
+    const answer = () =>
+      encodeIds(
+        renewed.map((outcome, i) =>
+          typeof outcome === "number" ? (this.#ttlAfterConfirmation(ids[i]!, outcome) ?? mustWait) : mustWait,
+        ),
+      );
+    return renewed.some((outcome) => typeof outcome === "number")
+      ? this.#asConfirmedLeader(term, answer)
+      : answer();
   }
 
   /**
@@ -203,13 +206,14 @@ export class LeaseRenewals {
   }
 
   /**
-   * Throws if this member no longer leads in `term`. A linearizable read succeeds only
-   * if a quorum confirms the leader.
+   * Calls `read` once a quorum has confirmed that this member still leads in `term`, and throws otherwise. Nothing may be
+   * awaited between the check and `read`: a lessor that was demoted meanwhile would know no lease.
    */
-  async #confirmLeadership(term: number): Promise<void> {
+  async #asConfirmedLeader<Result>(term: number, read: () => Result): Promise<Result> {
     const { lessor, alone, linearizable } = this.#parts;
     if (!alone()) await linearizable();
     if (lessor.term !== term) throw refuse("notLeader");
+    return read();
   }
 
   /** Runs on the leader. Renews one lease, and waits for entries to be applied if necessary. */
@@ -237,8 +241,10 @@ export class LeaseRenewals {
       if ((await lessor.whenRevoked(id)) === "notLeader") throw refuse("notLeader");
       return 0;
     }
-    await this.#confirmLeadership(term);
-    const ttlSeconds = this.#ttlAfterConfirmation(id, outcome);
+    const renewedSeconds = outcome;
+    const ttlSeconds = await this.#asConfirmedLeader(term, () =>
+      this.#ttlAfterConfirmation(id, renewedSeconds),
+    );
     return ttlSeconds === undefined ? this.#renewHere(id) : Number(ttlSeconds);
   }
 
@@ -266,11 +272,12 @@ export class LeaseRenewals {
     const { lessor, state } = this.#parts;
     const { term } = lessor;
     if (term === undefined) throw refuse("notLeader");
-    await this.#confirmLeadership(term);
-    const lease = state.lease(id);
-    const remainingMs = lessor.remainingMs(id);
-    if (lease === undefined || remainingMs === undefined) return encodeIds([]);
-    return encodeIds([BigInt(lease.grantedTtlSeconds), BigInt(Math.floor(remainingMs / 1_000))]);
+    return this.#asConfirmedLeader(term, () => {
+      const lease = state.lease(id);
+      const remainingMs = lessor.remainingMs(id);
+      if (lease === undefined || remainingMs === undefined) return encodeIds([]);
+      return encodeIds([BigInt(lease.grantedTtlSeconds), BigInt(Math.floor(remainingMs / 1_000))]);
+    });
   }
 
   stop(): void {
