@@ -341,7 +341,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "renewal-after-revoke",
     what: "a leader whose own disk is behind renews a lease that the others have revoked; found by this simulator",
-    seed: 7,
+    seed: 18,
     needs: grantsLeases,
     patches: [
       {
