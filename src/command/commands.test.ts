@@ -53,6 +53,8 @@ const usageExitCodes: Record<CommandName, number> = {
   health: 2,
   certs: 2,
   bench: 2,
+  scale: 2,
+  managed: 2,
   status: 128,
   top: 128,
   doctor: 128,
@@ -91,6 +93,12 @@ test.each([
   ["certs m1=0.0.0.0", 2, "all addresses"],
   ["top --window 2s", 128, "--window: "],
   ["doctor a b", 128, "unexpected argument"],
+  ["scale", 2, "missing argument <size>"],
+  ["scale 0", 2, 'size: "0" is not a whole number from 1 to 15'],
+  ["scale -3", 2, "is not a whole number from 1 to 15"],
+  ["scale 2.5", 2, "is not a whole number from 1 to 15"],
+  ["scale 16", 2, "is not a whole number from 1 to 15"],
+  ["scale 3 --wait --dry-run", 2, "cannot be used with"],
   ["sql", 128, "missing argument"],
 ])("%s exits with %d", async (line, code, text) => {
   expect(await run(line)).toEqual({ code, out: "", error: expect.stringContaining(text) });

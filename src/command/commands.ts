@@ -36,6 +36,14 @@ export const commands = {
     summary: "run SQL over a snapshot or a data directory",
     load: async () => (await import("./inspect/sql/sql")).sqlCommand,
   },
+  scale: {
+    summary: "set the number of members of a managed cluster",
+    load: async () => (await import("./managed/scale")).scaleCommand,
+  },
+  managed: {
+    summary: "show, pause or resume automatic repair and scaling",
+    load: async () => (await import("./managed/managed")).managedCommand,
+  },
   snapshot: {
     summary: "save, check and restore snapshots",
     load: async () => (await import("./snapshot/snapshot")).snapshotCommand,

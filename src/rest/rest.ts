@@ -77,7 +77,18 @@ function isOnlyFrozen(alarms: readonly AlarmMember[]): boolean {
   return corrupt.length === 1 && corrupt[0]!.memberID === freezeMemberId;
 }
 
-const auditedFields = ["name", "id", "member", "to", "peerUrls", "learner", "revision", "prefix", "dryRun"];
+const auditedFields = [
+  "name",
+  "id",
+  "member",
+  "to",
+  "peerUrls",
+  "learner",
+  "revision",
+  "prefix",
+  "size",
+  "dryRun",
+];
 
 function isAudited({ audited, write, rules: { permission } }: Operation): boolean {
   return audited ?? (write !== "no" && (permission === "root" || permission === "alarm"));

@@ -1,6 +1,18 @@
 /** JSON schemas that several operations share. */
-import { Type, type TObject, type TOptional, type TProperties, type TString } from "@sinclair/typebox";
+import {
+  Type,
+  type TObject,
+  type TOptional,
+  type TProperties,
+  type TSchema,
+  type TString,
+} from "@sinclair/typebox";
 
+export const orNull = <Schema extends TSchema>(schema: Schema, description?: string) =>
+  Type.Union([schema, Type.Null()], description === undefined ? {} : { description });
+export const oneOf = <Word extends string>(words: readonly Word[]) =>
+  Type.Unsafe<Word>(Type.Union(words.map((word) => Type.Literal(word))));
+export const Time = Type.String({ format: "date-time" });
 export const Decimal = Type.String({
   pattern: "^[0-9]{1,19}$",
   description: "A 64-bit number as decimal text, because JSON readers round large numbers.",

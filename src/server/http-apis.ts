@@ -15,6 +15,7 @@ import { Jobs } from "../service/jobs";
 import { KeyBrowser } from "../service/browse/key-browser";
 import type { Measures } from "../service/status/member-status";
 import { Overview } from "../service/status/overview";
+import { ManagedService } from "../service/managed/managed";
 import { MomentService } from "../service/safeguards/moments";
 import { ProtectionService } from "../service/safeguards/protection";
 import { RollbackService } from "../service/safeguards/rollbacks";
@@ -90,6 +91,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const restServices = {
     ...services,
     store: member.state,
+    managed: new ManagedService(member),
     history: new HistoryService(member),
     moments: new MomentService(member, wallMs),
     protection: new ProtectionService(member),

@@ -9,6 +9,7 @@ import type { KvService } from "./kv/kv";
 import type { LeaseService } from "./rpc/lease";
 import type { LockService } from "./locks/lock";
 import type { MaintenanceService } from "./rpc/maintenance";
+import type { ManagedService } from "./managed/managed";
 import type { Activity } from "./status/activity/activity";
 import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
@@ -38,6 +39,7 @@ export interface ApiServices {
   readonly watch: WatchService;
   readonly cluster: ClusterService;
   readonly maintenance: MaintenanceService;
+  readonly managed: ManagedService;
   readonly history: HistoryService;
   readonly moments: MomentService;
   readonly protection: ProtectionService;

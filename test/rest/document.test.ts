@@ -84,11 +84,13 @@ beforeAll(async () => {
 });
 afterAll(() => store.stop());
 
-/** Every operation with where it is. */
+/** Every operation with where it is, except those that need a managed cluster. */
 function routes(): { path: string; method: string; route: Route }[] {
-  return Object.entries(document.paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, route]) => ({ path, method: method.toUpperCase(), route })),
-  );
+  return Object.entries(document.paths)
+    .flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, route]) => ({ path, method: method.toUpperCase(), route })),
+    )
+    .filter(({ path }) => !path.startsWith(`${base}/managed/`));
 }
 
 function complaintsOf(name: string, schema: object, value: unknown): string | undefined {

@@ -13,6 +13,7 @@ import { at, RestHarness } from "./harness";
 /** The operations that every user may call. They must still not show keys or values of others. */
 const openToUsers = [
   "getActivity",
+  "getManaged",
   "getOverview",
   "getStatus",
   "grantLease",

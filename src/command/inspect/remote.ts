@@ -107,19 +107,21 @@ export class Remote {
     throw together(failures);
   }
 
-  async #ask<Answer>(endpoint: string, path: string): Promise<Answer> {
-    const { authorization, timeoutMs } = this;
-    const rest = new RestClient(endpoint, {
-      authorization,
+  clientOf(endpoint: string): RestClient {
+    return new RestClient(endpoint, {
+      authorization: this.authorization,
       tls: this.options.tls,
-      timeoutMs,
+      timeoutMs: this.timeoutMs,
       signal: this.#closed.signal,
       redirect: "manual",
     });
-    const response = await rest
+  }
+
+  async #ask<Answer>(endpoint: string, path: string): Promise<Answer> {
+    const response = await this.clientOf(endpoint)
       .request<{ members?: unknown }>("GET", path)
       .catch((error: RestUnreachable) => {
-        const reason = error.wasAborted ? `no answer within ${milliseconds(timeoutMs)}` : error.reason;
+        const reason = error.wasAborted ? `no answer within ${milliseconds(this.timeoutMs)}` : error.reason;
         throw new Failure(exitCodes.down, `${endpoint}: ${reason}`);
       });
     if (Array.isArray(response.body?.members)) return response.body as Answer;
@@ -134,7 +136,7 @@ function together(failures: readonly Failure[]): Failure {
   );
 }
 
-function refusalOf({ status, text, problem }: RestResponse<unknown>): string {
+export function refusalOf({ status, text, problem }: RestResponse<unknown>): string {
   const { detail, type } = problem ?? {};
   if (text.startsWith("Client sent an HTTP request to an HTTPS"))
     return "the server wants TLS; write https:// and give --cacert";

@@ -8,6 +8,7 @@ import { keysOperations } from "./keys";
 import { kvOperations } from "./kv";
 import { leaseOperations, lockOperations } from "./leases";
 import { maintenanceOperations } from "./maintenance";
+import { managedOperations } from "./managed";
 import { getOverview } from "./overview";
 import { momentOperations } from "./moments";
 import { protectionOperations } from "./protection";
@@ -27,6 +28,7 @@ export const operations: readonly Operation[] = [
   ...leaseOperations,
   ...lockOperations,
   ...clusterOperations,
+  ...managedOperations,
   getOverview,
   getActivity,
   ...maintenanceOperations,

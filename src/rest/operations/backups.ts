@@ -10,12 +10,11 @@ import { json } from "../../transport/http/answer";
 import { Problem } from "../../transport/http/problem";
 import { operation, type Operation, type RestRequest } from "../operation";
 import { decimal, textParameter, word } from "../parameters";
-import { Decimal, HexId, named } from "../schemas";
+import { Decimal, HexId, named, Time } from "../schemas";
 import { timeParameter } from "../times";
 import { accepted, acceptedAnswer } from "./maintenance";
 import { opening, openingAnswer } from "./restore";
 
-const Time = Type.String({ format: "date-time" });
 const optionalText = (description: string) => Type.Optional(Type.String({ description }));
 
 const ScheduleShape = named("BackupSchedule", {

@@ -1,5 +1,5 @@
 /** The cluster's health and the status of all members, for `keelson status` and `keelson doctor`. */
-import { type Static, type TSchema, Type } from "@sinclair/typebox";
+import { type Static, Type } from "@sinclair/typebox";
 import { backupProblems } from "../../backup/health";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { verdictCauses } from "../../service/status/verdict-types";
@@ -9,13 +9,8 @@ import { freshMs, verdictKinds } from "../../service/status/verdict";
 import { json } from "../../transport/http/answer";
 import { operation, type Operation } from "../operation";
 import { flag } from "../parameters";
-import { Decimal, HexId, named } from "../schemas";
+import { Decimal, HexId, named, oneOf, orNull, Time } from "../schemas";
 
-const orNull = <Schema extends TSchema>(schema: Schema, description?: string) =>
-  Type.Union([schema, Type.Null()], description === undefined ? {} : { description });
-const oneOf = <Word extends string>(words: readonly Word[]) =>
-  Type.Unsafe<Word>(Type.Union(words.map((word) => Type.Literal(word))));
-const Time = Type.String({ format: "date-time" });
 const Texts = Type.Array(Type.String());
 
 const MemberShape = named("OverviewMember", {

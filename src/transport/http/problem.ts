@@ -243,6 +243,7 @@ const fixOfRefusal: Partial<Record<RefusalName, string>> = {
   movingIn:
     "Write to the source until keelson migrate is done. If that is lost, use keelson migrate --release.",
   olderMembers: "Finish the upgrade, and start or remove the members that are away.",
+  notManaged: "Restart the members with --peers, one at a time. Without managed mode, use /members.",
   responseTooLarge: "Split the request, set a limit on its reads, or do not ask for previous values.",
   responseDropped: "Read the keys to see the result of the request.",
   scanTooLarge: "Split the transaction, or use narrower ranges.",

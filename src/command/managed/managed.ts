@@ -1,0 +1,82 @@
+/** The command `keelson managed`, which shows, pauses and resumes the automatic steps of a managed cluster. */
+import { printableJson } from "../../base/printable-json";
+import type { ManagedJson } from "../../rest/operations/managed";
+import { type Command, command } from "../framework/command-line";
+import { printLines, printPainted } from "../framework/output";
+import { hanging, type Screen, screenFor } from "../framework/screen";
+import { safe } from "../inspect/screen";
+import { notManagedText } from "./client";
+import { conventions, exitCodes, Session, sessionFlags, timeoutFlag } from "./session";
+
+const flags = { timeout: timeoutFlag("15s"), ...sessionFlags };
+const stepsShown = 10;
+
+function pauseCommand(verb: "pause" | "resume", summary: string, result: string): Command {
+  return command({
+    summary,
+    details: "Exit code: 0 done, 1 failed, 2 wrong usage.",
+    examples: ["%"],
+    flags,
+    async run({ flags: given, say }) {
+      using session = await Session.open(given, given.timeout, say);
+      const answer = await session.retry(() => session.client.change("POST", `/managed/${verb}`), Infinity);
+      printLines([given.writeOut === "json" ? printableJson(answer) : result]);
+    },
+  });
+}
+
+const statusCommand = command({
+  summary: "show the intended size, what is waiting, and recent steps",
+  details:
+    "Exit code: 0 the cluster has its intended size, 1 failed or not managed, 2 wrong usage, 3 paused, without a " +
+    "quorum, or not at its intended size.",
+  examples: ["%", "% -w json"],
+  flags,
+  async run({ flags: given, say }) {
+    using session = await Session.open(given, given.timeout, say);
+    const state = await session.client.read();
+    if (given.writeOut === "json") printLines([printableJson(state)]);
+    else if (state.managed) printPainted(`${statusLines(state, screenFor("table")).join("\n")}\n`);
+    if (!state.managed) throw new Error(state.waiting[0]?.message ?? notManagedText);
+    const { stale, paused, members, size, waiting } = state;
+    const isSettled = members.length === size && members.every((member) => member.state === "voter");
+    // A member that was removed or has no place leaves the cluster as intended.
+    const isWaiting = waiting.some(({ reason }) => reason !== "removed" && reason !== "no-place");
+    return isSettled && !stale && !paused && !isWaiting ? exitCodes.ok : exitCodes.pending;
+  },
+});
+
+function statusLines(state: ManagedJson, screen: Screen): string[] {
+  const list = (label: string, texts: readonly string[]): string[] =>
+    texts.flatMap((text, at) =>
+      hanging(screen.paint("dim", (at === 0 ? label : "").padEnd(9)), safe(text), screen),
+    );
+  const members = state.members.map(({ name, state: now }) => (now === "voter" ? name : `${name} (${now})`));
+  const steps = state.steps.slice(0, stepsShown);
+  return [
+    ...list("Warning", state.stale ? ["No quorum confirmed this state, so it may be stale."] : []),
+    ...list("Size", [
+      `${state.size} intended, ${state.voters} voting${state.shrinking ? ", scaling down" : ""}`,
+    ]),
+    ...list("State", [state.paused ? "paused" : "active"]),
+    ...list("Members", [members.join(", ")]),
+    ...list(
+      "Waiting",
+      state.waiting.map(({ message }) => message),
+    ),
+    ...list(
+      "Steps",
+      steps.map(({ time, summary, reason }) => `${time.slice(0, 19)}Z  ${summary}: ${reason}`),
+    ),
+  ];
+}
+
+export const managedCommand: Command = {
+  conventions,
+  examples: ["% status", "% pause"],
+  commands: {
+    status: statusCommand,
+    pause: pauseCommand("pause", "pause all automatic steps", "Automatic steps are paused."),
+    resume: pauseCommand("resume", "resume automatic steps", "Automatic steps are resumed."),
+  },
+};

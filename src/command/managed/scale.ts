@@ -1,0 +1,127 @@
+/** The command `keelson scale`, which sets the intended size of a managed cluster. */
+import { messageOf } from "../../base/errors";
+import { plural } from "../../base/format";
+import { printableJson } from "../../base/printable-json";
+import { inPlace } from "../../config/bad-usage";
+import { boolean } from "../../config/flag-types";
+import { clusterSizeMax } from "../../member/managed/protocol";
+import type { ManagedJson, ScaleJson } from "../../rest/operations/managed";
+import { command } from "../framework/command-line";
+import { Failure } from "../framework/failure";
+import { flag, wholeNumber } from "../framework/flag";
+import { printLines } from "../framework/output";
+import { safe } from "../inspect/screen";
+import { Unavailable } from "./client";
+import { conventions, exitCodes, Session, sessionFlags, timeoutFlag } from "./session";
+
+/** With unchanged replicas, an unavailable cluster must not hold up the upgrade that may fix it. */
+const unchangedTimeoutMs = 5_000;
+
+export const scaleCommand = command({
+  conventions,
+  usage: "<size>",
+  details:
+    "Scaling down removes the members whose names sort last, and returns when that is committed. Scaling up returns " +
+    "when the size is committed. Exit code: 0 done, 1 failed, 2 wrong usage, 3 the size is set but not reached yet.",
+  examples: ["% 3", "% 5 --wait --timeout 10m", "% 1 --dry-run -w json"],
+  flags: {
+    wait: flag(boolean, "also wait until the new members are voters"),
+    "dry-run": flag(boolean, "change nothing; show what would be done", { conflicts: ["wait"] }),
+    timeout: timeoutFlag("5m"),
+    "current-replicas": flag(
+      wholeNumber(0, 1_000),
+      "for deployment hooks: the replicas that run now; a failure is only a warning if no scaling is needed",
+    ),
+    ...sessionFlags,
+  },
+  async run({ flags, arguments: [typed], say }) {
+    const size = inPlace("size", () => wholeNumber(1, clusterSizeMax).parse(typed));
+    const { currentReplicas = Infinity, dryRun = false, wait = false } = flags;
+    const isUnchanged = currentReplicas === size;
+    const timeoutMs = Math.min(flags.timeout, isUnchanged && !wait ? unchangedTimeoutMs : Infinity);
+    using session = await Session.open(flags, timeoutMs, say);
+    const print = (plan: ScaleJson, state: ManagedJson, isReached: boolean): void =>
+      printLines([
+        flags.writeOut === "json"
+          ? printableJson({ ...plan, paused: state.paused, voters: state.voters, reached: isReached })
+          : safe(resultText(plan, state, isReached)),
+      ]);
+    try {
+      const plan = await setSize(session, size, dryRun);
+      for (const warning of plan.warnings) say(safe(`warning: ${warning}`));
+      const pending = dryRun ? undefined : await awaitSize(session, plan, wait);
+      const state = session.client.last!;
+      print(plan, state, !dryRun && hasShrunk(state, size) && state.voters >= size);
+      if (pending !== undefined) throw new Failure(exitCodes.pending, pending);
+    } catch (error) {
+      // Raising the replicas to the intended size is how a cluster gets its quorum back.
+      const isRecovery = currentReplicas < size && session.client.last?.size === size;
+      if (!isUnchanged && !isRecovery) throw error;
+      say(safe(`warning: ignored, because no scaling is needed: ${messageOf(error)}`));
+    }
+    return exitCodes.ok;
+  },
+});
+
+async function setSize(session: Session, size: number, isDryRun: boolean): Promise<ScaleJson> {
+  const path = `/managed/size${isDryRun ? "?dryRun=true" : ""}`;
+  try {
+    return await session.retry(() => session.client.change<ScaleJson>("PUT", path, { size }));
+  } catch (error) {
+    if (!(error instanceof Unavailable) || isDryRun) throw error;
+    throw new Error(`the size was not confirmed; run the command again: ${error.message}`, { cause: error });
+  }
+}
+
+function hasShrunk({ stale, size, shrinking }: ManagedJson, wanted: number): boolean {
+  return !stale && size === wanted && !shrinking;
+}
+
+/** Resolves with undefined when the command's work is done, or else with the reason why it is not. */
+async function awaitSize(
+  session: Session,
+  plan: ScaleJson,
+  awaitsVoters: boolean,
+): Promise<string | undefined> {
+  const { client } = session;
+  const { size, removes } = plan;
+  const sequence = client.last!.steps[0]?.sequence ?? 0;
+  if (removes.length > 0) session.progress(`scaling to ${size} removes ${removes.join(", ")}`);
+  const check = async (): Promise<string | undefined> => {
+    const state = await client.read();
+    for (const step of state.steps.toReversed())
+      if (step.sequence > sequence) session.progress(`${step.summary}: ${step.reason}`);
+    if (hasShrunk(state, size) && (!awaitsVoters || state.voters >= size)) return undefined;
+    if (!state.stale && state.size !== size) return `another request has changed the size to ${state.size}`;
+    if (!state.stale && state.paused)
+      return "automatic steps are paused; the size takes effect after `keelson managed resume`";
+    const messages = state.waiting.filter(({ reason }) => reason !== "removed").map(({ message }) => message);
+    const progress = state.stale
+      ? "the cluster has no leader"
+      : `the cluster has ${plural(state.voters, "voter")}`;
+    throw new Unavailable(messages.join(" ") || progress);
+  };
+  try {
+    return await session.retry(check, Infinity);
+  } catch (error) {
+    const what = error instanceof Unavailable ? "timed out" : "cannot read the state";
+    return `${what}; the size is set, and scaling continues in the cluster: ${messageOf(error)}`;
+  }
+}
+
+function resultText(
+  plan: ScaleJson,
+  { voters, paused, shrinking, size: seen }: ManagedJson,
+  isReached: boolean,
+): string {
+  const { size, previousSize, removes, adds } = plan;
+  const names = removes.join(", ");
+  const toStart = adds === 0 ? "" : ` Start ${plural(adds, "more member")}.`;
+  const held = paused ? " Automatic steps are paused." : "";
+  if (plan.dryRun)
+    return `Would scale from ${previousSize} to ${size}${names && ` and remove ${names}`}.${toStart}${held}`;
+  if (isReached)
+    return `The cluster has ${plural(voters, "voter")}.${names && ` Removed and safe to stop: ${names}.`}`;
+  if (shrinking || seen !== size) return `Scaling to ${size} is not complete. Do not stop any member yet.`;
+  return `The intended size is ${size}, and the cluster has ${plural(voters, "voter")}.${toStart}${held}`;
+}

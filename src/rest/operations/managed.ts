@@ -1,0 +1,174 @@
+/** Operations of managed mode: its state, the intended size, pause and resume. */
+import { type Static, Type } from "@sinclair/typebox";
+import { rulesOf } from "../../api/methods";
+import { Cluster } from "../../proto/gen/etcd/rpc_pb";
+import { clusterSizeMax, type ManagedState, placeStates, waitText } from "../../service/managed/state";
+import { json } from "../../transport/http/answer";
+import { operation, type Operation } from "../operation";
+import { flag } from "../parameters";
+import { HexId, named, oneOf, orNull, Time } from "../schemas";
+
+const summaryProperties = {
+  size: orNull(Type.Integer(), "The intended number of voters. Null unless the cluster is managed."),
+  voters: Type.Integer(),
+  paused: Type.Boolean(),
+  shrinking: Type.Boolean({ description: "True until the removal of all surplus members is committed." }),
+  waiting: Type.Array(
+    named("ManagedWait", {
+      reason: Type.String({ description: "A code such as back-off, missing-members or no-quorum." }),
+      message: Type.String({ description: "The cause, and what to do." }),
+      member: Type.Optional(Type.String({ description: "The name of the member that waits." })),
+    }),
+  ),
+};
+export const ManagedSummaryShape = named("ManagedSummary", summaryProperties);
+
+const ManagedShape = named("ManagedState", {
+  clusterId: HexId,
+  managed: Type.Boolean(),
+  stale: Type.Boolean({ description: "True if no quorum has confirmed that this state is current." }),
+  ...summaryProperties,
+  members: Type.Array(
+    named("ManagedMember", {
+      name: Type.String(),
+      state: oneOf(placeStates),
+      clientUrls: Type.Array(Type.String()),
+    }),
+    { description: "In the order of their names. Scaling down removes the last ones." },
+  ),
+  steps: Type.Array(
+    named("ManagedStep", {
+      sequence: Type.Integer(),
+      kind: Type.String({ description: "A code such as repair-started or promoted." }),
+      time: Time,
+      member: Type.Optional(Type.String()),
+      memberId: Type.Optional(HexId),
+      summary: Type.String(),
+      reason: Type.String(),
+    }),
+    { description: "Up to 50, newest first." },
+  ),
+});
+export type ManagedJson = Static<typeof ManagedShape>;
+
+const ScaleShape = named("ScalePlan", {
+  dryRun: Type.Boolean(),
+  size: Type.Integer(),
+  previousSize: Type.Integer(),
+  removes: Type.Array(Type.String(), { description: "The names of the members to be removed." }),
+  adds: Type.Integer({ description: "How many members must still be started." }),
+  paused: Type.Boolean({ description: "If true, no member is removed or added until managed mode resumes." }),
+  warnings: Type.Array(Type.String()),
+});
+export type ScaleJson = Static<typeof ScaleShape>;
+
+const PauseShape = named("ManagedPause", { paused: Type.Boolean() });
+const rules = rulesOf(Cluster.method.memberRemove);
+
+export function managedSummaryJson(state: ManagedState): Static<typeof ManagedSummaryShape> {
+  return {
+    size: state.size ?? null,
+    voters: state.voters,
+    paused: state.isPaused,
+    shrinking: state.isShrinking,
+    waiting: state.waiting.map((wait) => ({ ...wait, message: waitText(wait) })),
+  };
+}
+
+function pauseOperation(verb: "pause" | "resume", summary: string, description: string): Operation {
+  const paused = verb === "pause";
+  return operation({
+    id: `${verb}Managed`,
+    method: "POST",
+    path: `/managed/${verb}`,
+    tag: "cluster",
+    summary,
+    description,
+    rules,
+    write: "local",
+    answers: {
+      200: { description: "The change is committed.", content: [{ kind: "json", schema: PauseShape }] },
+    },
+    problems: ["conflict"],
+    examples: [{ summary, target: `/managed/${verb}`, status: 200 }],
+    async handle(_request, { managed }) {
+      await managed.setPaused(paused);
+      return json(200, { paused });
+    },
+  });
+}
+
+export const managedOperations: readonly Operation[] = [
+  operation({
+    id: "getManaged",
+    method: "GET",
+    path: "/managed",
+    tag: "cluster",
+    summary: "State of managed mode",
+    description: "The intended size, what is waiting and why, and the recent automatic steps.",
+    rules: { permission: "user", learner: "serve" },
+    write: "no",
+    answers: {
+      200: {
+        description: "The current state, or without a quorum the last one that this member knows.",
+        content: [{ kind: "json", schema: ManagedShape }],
+      },
+    },
+    problems: [],
+    examples: [{ summary: "Read the state", target: "/managed", status: 200 }],
+    async handle(_request, { managed }) {
+      const state = await managed.read();
+      return json(200, {
+        clusterId: state.clusterId,
+        managed: state.size !== undefined,
+        stale: state.isStale,
+        ...managedSummaryJson(state),
+        members: state.members,
+        steps: state.steps.map(({ atMs, ...step }) => ({ ...step, time: new Date(atMs).toISOString() })),
+      });
+    },
+  }),
+  operation({
+    id: "scaleCluster",
+    method: "PUT",
+    path: "/managed/size",
+    tag: "cluster",
+    summary: "Set the intended size",
+    description:
+      "Members are removed or added afterwards. Before you stop surplus members, wait until GET /managed shows " +
+      "this size, and both shrinking and stale are false.",
+    rules,
+    write: "local",
+    query: { dryRun: flag("Change nothing: show which members would be removed, or how many added.") },
+    body: {
+      kind: "json",
+      schema: named("ClusterSize", { size: Type.Integer({ minimum: 1, maximum: clusterSizeMax }) }),
+    },
+    answers: {
+      200: {
+        description: "The size is committed, unless dryRun is set.",
+        content: [{ kind: "json", schema: ScaleShape }],
+      },
+    },
+    problems: ["bad-parameter", "conflict"],
+    examples: [
+      {
+        summary: "Preview five members",
+        target: "/managed/size?dryRun=true",
+        body: { size: 5 },
+        status: 200,
+      },
+      { summary: "Scale to three members", target: "/managed/size", body: { size: 3 }, status: 200 },
+    ],
+    async handle({ query: { dryRun = false }, body: { size } }, { managed }) {
+      const { isPaused, ...plan } = await (dryRun ? managed.plan(size) : managed.scale(size));
+      return json(200, { dryRun, ...plan, paused: isPaused });
+    },
+  }),
+  pauseOperation(
+    "pause",
+    "Pause automatic steps",
+    "No repair, addition, promotion or removal starts afterwards.",
+  ),
+  pauseOperation("resume", "Resume automatic steps", "A size that was set during the pause takes effect."),
+];

@@ -1,0 +1,68 @@
+/** What operators do in managed mode: read its state, scale, pause and resume. */
+import { refuse, StoreError } from "../../base/errors";
+import { hex16, noMember } from "../../base/ids";
+import type { Member } from "../../member/member";
+import { clusterSizeMax, type ManagedState, managedStateOf, planScale, type ScalePlan } from "./state";
+
+/** How long a read waits for the leader's confirmation. */
+const confirmMs = 1_500;
+
+export interface ManagedReading extends ManagedState {
+  readonly clusterId: string;
+  /** True if no quorum has confirmed that this state is current. */
+  readonly isStale: boolean;
+}
+
+export class ManagedService {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /** Answers without a quorum too, because the state then says what to do. */
+  async read(): Promise<ManagedReading> {
+    const { managed, state, clusterId } = this.#member;
+    const [isCurrent, waiting] = await Promise.all([this.#confirm(), managed.waitingInCluster()]);
+    const found = managedStateOf(managed.record, state.members(), waiting);
+    return { ...found, clusterId: hex16(clusterId), isStale: !isCurrent };
+  }
+
+  /** What `scale` would do now. Refusals: `badClusterSize`, `notManaged`. */
+  async plan(size: number): Promise<ScalePlan> {
+    const { managed, state } = this.#member;
+    if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax) throw refuse("badClusterSize");
+    const isCurrent = await this.#confirm();
+    const { record } = managed;
+    if (record === undefined) throw refuse(isCurrent || !managed.isEnabled ? "notManaged" : "noLeader");
+    return planScale(managedStateOf(record, state.members(), []), record.size, size);
+  }
+
+  /** Resolves when the size is committed. Members are removed or added afterwards. */
+  async scale(size: number): Promise<ScalePlan> {
+    const plan = await this.plan(size);
+    await this.#member.managed.scale(size);
+    await this.#confirm();
+    return plan;
+  }
+
+  async setPaused(isPaused: boolean): Promise<void> {
+    await this.#member.managed.setPaused(isPaused);
+    await this.#confirm();
+  }
+
+  /** Waits until this member has applied all that is committed. False if no quorum confirms that in time. */
+  async #confirm(): Promise<boolean> {
+    const member = this.#member;
+    if (member.leader === noMember) return false;
+    try {
+      return await Promise.race([
+        member.linearizable().then(() => true),
+        member.pause(confirmMs).then(() => false),
+      ]);
+    } catch (error) {
+      if (error instanceof StoreError) return false;
+      throw error;
+    }
+  }
+}

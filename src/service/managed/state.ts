@@ -1,0 +1,136 @@
+/** The state of managed mode as operators see it, derived from the replicated record and the member list. */
+import { plural } from "../../base/format";
+import { hex16 } from "../../base/ids";
+import { idOf, placesOf, surplusOf, votersOf } from "../../member/managed/facts";
+import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
+import type { ManagedRecord, ManagedStep, StepKind } from "../../state/managed-record";
+
+export { clusterSizeMax } from "../../member/managed/protocol";
+
+export const placeStates = ["voter", "joining", "repairing", "leaving"] as const;
+
+/** A member that counts for the intended size. */
+export interface ManagedMember {
+  readonly name: string;
+  readonly state: (typeof placeStates)[number];
+  readonly clientUrls: readonly string[];
+}
+
+/** The reason is any text, because the leader may run a newer release. */
+export interface Wait {
+  readonly reason: string;
+  readonly message: string;
+  readonly member?: string;
+}
+
+export interface Step {
+  readonly sequence: number;
+  readonly kind: string;
+  readonly atMs: number;
+  readonly member: string | undefined;
+  /** As 16 hexadecimal digits. */
+  readonly memberId: string | undefined;
+  /** What was done, such as "m2 promoted to voter". */
+  readonly summary: string;
+  readonly reason: string;
+}
+
+export interface ManagedState {
+  /** The intended number of voters. Undefined until the cluster is managed. */
+  readonly size: number | undefined;
+  readonly isPaused: boolean;
+  readonly isShrinking: boolean;
+  readonly voters: number;
+  /** In the order of their names. Scaling down removes the last ones. */
+  readonly members: readonly ManagedMember[];
+  readonly waiting: readonly Wait[];
+  /** Newest first. */
+  readonly steps: readonly Step[];
+}
+
+export interface ScalePlan {
+  readonly size: number;
+  readonly previousSize: number;
+  /** The names of the members that are removed. */
+  readonly removes: readonly string[];
+  /** How many members must still be started. */
+  readonly adds: number;
+  readonly isPaused: boolean;
+  readonly warnings: readonly string[];
+}
+
+const summaries: Readonly<Record<StepKind, (member: string) => string>> = {
+  formed: () => "Cluster formed",
+  restored: () => "Cluster restored from a backup",
+  adopted: () => "Managed mode enabled",
+  "size-changed": () => "Intended size changed",
+  paused: () => "Automatic steps paused",
+  resumed: () => "Automatic steps resumed",
+  "repair-started": (member) => `Repair of ${member} started`,
+  "member-removed": (member) => `${member} removed`,
+  "learner-added": (member) => `${member} added as a learner`,
+  promoted: (member) => `${member} promoted to voter`,
+  "join-suspended": (member) => `Join of ${member} suspended`,
+  "join-canceled": (member) => `Join of ${member} canceled`,
+  "leader-moved": (member) => `Leadership transferred to ${member}`,
+  "files-deleted": (member) => `Deletion of the old files of ${member} approved`,
+};
+
+export function stepOf({ sequence, kind, atMs, member, memberId, reason }: ManagedStep): Step {
+  const id = memberId === undefined ? undefined : hex16(idOf(memberId));
+  const name = member || id || "";
+  const summary = Object.hasOwn(summaries, kind)
+    ? summaries[kind as StepKind](name)
+    : `${kind} ${name}`.trim();
+  return { sequence, kind, atMs, member, memberId: id, summary, reason };
+}
+
+export function managedStateOf(
+  record: ManagedRecord | undefined,
+  members: readonly MemberRecord[],
+  reported: readonly Wait[],
+): ManagedState {
+  const voters = votersOf({ members }).length;
+  const waiting = [...new Map(reported.map((wait) => [waitText(wait), wait])).values()];
+  if (record === undefined)
+    return { size: undefined, isPaused: false, isShrinking: false, voters, members: [], waiting, steps: [] };
+  const { size, isPaused, isShrinking } = record;
+  const places = placesOf({ record, members });
+  const staying = places.length - surplusOf({ record, members }).length;
+  return {
+    size,
+    isPaused,
+    isShrinking,
+    voters,
+    members: places.map(({ name, member, join }, at) => ({
+      name: name || hex16(member!.ID),
+      state:
+        at >= staying ? "leaving" : join === undefined ? "voter" : join.isRepair ? "repairing" : "joining",
+      clientUrls: member?.clientURLs ?? [],
+    })),
+    waiting,
+    steps: record.steps.map(stepOf).toReversed(),
+  };
+}
+
+/** One sentence that names the member, if one waits. */
+export function waitText({ member, message }: Wait): string {
+  if (member !== undefined && !message.includes(member)) return `${member} is waiting: ${message}.`;
+  const startsWithName = /^\S*[\d-]/.test(message) || (member !== undefined && message.startsWith(member));
+  return `${startsWithName ? message : message.charAt(0).toUpperCase() + message.slice(1)}.`;
+}
+
+export function planScale(state: ManagedState, previousSize: number, size: number): ScalePlan {
+  const { members, isPaused } = state;
+  const warnings: string[] = [];
+  if (size % 2 === 0) {
+    warnings.push(
+      `${size} is an even size: it tolerates no more failures than ${plural(size - 1, "member")}. ` +
+        `Use ${size - 1} or ${size + 1}.`,
+    );
+  }
+  if (size < 3 && previousSize >= 3)
+    warnings.push("With fewer than 3 members, no member can fail, and none is repaired automatically.");
+  const removes = members.slice(size).map(({ name }) => name);
+  return { size, previousSize, removes, adds: Math.max(0, size - members.length), isPaused, warnings };
+}
