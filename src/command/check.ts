@@ -5,6 +5,8 @@ import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
 import { silentLogger } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
+import { readClusterSecrets } from "../transport/peer/cluster-secret";
+import { peerAuthenticationProblem } from "../transport/peer/peer-authentication";
 import { sharedCaWarning } from "../transport/tls/own-problems";
 import { TlsFiles } from "../transport/tls/tls-files";
 import { type FlagName, logStreams } from "../config/flags";
@@ -67,13 +69,14 @@ function checkFiles(options: ServerOptions): { problem?: string; warnings: reado
   }
   try {
     if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"));
+    if (options.managed?.secretFile !== undefined) readClusterSecrets(options.managed.secretFile);
     return { warnings: certificateWarnings(options) };
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };
   }
 }
 
-/** Throws if a certificate, key, CA or CRL file cannot be used. */
+/** Throws if a certificate, key, CA or CRL file cannot be used, or if managed peers are not authenticated. */
 function certificateWarnings(options: ServerOptions): string[] {
   const [client, peer] = (["client", "peer"] as const).map((kind) => {
     const tls = options[`${kind}Tls`];
@@ -83,9 +86,13 @@ function certificateWarnings(options: ServerOptions): string[] {
       : new TlsFiles(tls, silentLogger, kind);
   });
   const shared = sharedCaWarning(client, peer);
+  const problem = peerAuthenticationProblem(options, shared !== undefined);
+  if (problem !== undefined) throw new Error(problem);
   return [
     ...[client, peer].flatMap((files) => files?.current().warnings ?? []),
-    ...(shared === undefined ? [] : [`${shared.risk} ${shared.fix}`]),
+    ...(shared === undefined || options.managed?.secretFile !== undefined
+      ? []
+      : [`${shared.risk} ${shared.fix}`]),
   ];
 }
 

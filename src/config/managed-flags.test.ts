@@ -41,7 +41,13 @@ test("explicit flags take precedence", () => {
   expect(options).toMatchObject({
     name: "x",
     initialAdvertisePeerUrls: ["http://10.0.0.5:7000"],
-    managed: { findsPeerUrls: false },
+  });
+  const line =
+    "--peers a,b,c --initial-advertise-peer-urls http://nat:1 --listen-client-urls http://0.0.0.0:2379";
+  expect(optionsOf(line)).toMatchObject({
+    initialAdvertisePeerUrls: ["http://nat:1"],
+    advertiseClientUrls: ["http://nat:2379"],
+    managed: { findsPeerUrls: false, findsClientUrls: false },
   });
 });
 

@@ -62,14 +62,17 @@ export function withManagedDefaults(
       "listen-peer-urls",
       "managed mode requires a fixed TCP port, at which the peers find this member",
     );
-  const findsPeerUrls =
-    !given.has("initial-advertise-peer-urls") &&
-    (!given.has("listen-peer-urls") || listenPeer.some(isUnspecified));
-  const findsClientUrls = !given.has("advertise-client-urls") && listenClient.some(isUnspecified);
-  const host = own?.host ?? (peers.every(isLoopbackSource) ? listenPeer[0]!.host : hostName);
+  const findsPeerUrls = !given.has("initial-advertise-peer-urls");
+  const needsClientUrls = !given.has("advertise-client-urls") && listenClient.some(isUnspecified);
+  const [givenPeer] = findsPeerUrls ? [] : given.value("initial-advertise-peer-urls");
+  const host =
+    own?.host ?? givenPeer?.host ?? (peers.every(isLoopbackSource) ? listenPeer[0]!.host : hostName);
   const from = own === undefined ? "host name" : "--peers";
-  if (findsPeerUrls) derive("initial-advertise-peer-urls", advertisedAt(host, listenPeer).join(), from);
-  if (findsClientUrls) derive("advertise-client-urls", advertisedAt(host, listenClient).join(), from);
+  const peerUrls =
+    own?.kind === "host" ? [urlOf(own.scheme, own.host, own.port)] : advertisedAt(host, listenPeer);
+  derive("initial-advertise-peer-urls", peerUrls.join(), from);
+  if (needsClientUrls) derive("advertise-client-urls", advertisedAt(host, listenClient).join(), from);
+  const findsClientUrls = findsPeerUrls && needsClientUrls;
   const secretFile = given.value("cluster-secret-file") || undefined;
   return {
     settings: { ...settings, byFlag },

@@ -15,7 +15,12 @@ import { keepStartReserve, releaseStartReserve } from "../storage/start-reserve"
 import { createLog, logExists, openLog } from "../storage/wal/open-log";
 import type { DurableLog, LogIdentity, LogObserver, RecoveredLog } from "../storage/wal/types";
 import { foundCluster, type Founding, type InitialMember, standAlone } from "./membership/bootstrap";
-import { type LogFindings, openGeneration, removeOtherGenerations } from "./snapshots/generations";
+import {
+  closingOnError,
+  type LogFindings,
+  openGeneration,
+  removeOtherGenerations,
+} from "./snapshots/generations";
 import { type JoinPlan, readJoinPlan, writeJoinPlan } from "./membership/join-plan";
 import type { MemberEvents, MemberOptions } from "./options";
 import type { Disk, Ports } from "../ports";
@@ -126,6 +131,9 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
       return opening.state.appliedIndex;
     },
     observer: options.logObserver,
+  }).catch((error: unknown) => {
+    found?.database.close();
+    throw error;
   });
   assert(found !== undefined, "the log was opened without asking for its state");
   const { database, path: databasePath, state } = found;
@@ -346,7 +354,7 @@ export function* entriesBetween(log: DurableLog, low: LogIndex, high: LogIndex):
 function openState(options: DataDirectoryOptions, findings: LogFindings, ports: Ports) {
   const opened = openGeneration(options.dataDirectory, findings, ports);
   const startedAtMs = ports.clock.monotonicMs();
-  const state = StateMachine.open(opened.database, options);
+  const state = closingOnError(opened.database, () => StateMachine.open(opened.database, options));
   const newest = options.newestLevel ?? newestLevel;
   if (state.featureLevel > newest) {
     opened.database.close();

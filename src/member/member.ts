@@ -3,7 +3,6 @@
  * deterministic: Raft, the state machine and the watch hub. They get the time, peer messages and stored data only
  * through the member.
  */
-import { assert } from "../base/assert";
 import { refuse, refuseApplied, type RefusalName } from "../base/errors";
 import { newestLevel } from "../base/feature-level";
 import { type ClusterId, type LeaseId, type MemberId, noMember, type Revision, type Term } from "../base/ids";
@@ -76,7 +75,7 @@ export class Member {
   readonly managed: ManagedCluster;
   readonly #core: Core;
   readonly #parts: MemberParts;
-  #stopBegun = false;
+  #stopped: Promise<void> | undefined;
 
   /** Each subject gets the parts that exist already. It reaches later ones through the member, once that has started. */
   private constructor(core: Core) {
@@ -136,8 +135,8 @@ export class Member {
    * Resolves when this member has published its name and URLs to the cluster, and can serve clients. Tries
    * again until a leader accepts. Rejects only if the member stops.
    */
-  ready(): Promise<void> {
-    return publishOnStart(this, (error) =>
+  ready(clientUrls = this.options.clientUrls): Promise<void> {
+    return publishOnStart(this, clientUrls, (error) =>
       this.#core.warn("could not publish this member yet", { error: String(error) }),
     );
   }
@@ -392,11 +391,9 @@ export class Member {
 
   /**
    * Stops the member. Transfers leadership first, which may take up to an election timeout. Then ends watches
-   * and waiting requests, writes to disk what is in memory, and closes the files.
+   * and waiting requests, writes to disk what is in memory, and closes the files. Further calls wait for the same stop.
    */
-  async stop(): Promise<void> {
-    assert(!this.#stopBegun, "a member is stopped once");
-    this.#stopBegun = true;
-    await stopParts(this.#core, this.#parts);
+  stop(): Promise<void> {
+    return (this.#stopped ??= stopParts(this.#core, this.#parts));
   }
 }

@@ -1,6 +1,8 @@
 /** Runs a server as a process: sets up its log, systemd notifications and signals, and ends the process. */
 import type { ServerOptions } from "../config/server-options";
 import { loggerOver, type LogOutput, OncePerMinute, type ProcessLogger } from "../base/log";
+import type { Server } from "../server/client-apis";
+import { runManagedServer } from "../server/managed/managed-server";
 import { startServer } from "../server/server";
 import { BootstrapError } from "../start/choose-bootstrap";
 import { whyNoLibc } from "../storage/libc";
@@ -57,7 +59,9 @@ export async function serve(
     pid: process.pid,
     flags: options.effectiveFlags,
   });
+  let beforeFatalExit: ((error: unknown) => void) | undefined;
   const fatal = (error: unknown): never => {
+    beforeFatalExit?.(error);
     log.error("the process ends: its state can no longer be trusted", {
       error: describe(error, true),
       ...exitReasonOf(error, options),
@@ -78,7 +82,7 @@ export async function serve(
   process.on("unhandledRejection", unhandled);
 
   const supervisor = supervisorOf(process.env, (reason) => log.warn("systemd is not told", { reason }));
-  let server: Awaited<ReturnType<typeof startServer>> | undefined;
+  let server: Server | undefined;
   let stopping = false;
   /** Begins to stop the server. Further calls have no effect. */
   const stop = (reason: string, exitCode = 0): void => {
@@ -112,13 +116,31 @@ export async function serve(
   signals.handle((signal) => stop(signal));
   for (const signal of ignoredSignals) process.on(signal, () => {});
 
+  const serving = (started: Server | undefined): void => {
+    server = started;
+    if (server === undefined) return;
+    log.info("ready to serve client requests", { clientUrls: server.clientUrls });
+    log.tellTerminal(greeting(options, server, server.member.state.auth.enabled));
+    supervisor.ready();
+  };
+  const ends = { auditOutput, fatal, progressed: () => supervisor.progressed() };
   try {
     const problem = whyNoLibc();
     if (problem !== undefined) throw new Error(problem);
-    server = await startServer(options, log, {
-      auditOutput,
-      fatal,
-      progressed: () => supervisor.progressed(),
+    if (options.managed !== undefined) {
+      return await runManagedServer(options, options.managed, log, {
+        ...ends,
+        serving(started) {
+          serving(started);
+          supervisor.status(started === undefined ? "Waiting" : "Serving clients");
+        },
+        waiting: (message) => supervisor.status(`Waiting: ${message}`),
+        isStopping: () => stopping,
+        beforeFatalExit: (listener) => void (beforeFatalExit = listener),
+      });
+    }
+    const started = await startServer(options, log, {
+      ...ends,
       // A member that is removed while it runs exits with 0, as etcd does, so that a supervisor does not restart it.
       removed: () => stop("removed from the cluster"),
       removedEarlier(error) {
@@ -126,9 +148,7 @@ export async function serve(
         stop("removed from the cluster", 1);
       },
     });
-    log.info("ready to serve client requests", { clientUrls: server.clientUrls });
-    log.tellTerminal(greeting(options, server, server.member.state.auth.enabled));
-    supervisor.ready();
+    serving(started);
   } catch (error) {
     log[asEtcd ? "fatal" : "error"]("could not start", {
       error: describe(error, false),

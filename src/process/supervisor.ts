@@ -8,10 +8,12 @@ interface Supervisor {
   progressed(): void;
   /** Reports that the server is ready for clients. Also starts the watchdog notifications, if they are configured. */
   ready(): void;
+  /** Sets the text that `systemctl status` shows. */
+  status(text: string): void;
   stopping(): void;
 }
 
-const nobody: Supervisor = { progressed() {}, ready() {}, stopping() {} };
+const nobody: Supervisor = { progressed() {}, ready() {}, status() {}, stopping() {} };
 
 /**
  * The delay before a notification is resent because systemd's socket was busy. READY=1 must not be lost, or systemd
@@ -25,6 +27,8 @@ const retryDelayMs = 100;
  */
 const extensionMs = 300_000;
 const extensionIntervalMs = 1_000;
+/** systemd drops notifications above 4 KiB. */
+const statusCharactersMax = 1_000;
 
 /**
  * Returns the supervisor that NOTIFY_SOCKET names, or a no-op supervisor if the variable is unset. If the socket is
@@ -50,6 +54,7 @@ export function supervisorOf(
     else if (number !== 0) report(`${state} did not reach ${name}: error ${number}`);
   };
   let extendedAtMs = -Infinity;
+  let isReady = false;
   return {
     progressed() {
       // Called from code that blocks the event loop, so a timer could not send this. A lost message is sent again at the
@@ -59,12 +64,15 @@ export function supervisorOf(
         extendedAtMs = performance.now();
     },
     ready() {
+      if (isReady) return;
+      isReady = true;
       tell("READY=1");
       const intervalMs = watchdogMs(environment, process.pid);
       // Sent from the event loop, so that the watchdog notices when the event loop is blocked.
       if (intervalMs !== undefined)
         setInterval(() => void send(Buffer.from("WATCHDOG=1")), intervalMs / 2).unref();
     },
+    status: (text) => tell(`STATUS=${text.replaceAll("\n", " ").slice(0, statusCharactersMax)}`),
     stopping: () => tell("STOPPING=1"),
   };
 }

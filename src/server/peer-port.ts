@@ -14,7 +14,7 @@ import { type Metrics } from "../metrics/metrics";
 import { askPeers, type BootstrapIo } from "../start/choose-bootstrap";
 import { callsAs } from "../start/join-login";
 import { discoverMembers } from "../start/discovery";
-import type { PeerPages, PeerTransport } from "../transport/peer/options";
+import type { PeerPages, PeerTransport, PeerTransportOptions } from "../transport/peer/options";
 import { createPeers } from "../transport/peer/peers";
 import type { ClientTls } from "../client/tls";
 import { clientTlsOf, listenerTls, outgoingTls } from "../transport/tls/security";
@@ -32,8 +32,10 @@ export function openPeers(
   metrics: Metrics,
   memberOf: () => Member | undefined,
   tls: ServerTls,
+  managed?: Pick<PeerTransportOptions, "gate" | "answerManaged">,
 ): PeerTransport {
   return createPeers({
+    ...managed,
     listenUrls: options.listenPeerEndpoints.map((endpoint) => endpoint.url),
     security: listenerTls(tls.peer, "peer", ["h2", "http/1.1"], log),
     ...(options.peerTls === undefined

@@ -10,7 +10,7 @@ import type { Disk } from "../ports";
 import { systemClock } from "../member/system";
 import { showFeatures } from "../metrics/features";
 import { consoleMeasures } from "../metrics/measures";
-import { createMetrics } from "../metrics/metrics";
+import { createMetrics, type Metrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
 import { keepAddress } from "../start/address";
 import { chooseBootstrap, warnOfOtherCluster } from "../start/choose-bootstrap";
@@ -19,6 +19,7 @@ import { systemDisk } from "../storage/disk";
 import { wrapSyncs } from "../storage/disk-wrap";
 import { fence } from "../storage/etcd-files/fence";
 import { type DirectoryLock, lockDirectory } from "../storage/lock";
+import type { PeerTransport } from "../transport/peer/options";
 import { openClientApis, openMetricsPort, type Server } from "./client-apis";
 import { bootstrapIo, dialableUrls, openPeers } from "./peer-port";
 import { bindServerPorts, type ServerPorts } from "./ports";
@@ -28,11 +29,29 @@ import { announceLargeDatabase, watchReplay } from "./start-progress";
 import { openTls, type ServerTls } from "./tls";
 import { withRecentLines } from "../service/status/recent-log";
 
+/** What a process holds for as long as it runs. In managed mode, it outlives a member. */
+export interface ServerHost {
+  readonly log: ReturnType<typeof withRecentLines>;
+  readonly disk: Disk;
+  readonly lock: DirectoryLock;
+  readonly tls: ServerTls;
+  readonly ports: ServerPorts;
+}
+
 /**
  * Starts a member on its data directory, and serves clients once the member is ready. Rejects if the directory is in
  * use or damaged, or if an address cannot be bound. A failed start leaves nothing running.
  */
-export async function startServer(options: ServerOptions, output: Logger, ends: ServerEnds): Promise<Server> {
+export function startServer(options: ServerOptions, output: Logger, ends: ServerEnds): Promise<Server> {
+  return withHost(options, output, (host) => startLocked(options, host, ends));
+}
+
+/** Locks the directories and binds the client ports for `run`. Releases them only if `run` fails. */
+export async function withHost<Result>(
+  options: ServerOptions,
+  output: Logger,
+  run: (host: ServerHost) => Promise<Result>,
+): Promise<Result> {
   const log = withRecentLines(output, () => systemClock.wallMs());
   // With --unsafe-no-fsync, syncs do nothing, and a power failure can lose acknowledged writes. Meant for
   // tests.
@@ -42,9 +61,7 @@ export async function startServer(options: ServerOptions, output: Logger, ends: 
   try {
     const tls = openTls(options, log);
     ports = await bindServerPorts(options, log, tls);
-    const server = await startLocked(options, log, ends, lock, disk, ports, tls);
-    log.answerFor(server.member);
-    return server;
+    return await run({ log, disk, lock, tls, ports });
   } catch (error) {
     await ports?.close();
     lock.release();
@@ -74,18 +91,10 @@ function lockDirectories({ dataDirectory, walDirectory }: ServerOptions, disk: D
   return { release };
 }
 
-async function startLocked(
-  options: ServerOptions,
-  log: Logger,
-  ends: ServerEnds,
-  lock: DirectoryLock,
-  disk: Disk,
-  ports: ServerPorts,
-  tls: ServerTls,
-): Promise<Server> {
+async function startLocked(options: ServerOptions, host: ServerHost, ends: ServerEnds): Promise<Server> {
+  const { log, disk, tls } = host;
   const metrics = createMetrics({ extensive: options.metrics === "extensive" });
   const opened: { member?: Member } = {};
-  const latency = latencyHistogram();
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls);
   const progressed = () => ends.progressed?.();
@@ -98,40 +107,63 @@ async function startLocked(
   try {
     await peers.listen();
     const joining = await chooseBootstrap(options, io);
-    await fence(options.dataDirectory, disk).catch((error: unknown) =>
-      // A member must be able to start on a full disk. The next start tries again.
-      log.warn("could not create the file that keeps etcd out of the data directory", {
-        error: String(error),
-      }),
-    );
-    announceLargeDatabase(options.dataDirectory, disk, progressed);
-    opened.member = await startMember(
-      options,
-      log,
-      { ...ends, removed },
-      disk,
-      metrics,
-      peers,
-      joining,
-      io.findInitialCluster,
-    );
+    await prepareDirectory(options, host, ends);
+    const { findInitialCluster } = io;
+    opened.member = await startMember(options, log, { ...ends, removed }, disk, metrics, peers, {
+      ...(joining && { joining }),
+      ...(findInitialCluster && { findInitialCluster }),
+    });
   } catch (error) {
     await peers.close();
     throw error;
   }
   const member = opened.member;
+  warnOfOtherCluster(member.clusterId, options, io).catch(warnOfUnknownFlags(log));
+  return serveMember(options, host, ends, { member, peers, metrics, onReady: () => void (wasReady = true) });
+}
+
+function warnOfUnknownFlags(log: Logger): (error: unknown) => void {
+  return (error) => log.warn("could not tell whether the flags are right", { error: String(error) });
+}
+
+/** The last step before a member opens its data. */
+export async function prepareDirectory(
+  options: ServerOptions,
+  { log, disk }: ServerHost,
+  ends: ServerEnds,
+): Promise<void> {
+  await fence(options.dataDirectory, disk).catch((error: unknown) =>
+    // A member must be able to start on a full disk. The next start tries again.
+    log.warn("could not create the file that keeps etcd out of the data directory", { error: String(error) }),
+  );
+  announceLargeDatabase(options.dataDirectory, disk, () => ends.progressed?.());
+}
+
+interface StartedMember {
+  readonly member: Member;
+  readonly peers: PeerTransport;
+  readonly metrics: Metrics;
+  /** Called when the member has published itself to its cluster. */
+  readonly onReady?: () => void;
+}
+
+/** Waits until a started member is ready, and opens its APIs. Stops the member if that fails. */
+export async function serveMember(
+  options: ServerOptions,
+  { log, disk, lock, tls, ports }: ServerHost,
+  ends: ServerEnds,
+  { member, peers, metrics, onReady }: StartedMember,
+): Promise<Server> {
+  const latency = latencyHistogram();
   const committed = member.status().commit;
   try {
     sampleMember(metrics, member);
     showFeatures(metrics, options);
     tls.showIn(metrics);
     openMetricsPort({ options, log, member, metrics }, ports);
-    const ready = member.ready().then(() => void (wasReady = true));
-    using _replay = watchReplay(member, committed, progressed);
+    const ready = member.ready(options.advertiseClientUrls).then(onReady);
+    using _replay = watchReplay(member, committed, () => ends.progressed?.());
     const compared = options.initialCorruptCheck ? member.consistency.checkBeforeServing() : undefined;
-    const unknown = (error: unknown) =>
-      log.warn("could not tell whether the flags are right", { error: String(error) });
-    warnOfOtherCluster(member.clusterId, options, io).catch(unknown);
     const [known] = await Promise.all([
       inTime(ready, options.clusterReadyTimeoutMs),
       replayed(member, committed),
@@ -158,10 +190,11 @@ async function startLocked(
       isDialed: () => peers.isDialed,
       leadsHere: (url) => peers.leadsHere(url),
       report: (level, message, fields) => log[level](message, fields),
-    }).catch(unknown);
+    }).catch(warnOfUnknownFlags(log));
     // Promote a joining learner only once it serves clients: a voter that fails to start could break the
     // quorum.
     void keepJoining(options.dataDirectory, member, disk, log);
+    log.answerFor(member);
     return server;
   } catch (error) {
     if (!member.stopping) await member.stop();

@@ -1,9 +1,7 @@
 /** Starts a member with the options of the command line. */
 import type { ServerOptions } from "../config/server-options";
 import { type Logger, type LogOutput } from "../base/log";
-import type { InitialMember } from "../member/membership/bootstrap";
-import { type JoinPlan } from "../member/membership/join-plan";
-import { Member } from "../member/member";
+import { Member, type MemberOptions } from "../member/member";
 import type { Disk, Peers } from "../ports";
 import { systemClock, systemRng } from "../member/system";
 import { type Metrics } from "../metrics/metrics";
@@ -38,20 +36,19 @@ export function startMember(
   disk: Disk,
   metrics: Metrics,
   peers: Peers,
-  joining: JoinPlan | undefined,
-  findInitialCluster: (() => Promise<readonly InitialMember[]>) | undefined,
+  beginning: Partial<
+    Pick<MemberOptions, "joining" | "findInitialCluster" | "managed" | "initialClusterState">
+  >,
 ): Promise<Member> {
   return Member.start(
     {
       name: options.name,
       nameGiven: options.nameGiven,
-      ...(joining === undefined ? {} : { joining }),
       dataDirectory: options.dataDirectory,
       ...(options.walDirectory === undefined ? {} : { logDirectory: options.walDirectory }),
       initialClusterState: options.initialClusterState,
       clientUrls: options.advertiseClientUrls,
       initialCluster: options.initialCluster,
-      ...(findInitialCluster === undefined ? {} : { findInitialCluster }),
       clusterToken: options.initialClusterToken,
       forceNewCluster: options.forceNewCluster,
       strictReconfiguration: options.strictReconfigurationCheck,
@@ -74,6 +71,7 @@ export function startMember(
       corruptCheckIntervalMs: options.corruptCheckIntervalMs,
       compactHashCheckIntervalMs: options.compactHashCheckIntervalMs,
       observer: workObserver(metrics),
+      ...beginning,
     },
     {
       clock: systemClock,

@@ -57,11 +57,8 @@ export async function takeOverEtcd(
   await retireEtcdFiles(options, etcdDefaultDirectory, io);
 }
 
-/**
- * Throws if a member without a Raft log finds existing data: either etcd's files, or its own database, as after a start
- * with the wrong --wal-dir. Otherwise the member would start empty and look healthy.
- */
-export function refuseOtherData(places: DataPlaces, disk: Disk): void {
+/** Throws if a member without a Raft log finds etcd's files. */
+export function refuseEtcdData(places: DataPlaces, disk: Disk): void {
   const { dataDirectory, walDirectory, etcdDefaultDirectory } = places;
   const found =
     etcdData(dataDirectory, disk) ??
@@ -73,6 +70,15 @@ export function refuseOtherData(places: DataPlaces, disk: Disk): void {
         "use keelson migrate --from-data-dir. To begin empty or to join a cluster, name an empty --data-dir",
     );
   }
+}
+
+/**
+ * Throws if a member without a Raft log finds existing data: either etcd's files, or its own database, as after a start
+ * with the wrong --wal-dir. Otherwise the member would start empty and look healthy.
+ */
+export function refuseOtherData(places: DataPlaces, disk: Disk): void {
+  const { dataDirectory, walDirectory } = places;
+  refuseEtcdData(places, disk);
   if (disk.list(dataDirectory).includes(unfinishedName)) {
     throw new Error(
       `a restore into ${dataDirectory} was interrupted; run it again, or remove ${unfinishedName} there to begin empty`,

@@ -53,7 +53,7 @@ export const lostQuorum: Waiting = {
   reason: "no-quorum",
   message:
     "the cluster has no leader; start the members that are down, or raise the number of replicas again. If most " +
-    "volumes are lost, nothing is repaired automatically: start one intact member with --force-new-cluster, or empty " +
+    "volumes are lost, nothing is repaired automatically: name one intact member in --force-new-cluster-on, or empty " +
     "all volumes and use --restore-from",
 };
 

@@ -10,7 +10,7 @@ import type { MemberOptions } from "../options";
 /** The parts of `Member` that are needed to publish its name and client URLs. */
 interface PublishingMember {
   readonly id: MemberId;
-  readonly options: Pick<MemberOptions, "name" | "nameGiven" | "clientUrls">;
+  readonly options: Pick<MemberOptions, "name" | "nameGiven">;
   readonly state: Pick<StateMachine, "clusterVersion" | "appliedTerm" | "members">;
   readonly stopping: boolean;
   write(operation: Command["operation"]): Promise<unknown>;
@@ -40,6 +40,7 @@ const replayPollMs = 20;
  */
 export async function publishOnStart(
   member: PublishingMember,
+  clientUrls: readonly string[],
   failed: (error: unknown) => void,
 ): Promise<void> {
   for (;;) {
@@ -51,7 +52,7 @@ export async function publishOnStart(
         });
       }
       if (member.state.appliedTerm <= foundingTerm) await member.linearizable();
-      await publish(member, member.options.clientUrls);
+      await publish(member, clientUrls);
       return;
     } catch (error) {
       if (member.stopping) throw error;

@@ -58,6 +58,9 @@ function foldersIn(dataDirectory: string, disk: Disk): number[] {
 /** The start of the Raft log, and the last snapshot recorded in it. The database must not be behind either of them. */
 export type LogFindings = Pick<RecoveredLog, "start" | "snapshot">;
 
+/** The database was deleted, or replaced by an older one, and the log cannot make up for it. */
+export class MissingDatabaseError extends Error {}
+
 /**
  * Opens the current database. This is the oldest `state-N` from which the Raft log can continue: its applied index must
  * be at least `start.index` and at least `snapshot.index`. Any older folder was replaced by a snapshot. Any newer
@@ -75,7 +78,7 @@ export function openGeneration(
     const path = databasePathOf(dataDirectory, generation);
     if (!disk.list(dirname(path)).includes(databaseName)) continue;
     const database = ports.openDatabase(path);
-    const index = StateMachine.appliedIndexOf(database);
+    const index = closingOnError(database, () => StateMachine.appliedIndexOf(database));
     if (index >= needed) return { database, path };
     newestIndex = index;
     database.close();
@@ -85,7 +88,7 @@ export function openGeneration(
       newestIndex === undefined
         ? "there is no state database"
         : `the newest state database only reaches to entry ${newestIndex}`;
-    throw new Error(
+    throw new MissingDatabaseError(
       `${found} in ${dataDirectory}, but the log no longer has the entries up to ${needed}: restore what was removed, ` +
         "or remove this member from the cluster and add it anew with an empty --data-dir",
     );
@@ -95,6 +98,16 @@ export function openGeneration(
   // Makes the new folder durable. Once the log is truncated, the database in it is the only copy of the data.
   disk.syncDirectory(dataDirectory);
   return { database: ports.openDatabase(path), path };
+}
+
+/** A managed process outlives a failed start, and an open file would keep its disk space after it is deleted. */
+export function closingOnError<Result>(database: Database, read: () => Result): Result {
+  try {
+    return read();
+  } catch (error) {
+    database.close();
+    throw error;
+  }
 }
 
 /**

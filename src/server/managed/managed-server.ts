@@ -1,0 +1,242 @@
+/**
+ * Runs a server in managed mode. The process keeps its lock and its ports, and runs one member after another: it waits,
+ * serves, and waits again after that member was removed or needs a repair.
+ */
+import { join } from "node:path";
+import { messageOf } from "../../base/errors";
+import type { Logger } from "../../base/log";
+import type { ManagedOptions, ServerOptions } from "../../config/server-options";
+import { hasMember } from "../../member/data-directory";
+import type { Member } from "../../member/member";
+import { createMetrics } from "../../metrics/metrics";
+import { BootstrapError } from "../../start/choose-bootstrap";
+import { isDamagedData, noteDamage, takeDamageNote } from "../../start/managed/damage";
+import { ManagedNode, type ManagedStart } from "../../start/managed/node";
+import type { PeerDiscovery } from "../../start/managed/peer-discovery";
+import { refuseEtcdData, takeOverEtcd } from "../../start/other-data";
+import { readLogIdentity } from "../../storage/wal/identity";
+import type { LogIdentity } from "../../storage/wal/types";
+import { readClusterSecrets } from "../../transport/peer/cluster-secret";
+import { peerAuthenticationProblem } from "../../transport/peer/peer-authentication";
+import { SecretGate } from "../../transport/peer/secret-gate";
+import type { Server } from "../client-apis";
+import { bootstrapIo, openPeers } from "../peer-port";
+import { prepareDirectory, serveMember, type ServerHost, withHost } from "../server";
+import { type ServerEnds, startMember } from "../start-member";
+import { discoveryOf, nodeIoOf, nodeOptionsOf } from "./node-io";
+import { SecretPolicy } from "./secret-policy";
+import { WaitingApis } from "./waiting-apis";
+
+/** How often a waiting member extends the start timeout of its supervisor. */
+const progressIntervalMs = 10_000;
+/** Damaged files can keep a member from stopping. Running calls get 7 s of this. */
+const leaveTimeoutMs = 20_000;
+
+export interface ManagedEvents extends Pick<ServerEnds, "fatal" | "progressed" | "auditOutput"> {
+  /** Called when a member begins to serve clients, and with undefined before it is stopped in order to wait again. */
+  serving(server: Server | undefined): void;
+  waiting(message: string): void;
+  /** True once the process has begun to stop the server that it was given. */
+  isStopping(): boolean;
+  /** Sets a function that must be called with the error before the process exits on a fatal one. */
+  beforeFatalExit(listener: (error: unknown) => void): void;
+}
+
+/** Resolves when a serving member is stopped from outside. Rejects on an error that neither waiting nor a repair fixes. */
+export function runManagedServer(
+  options: ServerOptions,
+  managed: ManagedOptions,
+  output: Logger,
+  events: ManagedEvents,
+): Promise<void> {
+  return withHost(options, output, async (host) => {
+    const problem = peerAuthenticationProblem(options, host.tls.sharedCa() !== undefined);
+    if (problem !== undefined) throw new BootstrapError(problem);
+    const waitingApis = new WaitingApis(host.ports);
+    waitingApis.open();
+    await handleEtcdData(options, host, events);
+    await new ManagedServer(options, managed, host, events, waitingApis).run();
+  });
+}
+
+/** Takes over the data of an etcd, or refuses it. Otherwise the volume would count as empty. */
+async function handleEtcdData(
+  options: ServerOptions,
+  { log, disk }: ServerHost,
+  events: ManagedEvents,
+): Promise<void> {
+  const isDefault = options.settingOrigins["data-dir"] === undefined;
+  const etcdDefaultDirectory = isDefault ? options.dataDirectory.replace(/keelson$/, "etcd") : undefined;
+  const io = { ...bootstrapIo(options, log, disk), progressed: () => events.progressed?.() };
+  await takeOverEtcd(options, etcdDefaultDirectory, io);
+  const directories = {
+    ...options,
+    logDirectory: options.walDirectory ?? join(options.dataDirectory, "log"),
+  };
+  if (!hasMember(directories, disk)) refuseEtcdData({ ...options, etcdDefaultDirectory }, disk);
+}
+
+class ManagedServer {
+  readonly #discovery: PeerDiscovery;
+  readonly #policy: SecretPolicy;
+  readonly #gate: SecretGate | undefined;
+  readonly #node: ManagedNode;
+  #member: Member | undefined;
+
+  constructor(
+    private readonly options: ServerOptions,
+    managed: ManagedOptions,
+    private readonly host: ServerHost,
+    private readonly events: ManagedEvents,
+    private readonly waitingApis: WaitingApis,
+  ) {
+    const discovery = discoveryOf(options, managed);
+    this.#discovery = discovery;
+    this.#policy = new SecretPolicy(options.dataDirectory, host.disk, host.log);
+    const hasData = this.#identity() !== undefined;
+    try {
+      const secrets = managed.secretFile === undefined ? undefined : readClusterSecrets(managed.secretFile);
+      this.#gate = secrets && new SecretGate(secrets, () => this.#policy.isRequired(this.#member));
+    } catch (error) {
+      throw new BootstrapError(messageOf(error));
+    }
+    this.#node = new ManagedNode(nodeOptionsOf(options, managed, discovery), {
+      ...nodeIoOf(options, { host, discovery, gate: this.#gate, hasData }),
+      waiting(waiting) {
+        waitingApis.waiting = waiting;
+        if (waiting !== undefined) events.waiting(waiting.message);
+      },
+    });
+  }
+
+  async run(): Promise<void> {
+    const { options, host, events } = this;
+    events.beforeFatalExit((error) => this.#noteDamage(error));
+    const damage = takeDamageNote(options.dataDirectory, this.#identity()?.memberId, host.disk);
+    if (damage !== undefined && !options.forceNewCluster) await this.#node.failed(damage, true);
+    while ((await this.#runMember()) === "waits");
+  }
+
+  /** Waits for a member, starts it, and serves clients until it ends. */
+  async #runMember(): Promise<"waits" | "stopped"> {
+    const { host, events } = this;
+    const { log, disk, tls } = host;
+    const node = this.#node;
+    const metrics = createMetrics({ extensive: this.options.metrics === "extensive" });
+    const managedPeers = { gate: this.#gate, answerManaged: (body: Uint8Array) => node.answer(body) };
+    const peers = openPeers(this.options, log, events.fatal, metrics, () => this.#member, tls, managedPeers);
+    // The node learns of a removal from the member.
+    const ends = { ...events, removed() {} };
+    let member: Member;
+    await peers.listen();
+    try {
+      const start = await this.#prepare();
+      await prepareDirectory(this.options, host, ends);
+      member = await startMember(this.#currentOptions(), log, ends, disk, metrics, peers, start);
+    } catch (error) {
+      await peers.close();
+      if (await node.failed(error, isDamagedData(error))) return "waits";
+      throw error;
+    }
+    this.#member = member;
+    this.#discovery.useStored(member.state.members().find(({ ID }) => ID === member.id)?.peerURLs ?? []);
+    const troubled = node.supervise(member);
+    const started = serveMember(this.#currentOptions(), this.#hostForMember(), ends, {
+      member,
+      peers,
+      metrics,
+    });
+    const server = await Promise.race([started, troubled.then(() => undefined)]);
+    if (server !== undefined) {
+      this.waitingApis.closeSessions();
+      events.serving(server);
+    }
+    const trouble = await troubled;
+    if (events.isStopping()) return "stopped";
+    // Without a trouble, the member was stopped because its start failed.
+    if (trouble === undefined) return started.then(() => "stopped");
+    this.waitingApis.waiting = {
+      reason: trouble.cause === "removed" ? "removed" : "busy",
+      message: trouble.reason,
+    };
+    await this.#leave(member, server, started);
+    return "waits";
+  }
+
+  async #prepare(): Promise<ManagedStart> {
+    const before = this.#identity();
+    this.events.progressed?.();
+    const timer = setInterval(() => this.events.progressed?.(), progressIntervalMs);
+    // The node is never closed: a process that waits can exit at any time, as in a crash.
+    const start = (await this.#node.prepare().finally(() => clearInterval(timer)))!;
+    this.waitingApis.waiting = undefined;
+    const identity = this.#identity();
+    if (identity !== undefined && this.#gate !== undefined)
+      this.#policy.starting(identity.clusterId, identity.memberId !== before?.memberId);
+    return start;
+  }
+
+  /** Stops a member that cannot continue. `server` is undefined if it did not serve clients yet. */
+  async #leave(member: Member, server: Server | undefined, started: Promise<Server>): Promise<void> {
+    const { events, host } = this;
+    const timer = setTimeout(
+      () => events.fatal(new Error("the member did not stop in time")),
+      leaveTimeoutMs,
+    );
+    try {
+      if (server === undefined) await member.stop();
+      events.serving(undefined);
+      // An unfinished start fails when its member stops.
+      const [outcome] = await Promise.allSettled([started]);
+      this.waitingApis.open();
+      if (outcome.status === "fulfilled") await outcome.value.stop();
+    } catch (error) {
+      events.fatal(error);
+    } finally {
+      clearTimeout(timer);
+    }
+    const { client, http, metrics } = host.ports;
+    for (const ports of [client, http, metrics]) ports?.closeEarlier();
+    this.#member = undefined;
+  }
+
+  /** The end of a member closes neither the ports nor the lock, unless the process stops too. */
+  #hostForMember(): ServerHost {
+    const { host, events } = this;
+    const ifStopping = <Result>(step: () => Result) => (events.isStopping() ? step() : undefined);
+    const ports = {
+      ...host.ports,
+      stopAccepting: () => ifStopping(() => host.ports.stopAccepting()),
+      close: async () => ifStopping(() => host.ports.close()),
+    };
+    return { ...host, ports, lock: { release: () => ifStopping(() => host.lock.release()) } };
+  }
+
+  #currentOptions(): ServerOptions {
+    const { advertised } = this.#discovery;
+    const effectiveFlags = {
+      ...this.options.effectiveFlags,
+      "initial-advertise-peer-urls": advertised.initialAdvertisePeerUrls.join(),
+      "advertise-client-urls": advertised.advertiseClientUrls.join(),
+    };
+    return { ...this.options, ...advertised, effectiveFlags };
+  }
+
+  #identity(): LogIdentity | undefined {
+    const { dataDirectory, walDirectory = join(dataDirectory, "log") } = this.options;
+    return readLogIdentity(walDirectory, this.host.disk);
+  }
+
+  #noteDamage(error: unknown): void {
+    const member = this.#member;
+    try {
+      const reason = isDamagedData(error) ? error.message : member?.damage.current;
+      // In a smaller cluster, the others have no quorum without this member.
+      if (member === undefined || reason === undefined || member.state.configuration().voters.length < 3)
+        return;
+      noteDamage(this.options.dataDirectory, member.id, reason, this.host.disk);
+    } catch (failure) {
+      this.host.log.warn("could not record the damage for the next start", { error: messageOf(failure) });
+    }
+  }
+}

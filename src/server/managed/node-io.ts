@@ -1,0 +1,92 @@
+/** Connects the protocol of managed mode to the real network, DNS and disk. */
+import { networkInterfaces } from "node:os";
+import { currentAddresses, serviceRecords } from "../../client/names";
+import type { ManagedOptions, ServerOptions } from "../../config/server-options";
+import { systemClock, systemRng } from "../../member/system";
+import type { NodeIo, NodeOptions } from "../../start/managed/io";
+import { PeerDiscovery } from "../../start/managed/peer-discovery";
+import type { DialOptions } from "../../transport/peer/dial";
+import { sendManagedRequest } from "../../transport/peer/managed-requests";
+import type { SecretGate } from "../../transport/peer/secret-gate";
+import { outgoingTls } from "../../transport/tls/security";
+import type { ServerHost } from "../server";
+
+/** Longer than DNS usually takes to list a member that has just started. */
+const dnsSettleMs = 5_000;
+
+export function discoveryOf(options: ServerOptions, managed: ManagedOptions): PeerDiscovery {
+  return new PeerDiscovery(options, managed, {
+    service: serviceRecords,
+    addresses: async (host) => (await currentAddresses(host)).map(({ address }) => address),
+    localAddresses: () =>
+      Object.values(networkInterfaces()).flatMap((found = []) => found.map(({ address }) => address)),
+  });
+}
+
+export function nodeOptionsOf(
+  options: ServerOptions,
+  managed: ManagedOptions,
+  discovery: PeerDiscovery,
+): NodeOptions {
+  const { name, dataDirectory, walDirectory, forceNewCluster } = options;
+  return {
+    name,
+    dataDirectory,
+    walDirectory,
+    forceNewCluster,
+    get peerUrls() {
+      return discovery.advertised.initialAdvertisePeerUrls;
+    },
+    size: managed.clusterSize,
+    peers: options.effectiveFlags["peers"]!,
+    settleMs: managed.peers.every(({ kind }) => kind === "host") ? 0 : dnsSettleMs,
+  };
+}
+
+interface NodeIoParts {
+  readonly host: ServerHost;
+  readonly discovery: PeerDiscovery;
+  readonly gate: SecretGate | undefined;
+  /** Whether the data directory had a log when the process started. */
+  readonly hasData: boolean;
+}
+
+export function nodeIoOf(options: ServerOptions, { host, discovery, gate, hasData }: NodeIoParts): NodeIo {
+  const [byName, byAddress] = dialOptionsOf(options, gate);
+  // A member with data first asks what its peers remember of it, which needs no address of its own.
+  let needsAddress = !hasData;
+  return {
+    clock: systemClock,
+    rng: systemRng,
+    disk: host.disk,
+    log: (level, message, fields) => host.log[level](message, fields),
+    request: (url, body, timeoutMs) =>
+      sendManagedRequest(url, body, timeoutMs, discovery.isBareAddress(url) ? byAddress : byName),
+    async discover() {
+      const mayBeUnlisted = !needsAddress;
+      needsAddress = true;
+      const urls = await discovery.discover();
+      if (discovery.isListed || mayBeUnlisted) return urls;
+      throw new Error(
+        `DNS does not list this member (${options.name}) yet; if its address is translated, set ` +
+          "--initial-advertise-peer-urls",
+      );
+    },
+  };
+}
+
+/**
+ * The second result does not check the host in a peer's certificate. The peer is still authenticated: by its CA, its
+ * allowed name or the secret (`transport/peer/peer-authentication.ts`).
+ */
+function dialOptionsOf(options: ServerOptions, gate: SecretGate | undefined): [DialOptions, DialOptions] {
+  const { peerTls, peerLocalAddress: localAddress, dataDirectory } = options;
+  const plain = { clock: systemClock, gate, ...(localAddress !== undefined && { localAddress }) };
+  if (peerTls === undefined) return [plain, plain];
+  const tls = outgoingTls(peerTls, dataDirectory);
+  const anyName = { ...tls, options: () => ({ ...tls.options(), acceptsAnyName: true }) };
+  return [
+    { ...plain, outgoingTls: tls },
+    { ...plain, outgoingTls: anyName },
+  ];
+}

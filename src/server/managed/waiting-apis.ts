@@ -1,0 +1,127 @@
+/** What the client and metrics ports answer while a managed process has no member that serves them. */
+import { randomUUID } from "node:crypto";
+import type { Duplex } from "node:stream";
+import { GrpcCode, StoreError } from "../../base/errors";
+import { Catalogue } from "../../metrics/catalogue";
+import { collectProcess } from "../../metrics/process";
+import { OutputBudget } from "../../proto/http2/output";
+import { encodeGrpcMessage } from "../../transport/grpc/metadata";
+import { problemDocument, problemHeaders, problemOf } from "../../transport/http/problem";
+import { Http2Session } from "../../transport/http2/session";
+import type { HttpServerLike } from "../../transport/listener";
+import {
+  createSingleRequestServer,
+  type PageAnswer,
+  type PageRequest,
+} from "../../transport/peer/single-request";
+import type { ServerPorts } from "../ports";
+
+export interface WaitingState {
+  readonly reason: string;
+  readonly message: string;
+}
+
+const starting: WaitingState = { reason: "starting", message: "the member is starting" };
+/** Clients then connect again, perhaps to another member. It also bounds what an idle connection can hold. */
+const sessionMs = 10_000;
+const sessionLimits = { maxConcurrentStreams: 128, headerListBytesMax: 16 * 1024 };
+const unsentBytesMax = 4 * 1024 ** 2;
+
+export class WaitingApis {
+  /** Undefined while the member starts. */
+  waiting: WaitingState | undefined;
+  readonly #ports: ServerPorts;
+  readonly #sessions = new Set<Http2Session>();
+  readonly #budget = new OutputBudget(unsentBytesMax);
+  readonly #metrics = new Catalogue();
+
+  constructor(ports: ServerPorts) {
+    this.#ports = ports;
+    const metrics = this.#metrics;
+    collectProcess(metrics);
+    metrics.gauge("etcd_server_has_leader", "Whether this member knows a leader.");
+    metrics.series(
+      "keelson_managed_waiting",
+      "gauge",
+      "1 for each reason for which managed mode waits.",
+      () => (this.waiting === undefined ? [] : [{ labels: { reason: this.waiting.reason }, value: 1 }]),
+    );
+  }
+
+  /** Takes the new connections of all ports, until a member opens its own APIs. */
+  open(): void {
+    const { client, http, metrics } = this.#ports;
+    const server = (hasMetrics: boolean): HttpServerLike =>
+      createSingleRequestServer({ answer: (request) => this.#answer(request, hasMetrics), malformed() {} });
+    client.open({ grpc: { accept: (socket) => this.#accept(socket) }, http: server(true) });
+    // This port may be open to clients without a certificate.
+    http?.open({ http: server(false) });
+    metrics?.open({ http: server(true) });
+  }
+
+  /** Makes connected gRPC clients connect again, to the member that serves now. */
+  closeSessions(): void {
+    for (const session of this.#sessions) end(session);
+  }
+
+  #unavailable(): StoreError {
+    const { message } = this.waiting ?? starting;
+    return new StoreError(GrpcCode.unavailable, `keelson: this member is not serving: ${message}`);
+  }
+
+  #accept(socket: Duplex): void {
+    const session = new Http2Session(socket, { ...sessionLimits, budget: this.#budget, failed() {} });
+    const timer = setTimeout(() => end(session), sessionMs).unref();
+    this.#sessions.add(session);
+    session.start({
+      request: (stream) => {
+        const { code, message } = this.#unavailable();
+        stream.refuse([
+          [":status", "200"],
+          ["content-type", "application/grpc"],
+          ["grpc-status", String(code)],
+          ["grpc-message", encodeGrpcMessage(message)],
+        ]);
+      },
+      ping: () => true,
+      wrote() {},
+      closed: () => {
+        clearTimeout(timer);
+        this.#sessions.delete(session);
+      },
+    });
+  }
+
+  async #answer({ method, path }: PageRequest, hasMetrics: boolean): Promise<PageAnswer> {
+    const { reason, message } = this.waiting ?? starting;
+    const error = this.#unavailable();
+    if (/^\/livez(?:\/|$)/.test(path)) return page(200, "ok\n");
+    if (/^\/readyz(?:\/|$)/.test(path)) return page(503, `[-]membership failed: ${reason}: ${message}\n`);
+    if (path === "/health")
+      return page(503, `${JSON.stringify({ health: "false", reason: `WAITING: ${message}` })}\n`);
+    if (path === "/metrics" && hasMetrics)
+      return page(200, await this.#metrics.text(), this.#metrics.contentType);
+    if (/^\/v3(?:beta)?\//.test(path))
+      return page(503, JSON.stringify({ code: error.code, message: error.message }), "application/json");
+    if (!path.startsWith("/api/")) return page(503, `${error.message}\n`);
+    const problem = problemOf(error);
+    const body = JSON.stringify(
+      problemDocument(problem, randomUUID(), method !== "GET" && method !== "HEAD"),
+    );
+    return {
+      status: problem.status,
+      headers: Object.entries(problemHeaders(problem)),
+      body: Buffer.from(body),
+    };
+  }
+}
+
+function end(session: Http2Session): void {
+  session.goAway();
+  session.close();
+}
+
+function page(status: number, body: string, type = "text/plain; charset=utf-8"): PageAnswer {
+  const headers = { "content-type": type, "x-content-type-options": "nosniff", "cache-control": "no-store" };
+  return { status, headers: Object.entries(headers), body: Buffer.from(body) };
+}

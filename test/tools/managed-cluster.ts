@@ -1,0 +1,113 @@
+/** Starts managed clusters of real processes on loopback. */
+import { randomBytes } from "node:crypto";
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Cluster, type ClusterMember, listed, type StartOptions } from "./cluster";
+import { scratchDir, type Server } from "./server";
+import { until } from "./until";
+
+export interface ManagedClusterOptions {
+  /** `--cluster-size`, and the number of members in `--peers`. */
+  readonly size: number;
+  /** More flags for every member. */
+  readonly flags?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  readonly executable?: string;
+  /** The directory for the members' folders. By default a new temporary one. */
+  readonly directory?: string;
+}
+
+/** Writes a new cluster secret, and returns the path of its file. */
+export function newSecretFile(): string {
+  const path = join(scratchDir("secret"), "secret");
+  writeFileSync(path, randomBytes(32).toString("hex"), { mode: 0o600 });
+  return path;
+}
+
+/** The members share a host, so each has its own name and ports. Everything else is the same for all. */
+export class ManagedCluster extends Cluster {
+  readonly secretFile = newSecretFile();
+
+  /** `--peers` lists all members that `newMember` has added so far. Later flags override earlier ones. */
+  managedFlags(member: ClusterMember): string[] {
+    return [
+      `--name=${member.name}`,
+      `--peers=${this.members.map(({ peerUrl }) => peerUrl).join(",")}`,
+      `--cluster-size=${this.options.size}`,
+      `--cluster-secret-file=${this.secretFile}`,
+    ];
+  }
+
+  /** Starts the process in managed mode, without waiting. */
+  launch(member: ClusterMember, options: StartOptions = {}): Promise<Server> {
+    return member.launch({ begin: this.managedFlags(member), ...options });
+  }
+
+  /** Kills the process and deletes its data directory. */
+  async wipe(member: ClusterMember): Promise<void> {
+    await member.kill();
+    rmSync(member.dataDir, { recursive: true, force: true });
+  }
+
+  /** Waits until exactly `members` are voters and all of them are ready. Resolves with their ids by name. */
+  async voters(members: readonly ClusterMember[] = this.running): Promise<Record<string, string>> {
+    const wanted = members.map(({ name }) => name).sort();
+    let ids: Record<string, string> = {};
+    await until(`${wanted.join(", ")} are ready voters`, async () => {
+      for (const member of members) {
+        if (!member.running)
+          throw new Error(`${member.name} has exited:\n${member.server?.log().slice(-4_000)}`);
+        if ((await readiness(member)) !== "ok") return false;
+      }
+      const all = await listed(members[0]!);
+      ids = Object.fromEntries(all.map(({ name, id }) => [name, id]));
+      return (
+        all.every(({ learner }) => !learner) &&
+        all
+          .map(({ name }) => name)
+          .sort()
+          .join() === wanted.join()
+      );
+    });
+    return ids;
+  }
+}
+
+/** The body of `/readyz`: "ok", or the reason why not. Empty if the member does not answer. */
+export async function readiness({ clientUrl }: Pick<ClusterMember, "clientUrl">): Promise<string> {
+  // Callers poll, and each check costs the member a linearizable read.
+  await Bun.sleep(50);
+  try {
+    return (
+      await (await fetch(`${clientUrl}/readyz`, { signal: AbortSignal.timeout(10_000) })).text()
+    ).trim();
+  } catch {
+    return "";
+  }
+}
+
+/** Waits until `/readyz` gives a reason that contains `text`. */
+export function waitsWith(member: ClusterMember, text: string): Promise<void> {
+  return until(`${member.name} waits with "${text}"`, async () => (await readiness(member)).includes(text));
+}
+
+/** Creates the members without starting them. */
+export async function newManagedCluster(options: ManagedClusterOptions): Promise<ManagedCluster> {
+  const cluster = new ManagedCluster({ ...options, kind: "keelson" });
+  for (let position = 0; position < options.size; position++) await cluster.newMember();
+  cluster.founders = [...cluster.members];
+  return cluster;
+}
+
+/** Starts a managed cluster with a secret, and waits until all members are ready voters. */
+export async function startManagedCluster(options: ManagedClusterOptions): Promise<ManagedCluster> {
+  const cluster = await newManagedCluster(options);
+  try {
+    await Promise.all(cluster.members.map((member) => cluster.launch(member)));
+    await cluster.voters();
+  } catch (error) {
+    await cluster.kill();
+    throw error;
+  }
+  return cluster;
+}
