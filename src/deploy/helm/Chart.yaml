@@ -1,0 +1,8 @@
+apiVersion: v2
+name: keelson
+description: A Keelson cluster (etcd v3 API) that forms, scales and repairs itself
+type: application
+version: 0.3.0
+appVersion: "0.3.0"
+kubeVersion: ">=1.25.0-0"
+keywords: [etcd, key-value, raft]

@@ -1,0 +1,107 @@
+{{- define "keelson.name" -}}
+{{ .Values.nameOverride | default .Chart.Name }}
+{{- end }}
+
+{{/* At most 52 characters, because a StatefulSet adds 11 to make a label value. */}}
+{{- define "keelson.fullname" -}}
+{{- $name := include "keelson.name" . -}}
+{{- $joined := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) -}}
+{{ .Values.fullnameOverride | default $joined | replace "." "-" | trunc 52 | trimSuffix "-" }}
+{{- end }}
+
+{{/* Each pod's DNS name is its name followed by this domain. */}}
+{{- define "keelson.memberDomain" -}}
+{{ include "keelson.fullname" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "keelson.scheme" -}}
+{{ .Values.tls.enabled | ternary "https" "http" }}
+{{- end }}
+
+{{/* The container port of REST and the console. */}}
+{{- define "keelson.httpPort" -}}
+{{ .Values.tls.clientCertAuth | ternary 2382 2379 }}
+{{- end }}
+
+{{- define "keelson.releaseLabels" -}}
+app.kubernetes.io/name: {{ include "keelson.name" . | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "keelson.memberLabels" -}}
+{{ include "keelson.releaseLabels" . }}
+app.kubernetes.io/component: member
+{{- end }}
+
+{{- define "keelson.labels" -}}
+{{ include "keelson.releaseLabels" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ SUFFIX). It ends with the labels, so that the caller can add some. */}}
+{{- define "keelson.metadata" -}}
+{{- $ := first . -}}
+name: {{ include "keelson.fullname" $ }}{{ last . }}
+namespace: {{ $.Release.Namespace | quote }}
+labels:
+  {{- include "keelson.labels" $ | nindent 2 }}
+{{- end }}
+
+{{- define "keelson.serviceAccountName" -}}
+{{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "keelson.fullname" .) "default") }}
+{{- end }}
+
+{{/* What the pods of members and of the hook have in common. */}}
+{{- define "keelson.podSpec" -}}
+automountServiceAccountToken: false
+{{- /* A Service named keelson would add variables such as KEELSON_PORT, which look like settings. */}}
+enableServiceLinks: false
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $field }}
+{{ dict $field . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "keelson.container" -}}
+{{- with .Values.image -}}
+image: {{ .digest | empty | ternary (printf "%s:%s" .repository (.tag | default $.Chart.AppVersion)) (printf "%s@%s" .repository .digest) | quote }}
+imagePullPolicy: {{ .pullPolicy }}
+{{- end }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  {{- toYaml .Values.securityContext | nindent 2 }}
+{{- end }}
+
+{{/* The file of --apply-file. It is empty if there is nothing to apply. */}}
+{{- define "keelson.applyFile" -}}
+{{- $file := dict -}}
+{{- if .Values.auth.enabled -}}
+  {{- $users := list -}}
+  {{- range include "keelson.users" . | fromYamlArray -}}
+    {{- $password := .noPassword | default false | ternary (dict "noPassword" true) (dict "passwordFile" (printf "/etc/keelson/secrets/%s-password" .name)) -}}
+    {{- $users = append $users (merge (dict "name" .name "roles" (.roles | default list)) $password) -}}
+  {{- end -}}
+  {{- $file = dict "authentication" true "roles" .Values.auth.roles "users" $users -}}
+{{- end -}}
+{{- with .Values.protectedPrefixes -}}
+  {{- $_ := set $file "protectedPrefixes" . -}}
+{{- end -}}
+{{- if .Values.backup.to -}}
+  {{- $_ := set $file "backup" (pick .Values.backup "to" "schedule" "keep" "logInterval" "maxAge") -}}
+{{- end -}}
+{{- with $file }}{{ toYaml . }}{{ end -}}
+{{- end }}

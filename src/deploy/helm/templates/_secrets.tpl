@@ -1,0 +1,79 @@
+{{/* All users as a YAML list, with root first. */}}
+{{- define "keelson.users" -}}
+{{- with .Values.auth -}}
+{{- $root := dict "name" "root" "roles" (list "root") "password" .rootPassword "existingSecret" .existingSecret "existingSecretKey" .existingSecretKey -}}
+{{ .enabled | ternary (prepend .users $root) list | toYaml }}
+{{- end -}}
+{{- end }}
+
+{{/* Takes (list $ SUFFIX). The base64 data of a Secret of this release, as it is in the cluster now. */}}
+{{- define "keelson.liveSecret" -}}
+{{- $ := first . -}}
+{{- $name := printf "%s%s" (include "keelson.fullname" $) (last .) -}}
+{{ (lookup "v1" "Secret" $.Release.Namespace $name).data | default dict | toYaml }}
+{{- end }}
+
+{{- define "keelson.clusterSecretName" -}}
+{{ .Values.clusterSecret.existingSecret | default (printf "%s-cluster" (include "keelson.fullname" .)) }}
+{{- end }}
+
+{{- define "keelson.tlsSecretName" -}}
+{{ .Values.tls.existingSecret | default (printf "%s-tls" (include "keelson.fullname" .)) }}
+{{- end }}
+
+{{- define "keelson.peerTlsSecretName" -}}
+{{ .Values.tls.peerExistingSecret | default (printf "%s-peer-tls" (include "keelson.fullname" .)) }}
+{{- end }}
+
+{{/* The base64 data of the Secret with the passwords. It is cached, because the StatefulSet needs its checksum. */}}
+{{- define "keelson.passwords" -}}
+{{- if not (hasKey .Values "_passwords") -}}
+  {{- $live := include "keelson.liveSecret" (list . "-users") | fromYaml -}}
+  {{- $data := dict -}}
+  {{- range include "keelson.users" . | fromYamlArray -}}
+    {{- if not (or .existingSecret .noPassword) -}}
+      {{- $key := printf "%s-password" .name -}}
+      {{- $_ := set $data $key (.password | default "" | b64enc | default (get $live $key) | default (randAlphaNum 32 | b64enc)) -}}
+      {{- /* Anyone who can read pods sees the checksum, and could test guesses against it without a salt. */ -}}
+      {{- $_ := set $data "checksum-salt" (get $live "checksum-salt" | default (randAlphaNum 32 | b64enc)) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- $_ := set .Values "_passwords" $data -}}
+{{- end -}}
+{{ toYaml .Values._passwords }}
+{{- end }}
+
+{{/* The names in each certificate as YAML. The wildcards keep the certificates valid after scaling. */}}
+{{- define "keelson.certificateNames" -}}
+{{- $name := include "keelson.fullname" . -}}
+{{- $namespace := .Release.Namespace -}}
+{{- $members := printf "*.%s" (include "keelson.memberDomain" .) -}}
+{{- $names := list "localhost" $members (printf "*.%s-headless.%s.svc" $name $namespace) -}}
+{{- range $service := list $name (printf "%s-headless" $name) -}}
+  {{- range list "" (printf ".%s" $namespace) (printf ".%s.svc" $namespace) (printf ".%s.svc.%s" $namespace $.Values.clusterDomain) -}}
+    {{- $names = append $names (print $service .) -}}
+  {{- end -}}
+{{- end -}}
+server:
+  dnsNames: {{ concat $names .Values.tls.extraDnsNames | toJson }}
+  ipAddresses: {{ prepend .Values.tls.extraIpAddresses "127.0.0.1" | toJson }}
+peer:
+  dnsNames: {{ list $members | toJson }}
+  ipAddresses: []
+{{- end }}
+
+{{/*
+Takes (list $ SUFFIX TYPE DATA). The volumes outlive `helm uninstall`, so the Secrets that belong to their data do too.
+*/}}
+{{- define "keelson.keptSecret" }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "keelson.metadata" (slice . 0 2) | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
+type: {{ index . 2 }}
+data:
+  {{- index . 3 | toYaml | nindent 2 }}
+{{- end }}

@@ -1,0 +1,43 @@
+{{- /* Combinations of values that the schema cannot reject with a useful message. */}}
+{{- $v := .Values }}
+{{- if and (not $v.tls.enabled) (or $v.tls.clientCertAuth $v.tls.certManager.enabled $v.tls.existingSecret $v.tls.peerExistingSecret) }}
+{{- fail "tls.enabled is false, so the other tls values have no effect; remove them, or set tls.enabled=true" }}
+{{- end }}
+{{- if and $v.tls.certManager.issuerRef (not $v.tls.certManager.enabled) }}
+{{- fail "tls.certManager.issuerRef requires tls.certManager.enabled=true" }}
+{{- end }}
+{{- if and (not $v.auth.enabled) (or $v.auth.users $v.auth.roles) }}
+{{- fail "auth.users and auth.roles require auth.enabled=true" }}
+{{- end }}
+{{- $roles := list "root" }}
+{{- range $v.auth.roles }}
+{{- if has .name $roles }}
+{{- fail (printf "auth.roles: role %q is defined twice, or is built in; remove it" .name) }}
+{{- end }}
+{{- $roles = append $roles .name }}
+{{- end }}
+{{- $users := list }}
+{{- range $user := include "keelson.users" . | fromYamlArray }}
+{{- if has .name $users }}
+{{- fail (printf "auth.users: user %q is defined twice; root is configured with auth.rootPassword or auth.existingSecret" .name) }}
+{{- end }}
+{{- $users = append $users .name }}
+{{- if gt (list .password .existingSecret .noPassword | compact | len) 1 }}
+{{- fail (printf "auth: user %q has several password sources; set only one of a password, existingSecret and noPassword" .name) }}
+{{- end }}
+{{- range .roles }}
+{{- if not (has . $roles) }}
+{{- fail (printf "auth.users: user %q has the unknown role %q; add it to auth.roles" $user.name .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- range append $v.backup.to $v.restoreFrom }}
+{{- if and (hasPrefix "/" .) (not $v.backup.existingClaim) (not $v.extraVolumeMounts) }}
+{{- fail (printf "the backup folder %q is on no volume; set backup.existingClaim, which is mounted at /backups" .) }}
+{{- end }}
+{{- end }}
+{{- with (lookup "v1" "ConfigMap" .Release.Namespace (include "keelson.fullname" .)).data }}
+{{- if and $v.restoreFrom (ne $v.restoreFrom (get . "restore-from")) (ne (int $v.replicas) (int (get . "cluster-size"))) }}
+{{- fail (printf "restoreFrom and replicas cannot change in the same upgrade; restore with replicas=%s, then scale" (get . "cluster-size")) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,190 @@
+# The manual's page "Helm chart" explains these values.
+
+# Number of members, 1 to 15. Change it with `helm upgrade`, not with `kubectl scale`.
+replicas: 3
+
+nameOverride: ""
+fullnameOverride: ""
+clusterDomain: cluster.local
+commonLabels: {}
+
+image:
+  # No image is published yet. Build it with `docker build -t keelson:VERSION .`, and load or push it.
+  repository: keelson
+  # Default: the chart's appVersion.
+  tag: ""
+  # Takes precedence over the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+tls:
+  enabled: true
+  # Require client certificates for gRPC. The console and REST then move to service.httpPort, and use passwords.
+  clientCertAuth: false
+  # Further names in the server certificate that the chart or cert-manager issues.
+  extraDnsNames: []
+  extraIpAddresses: []
+  # Secrets with tls.crt, tls.key and ca.crt. Each replaces the certificate that would be issued.
+  existingSecret: ""
+  peerExistingSecret: ""
+  certManager:
+    enabled: false
+    # Issues the server certificate, e.g. {kind: ClusterIssuer, name: internal}. Default: a CA for this release.
+    issuerRef: {}
+    duration: 2160h
+
+auth:
+  enabled: true
+  # Default: a random password.
+  rootPassword: ""
+  existingSecret: ""
+  existingSecretKey: root-password
+  # - name: web
+  #   permissions: [{prefix: web/, access: readwrite}]
+  roles: []
+  # Each user gets a random password, unless it has password, existingSecret or noPassword.
+  # - name: web
+  #   roles: [web]
+  users: []
+
+protectedPrefixes: []
+
+clusterSecret:
+  # A Secret with the keys cluster-secret and admin-token, each of at least 32 characters. Default: generated.
+  existingSecret: ""
+
+backup:
+  # Backups are on if this lists a destination: s3://bucket/prefix, or a folder in /backups.
+  to: []
+  schedule: 1h
+  keep: last=3,hourly=24,daily=7,weekly=4
+  logInterval: 1m
+  maxAge: auto
+  # A ReadWriteMany claim, mounted at /backups.
+  existingClaim: ""
+  # If all volumes are empty and a destination holds a backup, wait for restoreFrom instead of starting empty.
+  preventEmptyStart: true
+
+# The backup destination to restore if all volumes are empty. It has no effect on a cluster with data.
+restoreFrom: ""
+
+s3:
+  endpoint: ""
+  region: ""
+  addressingStyle: auto
+  # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  existingSecret: ""
+
+# One number for each pod, in the order of their ordinals, e.g. [10, 10, 0]. The highest leads; missing ones are 0.
+leaderPriority: []
+
+autoCompaction:
+  mode: periodic
+  # History to keep: a duration, or a number of revisions. "0" keeps everything.
+  retention: "0"
+# 0 is 2 GiB.
+quotaBackendBytes: 0
+logLevel: info
+
+extraArgs: []
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+persistence:
+  # Without it, the data is lost when most pods are replaced at the same time.
+  enabled: true
+  # Default: the cluster's default class.
+  storageClass: ""
+  size: 8Gi
+  annotations: {}
+
+resources:
+  requests:
+    cpu: 100m
+    memory: 256Mi
+
+service:
+  type: ClusterIP
+  port: 2379
+  # Only with tls.clientCertAuth.
+  httpPort: 2382
+  annotations: {}
+
+serviceAccount:
+  create: true
+  name: ""
+  annotations: {}
+
+# Keeps members on different nodes: soft, hard or none. Ignored if affinity has podAntiAffinity.
+podAntiAffinity: soft
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+terminationGracePeriodSeconds: 30
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 2379
+  runAsGroup: 2379
+  fsGroup: 2379
+  # "Always" would make the data directory accessible to the group at each start.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+# A member may replay its log or restore a backup for a long time, so the startup probe allows a day.
+startupProbe:
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 43200
+livenessProbe:
+  periodSeconds: 10
+  timeoutSeconds: 10
+  failureThreshold: 12
+readinessProbe:
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 3
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may connect. An empty list allows all. Only members can reach the peer port.
+  clientsFrom: []
+  metricsFrom: []
+
+# The Job that runs `keelson scale` before an upgrade or a rollback.
+scaleHook:
+  enabled: true
+  podLabels: {}
+  podAnnotations: {}
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi
+
+# Both need the Prometheus Operator.
+metrics:
+  serviceMonitor:
+    enabled: false
+    interval: 30s
+    labels: {}
+  prometheusRule:
+    enabled: false
+    labels: {}
