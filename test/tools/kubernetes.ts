@@ -1,8 +1,16 @@
-/** A real Kubernetes API server, from conda-forge, and certificates like kubeadm's. */
+/** Real Kubernetes programs and Helm, from conda-forge, and certificates like kubeadm's. */
 import { join } from "node:path";
 import { condaTool, ensureDebianProgram, runToEnd } from "./install";
 
-export const apiServerTool = condaTool("kube-apiserver", "kubernetes-server", "1.34.3");
+const kubernetesVersion = "1.34.3";
+
+export const apiServerTool = condaTool("kube-apiserver", "kubernetes-server", kubernetesVersion);
+export const controllerManagerTool = condaTool(
+  "kube-controller-manager",
+  "kubernetes-server",
+  kubernetesVersion,
+);
+export const helmTool = condaTool("helm", "kubernetes-helm", "4.2.0");
 
 /** Writes a certificate as kubeadm does: RSA with 2,048 bits, and a PKCS #1 key. The file "ca" signs all others. */
 export function issueCertificate(

@@ -1,0 +1,39 @@
+/** Runs the real `helm` on the chart. */
+import { execFile } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { parseAllDocuments } from "yaml";
+import { repositoryDir } from "../../tools/install";
+import { helmTool } from "../../tools/kubernetes";
+import { scratchDir } from "../../tools/server";
+import type { KubeObject } from "../kubernetes/objects";
+
+export const chartDir = join(repositoryDir, "src/deploy/helm");
+
+/** Resolves to the output, and rejects with it. Without `kubeconfig`, Helm knows no cluster. */
+export function helm(args: readonly string[], values?: object, kubeconfig?: string): Promise<string> {
+  const home = scratchDir("helm");
+  const valuesFile = join(home, "values.json");
+  if (values !== undefined) writeFileSync(valuesFile, JSON.stringify(values));
+  const env = { HOME: home, KUBECONFIG: kubeconfig ?? join(home, "none"), GOGC: "400" };
+  return new Promise((resolve, reject) => {
+    execFile(
+      helmTool.ensure(),
+      [...args, ...(values ? ["-f", valuesFile] : [])],
+      { env },
+      (error, stdout, stderr) => {
+        if (error === null) resolve(stdout);
+        else reject(new Error(`helm ${args.join(" ")}: ${stderr}${stdout}`));
+      },
+    );
+  });
+}
+
+/** The objects of the release "db" in the namespace "apps". */
+export async function render(values: object): Promise<KubeObject[]> {
+  const text = await helm(["template", "db", chartDir, "--namespace=apps"], values);
+  return parseAllDocuments(text).flatMap((document) => {
+    if (document.errors.length > 0) throw document.errors[0];
+    return (document.toJS() as KubeObject | null) ?? [];
+  });
+}

@@ -1,0 +1,74 @@
+/** A real API server and controller manager, with Keelson as their store. They use fixed ports, so they run isolated. */
+import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { openSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { killAtExit } from "../../tools/children";
+import { apiServerTool, controllerManagerTool, issueCertificate } from "../../tools/kubernetes";
+import { keelsonCommand } from "../../tools/server";
+import { untilAnswered } from "../../tools/until";
+import { gateway } from "../containers/network";
+import { Api } from "./api";
+
+const controllers = [
+  "disruption-controller",
+  "endpointslice-controller",
+  "garbage-collector-controller",
+  "job-controller",
+  "persistentvolumeclaim-protection-controller",
+  "serviceaccount-controller",
+  "statefulset-controller",
+];
+
+export interface ControlPlane {
+  readonly api: Api;
+  readonly kubeconfig: string;
+}
+
+/** Keeps its files and logs in `directory`. The processes end with the isolated process. */
+export async function startControlPlane(directory: string): Promise<ControlPlane> {
+  const file = (name: string) => join(directory, name);
+  const start = ([program, ...args]: readonly string[], flags: string): void => {
+    const log = openSync(file(`${basename(program!)}.log`), "a");
+    // Go's default spends a third of these programs' CPU time on collecting garbage.
+    const env = { GOGC: "400" };
+    killAtExit(
+      spawn(program!, [...args, ...flags.split(/\s+/)], { cwd: directory, env, stdio: ["ignore", log, log] }),
+    );
+  };
+  issueCertificate(directory, "ca", "kubernetes-ca");
+  issueCertificate(directory, "server", "kube-apiserver", "subjectAltName=IP:127.0.0.1");
+  const token = randomBytes(16).toString("hex");
+  writeFileSync(file("tokens.csv"), `${token},admin,admin,system:masters\n`, { mode: 0o600 });
+  const url = "https://127.0.0.1:6443";
+  const kubeconfig = {
+    "current-context": "test",
+    contexts: [{ name: "test", context: { cluster: "test", user: "admin" } }],
+    clusters: [{ name: "test", cluster: { server: url, "certificate-authority": file("ca.crt") } }],
+    users: [{ name: "admin", user: { token } }],
+  };
+  writeFileSync(file("kubeconfig"), JSON.stringify(kubeconfig), { mode: 0o600 });
+
+  start(keelsonCommand(), "--data-dir=store");
+  start(
+    [apiServerTool.ensure()],
+    `--etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address=${gateway}
+     --tls-cert-file=server.crt --tls-private-key-file=server.key --token-auth-file=tokens.csv
+     --service-account-key-file=server.key --service-account-signing-key-file=server.key --service-account-issuer=${url}
+     --service-cluster-ip-range=10.96.0.0/24 --enable-priority-and-fairness=false --profiling=false`,
+  );
+  const api = new Api(url, token, readFileSync(file("ca.crt"), "utf8"));
+  const exists = (what: string, path: string) =>
+    untilAnswered(
+      `${what} has started; see ${directory}`,
+      async () => Boolean(await Bun.sleep(250).then(() => api.request("GET", path))),
+      180_000,
+    );
+  await exists("the API server", "/api/v1/namespaces/default/services/kubernetes");
+  start(
+    [controllerManagerTool.ensure()],
+    `--kubeconfig=kubeconfig --leader-elect=false --secure-port=0 --controllers=${controllers.join(",")}`,
+  );
+  await exists("the controller manager", "/api/v1/namespaces/default/serviceaccounts/default");
+  return { api, kubeconfig: file("kubeconfig") };
+}
