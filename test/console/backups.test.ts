@@ -5,7 +5,7 @@ import { backupStatus, momentBetween, put, untilArchived } from "../tools/backup
 import { type Cluster, startCluster } from "../tools/cluster";
 import { type S3Server, startS3 } from "../tools/s3";
 import { accessFindings, TestBrowser } from "./browser";
-import { clickThrough, visit } from "./navigation";
+import { clickRefused, clickThrough, visit } from "./navigation";
 
 let s3: S3Server;
 let cluster: Cluster;
@@ -31,11 +31,11 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   const page = await browser.page([base]);
   const press = (name: string) => clickThrough(page.getByRole("button", { name, exact: true }));
   const follow = (name: string) => clickThrough(page.locator("main").getByRole("link", { name }));
-  const schedule = async (destination: string) => {
+  const schedule = async (destination: string, click = clickThrough) => {
     await page.getByLabel("When").fill("@yearly");
     await page.getByLabel("Destinations").fill(destination);
     await page.getByLabel("Archive the log every").fill("1s");
-    await press("Test and save");
+    await click(page.getByRole("button", { name: "Test and save" }));
   };
   const preview = async (point: string) => {
     await page.getByLabel("Moment or revision").fill(point);
@@ -57,7 +57,7 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   await put(base, "a", "backed-up");
   await visit(page, `${base}/ui/backups`);
   await follow("Schedule backups");
-  await schedule("s3://missing");
+  await schedule("s3://missing", clickRefused);
   expect(await page.locator("#to-problem").innerText()).toContain("has no such bucket");
   await schedule(bucket);
   await page.getByText("Up to date").waitFor();
