@@ -143,16 +143,29 @@ function systemSources(): NameSources {
 const sources = systemSources();
 export const names = new Names(sources);
 
-/** Looks a name up in /etc/hosts and DNS. Unlike `names.addresses`, it never returns an earlier answer. */
-export function currentAddresses(host: string): Promise<readonly Address[]> {
-  return sources.ask(host);
+let lastSystemLookup: Promise<unknown> = Promise.resolve();
+
+/**
+ * Unlike `names.addresses`, never returns an answer beyond its TTL. c-ares keeps an empty answer for an hour, so the
+ * system's resolver must confirm that. It gets one name at a time.
+ */
+export async function currentAddresses(host: string): Promise<readonly Address[]> {
+  try {
+    return await sources.ask(host);
+  } catch (error) {
+    if (!denials.has((error as NodeJS.ErrnoException).code)) throw error;
+    const lookup = lastSystemLookup.then(() => sources.askSystem(host));
+    lastSystemLookup = Promise.allSettled([lookup]);
+    return lookup.catch(() => Promise.reject(error));
+  }
 }
 
 /** Looks up the SRV records of a name. Rejects when there are none. */
 export async function serviceRecords(
   name: string,
 ): Promise<readonly { readonly name: string; readonly port: number }[]> {
-  return dns.promises.resolveSrv(name);
+  // A new resolver has an empty cache.
+  return new dns.promises.Resolver({ timeout: 1_000, tries: 2 }).resolveSrv(name);
 }
 
 /** For the `lookup` option of `node:net` and of modules built on it. */

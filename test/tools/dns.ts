@@ -49,6 +49,8 @@ export async function startDns(
     port,
     hostname,
     socket: {
+      // The same report can arrive here.
+      error() {},
       data(from, question, askedPort, askedAddress) {
         const parts: string[] = [];
         let at = 12;
@@ -63,7 +65,13 @@ export async function startDns(
         head.writeUInt16BE(isKnown ? 0x8580 : 0x8583, 2);
         head.writeUInt16BE(1, 4);
         head.writeUInt16BE(answers.length, 6);
-        from.send(Buffer.concat([head, question.subarray(12, at + 5), ...answers]), askedPort, askedAddress);
+        const answer = Buffer.concat([head, question.subarray(12, at + 5), ...answers]);
+        try {
+          from.send(answer, askedPort, askedAddress);
+        } catch {
+          // An earlier client had closed its socket. The system reports that at the next send, which it drops.
+          from.send(answer, askedPort, askedAddress);
+        }
       },
     },
   });
