@@ -15,6 +15,8 @@ test.each([
   [tls, true, []],
   [`${tls} --trusted-ca-file=a`, false, []],
   [`${peers} --peer-auto-tls`, true, ["act as a member"]],
+  ["--peers=a,b --cluster-secret-file=s", true, ["plain text"]],
+  ["--peers=a,b --cluster-secret-file=s --peer-auto-tls", true, []],
   [`${peers} --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a`, false, []],
 ])("%s, users %p", (flags, hasUsers, risks) => {
   const command = parseCommandLine(flags.split(" "), {});

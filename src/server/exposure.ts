@@ -22,7 +22,9 @@ export function exposureOf(
   const withoutLogin = options.hasPasswordListeners ? outside(options.listenClientEndpoints) : clients;
   const open = hasUsers ? undefined : unchecked(withoutLogin, options.clientTls);
   const plain = clients.find((endpoint) => !hasTls(endpoint));
-  const peer = unchecked(outside(options.listenPeerEndpoints), options.peerTls);
+  const peers = outside(options.listenPeerEndpoints);
+  const hasSecret = options.managed?.secretFile !== undefined;
+  const peer = hasSecret ? peers.find((endpoint) => !hasTls(endpoint)) : unchecked(peers, options.peerTls);
   const risks: string[] = [];
   const fixes: string[] = [];
   if (open !== undefined) {
@@ -34,7 +36,11 @@ export function exposureOf(
     fixes.push("Serve clients over https with --cert-file and --key-file.");
   }
   if (peer !== undefined) {
-    risks.push(`Whoever reaches ${peer.url} can act as a member.`);
+    risks.push(
+      hasSecret
+        ? `Data is replicated to ${peer.url} as plain text.`
+        : `Whoever reaches ${peer.url} can act as a member.`,
+    );
     fixes.push(
       "Connect members over https with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file.",
     );

@@ -41,7 +41,9 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
         days: (atMs - Date.now()) / dayMs,
       })),
     );
-  const sharedCa = () => sharedCaWarning(client, peer);
+  // The cluster secret keeps clients off the peer port.
+  const sharedCa = () =>
+    options.managed?.secretFile === undefined ? sharedCaWarning(client, peer) : undefined;
   const warn = (): void => {
     const shared = sharedCa();
     if (shared !== undefined) log.warn("SECURITY: clients and members share a CA", shared);
