@@ -11,11 +11,13 @@ import { nearestName } from "../../src/config/nearest";
 import { ensureEtcd } from "../tools/etcd";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { repositoryDir, runToEnd } from "../tools/install";
+import { startManagedCluster } from "../tools/managed-cluster";
 import { type Server, startEtcd, startKeelson } from "../tools/server";
 import { accessScenarios } from "./access-scenarios";
 import { controlPlaneScenarios } from "./control-plane";
 import { ctlScenarios } from "./ctl-scenarios";
 import { migrationScenario } from "./migration-scenario";
+import { repairScenario } from "./repair-scenario";
 import { againstBuild, compared, rowResult, type RowResult, shown, type Side, tableOf } from "./results";
 import type { Bench, Outcome, Row, Scenario } from "./scenario";
 import { basicScenarios } from "./scenarios";
@@ -29,6 +31,7 @@ const usualScenarios = [
   ...ctlScenarios,
   ...snapshotScenarios,
   migrationScenario,
+  repairScenario,
 ];
 const scenarios = [...usualScenarios, ...controlPlaneScenarios];
 /** The rows of --profile control-plane. */
@@ -124,6 +127,11 @@ async function sample(scenario: Scenario, subject: Subject, quick: boolean): Pro
       clusters.push(cluster);
       return cluster;
     },
+    async startManagedCluster() {
+      const cluster = await startManagedCluster({ size: 3, ...build, directory: join(scratch, "cluster") });
+      clusters.push(cluster);
+      return cluster;
+    },
   };
   try {
     return await scenario.run(bench);
@@ -203,7 +211,8 @@ for (const scenario of chosen) {
   for (let pair = 0; pair < repetitions; pair++) {
     // Whoever goes first meets a quieter disk; they take turns.
     for (const side of pair % 2 === 0 ? sides : sides.toReversed()) {
-      const { name } = subjects[side];
+      const { name, kind } = subjects[side];
+      if (scenario.isKeelsonOnly && kind !== "keelson") continue;
       process.stderr.write(`${scenario.name} ${pair + 1}/${repetitions}: ${name} ...`);
       try {
         const before = readCpuTicks();

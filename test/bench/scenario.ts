@@ -1,5 +1,6 @@
 /** What a scenario of the benchmark is given, and what it returns. */
 import type { Cluster } from "../tools/cluster";
+import type { ManagedCluster } from "../tools/managed-cluster";
 import type { Server } from "../tools/server";
 
 /** One number for one row of the table. */
@@ -32,6 +33,8 @@ export interface Bench {
   start(flags?: readonly string[], port?: number): Promise<Server>;
   /** Three members side by side, each syncing its log. */
   startCluster(flags?: readonly string[]): Promise<Cluster>;
+  /** The same in managed mode, with the default log level. */
+  startManagedCluster(): Promise<ManagedCluster>;
   /** Time from the process's start until it serves, in milliseconds. */
   readonly lastStartMs: number;
   readonly scratch: string;
@@ -43,5 +46,7 @@ export interface Scenario {
   readonly rows: readonly Row[];
   /** Takes long. Beside etcd it runs only once, unless asked for more. */
   readonly heavy?: true;
+  /** etcd has no such feature. */
+  readonly isKeelsonOnly?: true;
   run(bench: Bench): Promise<Outcome>;
 }
