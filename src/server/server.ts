@@ -9,6 +9,7 @@ import { Member } from "../member/member";
 import type { Disk } from "../ports";
 import { systemClock } from "../member/system";
 import { showFeatures } from "../metrics/features";
+import { showManaged } from "../metrics/managed";
 import { consoleMeasures } from "../metrics/measures";
 import { createMetrics, type Metrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
@@ -159,6 +160,7 @@ export async function serveMember(
   try {
     sampleMember(metrics, member);
     showFeatures(metrics, options);
+    showManaged(metrics, member.managed);
     tls.showIn(metrics);
     openMetricsPort({ options, log, member, metrics }, ports);
     const ready = member.ready(options.advertiseClientUrls).then(onReady);

@@ -52,6 +52,7 @@ interface Document {
 
 const base = "/api/v1";
 let store: RestHarness;
+let managed: RestHarness;
 let document: Document;
 let ajv: Ajv;
 const validators = new Map<string, ValidateFunction>();
@@ -73,7 +74,7 @@ function toJsonSchema(value: unknown): unknown {
 }
 
 beforeAll(async () => {
-  store = await RestHarness.start();
+  [store, managed] = await Promise.all([RestHarness.start(), RestHarness.startManaged()]);
   // The examples' folder would outlive the test, and other runs would share it.
   const text = (await store.server.rest.document()).replaceAll("/tmp/keelson-backups", scratchDir("backups"));
   document = JSON.parse(text) as Document;
@@ -82,15 +83,15 @@ beforeAll(async () => {
     ajv.addSchema(toJsonSchema(schema) as object, `keelson:${name}`);
   }
 });
-afterAll(() => store.stop());
+afterAll(() => Promise.all([store.stop(), managed.stop()]));
 
-/** Every operation with where it is, except those that need a managed cluster. */
+const serverFor = (target: string): RestHarness => (target.startsWith("/managed") ? managed : store);
+
+/** Every operation with where it is. */
 function routes(): { path: string; method: string; route: Route }[] {
-  return Object.entries(document.paths)
-    .flatMap(([path, methods]) =>
-      Object.entries(methods).map(([method, route]) => ({ path, method: method.toUpperCase(), route })),
-    )
-    .filter(({ path }) => !path.startsWith(`${base}/managed/`));
+  return Object.entries(document.paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, route]) => ({ path, method: method.toUpperCase(), route })),
+  );
 }
 
 function complaintsOf(name: string, schema: object, value: unknown): string | undefined {
@@ -264,7 +265,7 @@ describe("the document", () => {
       for (const example of route["x-examples"]) {
         for (const earlier of example.after ?? []) await prepare(earlier);
         const target = await filled(example);
-        const answer = await store.ask(method, target, { ...example, ...leaving(route) });
+        const answer = await serverFor(target).ask(method, target, { ...example, ...leaving(route) });
         expect([id, answer.status, answer.status < 400 ? "" : answer.text]).toEqual([id, example.status, ""]);
         expect(undeclared(route, answer)).toBeUndefined();
         await ended();
@@ -400,6 +401,8 @@ const bodies: readonly unknown[] = [
   { peerUrls: ["nonsense"] },
   { peerUrls: ["http://127.0.0.1:12380"] },
   { peerUrls: ["http://127.0.0.1:1"], learner: true, x: 1 },
+  { size: 0 },
+  { size: 16 },
   { waitSeconds: 0 },
   { prefix: "" },
   { prefix: "a", deleteAdded: true },
@@ -522,7 +525,7 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     const body = wantsBody ? (rng.below(4) === 0 ? "plain" : choices[rng.below(choices.length)]) : undefined;
     if (body instanceof Buffer) headers["content-type"] = "application/json";
     const full = query.length === 0 ? target : `${target}?${query.join("&")}`;
-    const answer = await store.ask(method, full, {
+    const answer = await serverFor(full).ask(method, full, {
       headers,
       ...(body === undefined
         ? {}

@@ -1,13 +1,16 @@
 /** A whole member in this process, asked over REST without a socket, or over HTTP where that is the point. */
 import { join } from "node:path";
 import { parseCommandLine } from "../../src/config/parse";
+import type { ManagedOptions, ServerOptions } from "../../src/config/server-options";
 import { CapturingLogger } from "../../src/base/test-support";
 import type { Server } from "../../src/server/client-apis";
+import { runManagedServer } from "../../src/server/managed/managed-server";
 import { startServer } from "../../src/server/server";
 import type { BodyWriter } from "../../src/transport/http/answer";
 import { Problem } from "../../src/transport/http/problem";
 import { basePath } from "../../src/api/paths";
 import { freePorts, scratchDir } from "../tools/server";
+import { until } from "../tools/until";
 
 export interface Asked {
   readonly status: number;
@@ -53,6 +56,27 @@ function answered(status: number, headers: Readonly<Record<string, string>>, byt
   return { status, headers, bytes, text, json };
 }
 
+function startManaged(
+  options: ServerOptions,
+  managed: ManagedOptions,
+  log: CapturingLogger,
+  fatal: (error: unknown) => void,
+): Promise<Server> {
+  const { promise, resolve, reject } = Promise.withResolvers<Server>();
+  let isStopping = false;
+  const serving = (server: Server | undefined): void => {
+    if (server === undefined) return;
+    const stop = (): Promise<void> => {
+      isStopping = true;
+      return server.stop();
+    };
+    resolve({ ...server, stop });
+  };
+  const events = { fatal, serving, isStopping: () => isStopping, waiting() {}, beforeFatalExit() {} };
+  runManagedServer(options, managed, log, events).catch(reject);
+  return promise;
+}
+
 export class RestHarness {
   private constructor(
     readonly server: Server,
@@ -79,7 +103,25 @@ export class RestHarness {
     const fatal = (error: unknown): void => {
       throw error instanceof Error ? error : new Error(String(error));
     };
-    return new RestHarness(await startServer(parsed.options, log, { fatal, removed() {} }), directory, log);
+    const { options } = parsed;
+    const server = await (options.managed === undefined
+      ? startServer(options, log, { fatal, removed() {} })
+      : startManaged(options, options.managed, log, fatal));
+    return new RestHarness(server, directory, log);
+  }
+
+  /** A managed cluster of one member, named m0. */
+  static async startManaged(flags: readonly string[] = []): Promise<RestHarness> {
+    const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+    const own = [
+      "--name=m0",
+      `--peers=${url}`,
+      `--listen-peer-urls=${url}`,
+      `--initial-advertise-peer-urls=${url}`,
+    ];
+    const harness = await RestHarness.start([...own, ...flags]);
+    await until("the cluster is managed", () => harness.server.member.managed.record !== undefined);
+    return harness;
   }
 
   /** Members of one new cluster, all in this process. */

@@ -93,8 +93,13 @@ function memberColumns({ leader }: OverviewJson): Column<Member>[] {
   ];
 }
 
+function managedText({ size, paused, shrinking }: NonNullable<OverviewJson["managed"]>): string {
+  if (size === null) return "not yet";
+  return `intended size ${size}${shrinking ? ", scaling down" : ""}${paused ? ", paused" : ""}`;
+}
+
 export function statusLines(overview: OverviewJson, screen: Screen): string[] {
-  const { members, memberId, alarms, lastBackup, verdict } = overview;
+  const { members, memberId, alarms, lastBackup, verdict, managed } = overview;
   const own = members.find(({ id }) => id === memberId)?.figures;
   const fact = (label: string, text: string): string[] =>
     hanging(screen.paint("dim", label.padEnd(8)), text, screen);
@@ -114,13 +119,14 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
   const rest = [
     ...table(memberColumns(overview), members, screen),
     ...fact("Data", safe(`revision ${overview.revision}${size}${level}`)),
+    ...(managed === undefined ? [] : fact("Managed", managedText(managed))),
     ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("red", raised.join(", "))),
     ...fact("Backup", safe(backup ?? "none known")),
   ];
   for (const reason of verdict.reasons) {
     const lines = hanging("  ", safe(reason), screen);
-    // Advice is never left out while clients cannot work.
-    const isUrgent = !canWrite(overview) || verdict.cause !== undefined;
+    // Advice is never left out while clients cannot work, or in managed mode, where it says what is waiting.
+    const isUrgent = !canWrite(overview) || verdict.cause !== undefined || managed !== undefined;
     if (isUrgent || head.length + lines.length + rest.length <= linesMax) head.push(...lines);
   }
   return [...head, ...rest];

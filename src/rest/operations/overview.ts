@@ -7,6 +7,7 @@ import type { Machine } from "../../service/status/member-status";
 import { causes } from "../../service/status/slowness";
 import { freshMs, verdictKinds } from "../../service/status/verdict";
 import { json } from "../../transport/http/answer";
+import { ManagedSummaryShape, managedSummaryJson } from "./managed";
 import { operation, type Operation } from "../operation";
 import { flag } from "../parameters";
 import { Decimal, HexId, named, oneOf, orNull, Time } from "../schemas";
@@ -94,6 +95,7 @@ const OverviewShape = named("Overview", {
   }),
   members: Type.Array(MemberShape),
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"]), member: HexId })),
+  managed: Type.Optional(ManagedSummaryShape),
   backupSchedule: orNull(
     named("OverviewSchedule", {
       overdue: Type.Boolean(),
@@ -170,6 +172,7 @@ function overviewJson(
     verdict: { ...verdict, reasons: [...verdict.reasons] },
     members: view.members.map((member) => memberJson(member, machines?.get(member.id))),
     alarms: [...view.alarms],
+    ...(view.managed && { managed: managedSummaryJson(view.managed) }),
     backupSchedule:
       view.backupOverdue === undefined
         ? null

@@ -2,7 +2,14 @@
 import { refuse, StoreError } from "../../base/errors";
 import { hex16, noMember } from "../../base/ids";
 import type { Member } from "../../member/member";
-import { clusterSizeMax, type ManagedState, managedStateOf, planScale, type ScalePlan } from "./state";
+import {
+  clusterSizeMax,
+  type ManagedState,
+  managedStateOf,
+  planScale,
+  recordOf,
+  type ScalePlan,
+} from "./state";
 
 /** How long a read waits for the leader's confirmation. */
 const confirmMs = 1_500;
@@ -22,20 +29,20 @@ export class ManagedService {
 
   /** Answers without a quorum too, because the state then says what to do. */
   async read(): Promise<ManagedReading> {
-    const { managed, state, clusterId } = this.#member;
+    const { managed, clusterId } = this.#member;
     const [isCurrent, waiting] = await Promise.all([this.#confirm(), managed.waitingInCluster()]);
-    const found = managedStateOf(managed.record, state.members(), waiting);
+    const found = managedStateOf(this.#member, waiting);
     return { ...found, clusterId: hex16(clusterId), isStale: !isCurrent };
   }
 
   /** What `scale` would do now. Refusals: `badClusterSize`, `notManaged`. */
   async plan(size: number): Promise<ScalePlan> {
-    const { managed, state } = this.#member;
+    const { managed } = this.#member;
     if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax) throw refuse("badClusterSize");
     const isCurrent = await this.#confirm();
-    const { record } = managed;
+    const record = recordOf(this.#member);
     if (record === undefined) throw refuse(isCurrent || !managed.isEnabled ? "notManaged" : "noLeader");
-    return planScale(managedStateOf(record, state.members(), []), record.size, size);
+    return planScale(managedStateOf(this.#member, []), record.size, size);
   }
 
   /** Resolves when the size is committed. Members are removed or added afterwards. */
@@ -47,6 +54,7 @@ export class ManagedService {
   }
 
   async setPaused(isPaused: boolean): Promise<void> {
+    if (!this.#member.managed.isEnabled) throw refuse("notManaged");
     await this.#member.managed.setPaused(isPaused);
     await this.#confirm();
   }

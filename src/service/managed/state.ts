@@ -1,8 +1,9 @@
 /** The state of managed mode as operators see it, derived from the replicated record and the member list. */
+import { type Static, Type } from "@sinclair/typebox";
 import { plural } from "../../base/format";
 import { hex16 } from "../../base/ids";
-import { idOf, placesOf, surplusOf, votersOf } from "../../member/managed/facts";
-import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
+import { idOf, type Place, placesOf, surplusOf, votersOf } from "../../member/managed/facts";
+import type { Member } from "../../member/member";
 import type { ManagedRecord, ManagedStep, StepKind } from "../../state/managed-record";
 
 export { clusterSizeMax } from "../../member/managed/protocol";
@@ -16,12 +17,13 @@ export interface ManagedMember {
   readonly clientUrls: readonly string[];
 }
 
-/** The reason is any text, because the leader may run a newer release. */
-export interface Wait {
-  readonly reason: string;
-  readonly message: string;
-  readonly member?: string;
-}
+/** The reason is any text, because another member may run a newer release. */
+export const WaitShape = Type.Object({
+  reason: Type.String(),
+  message: Type.String(),
+  member: Type.Optional(Type.String()),
+});
+export type Wait = Readonly<Static<typeof WaitShape>>;
 
 export interface Step {
   readonly sequence: number;
@@ -85,28 +87,38 @@ export function stepOf({ sequence, kind, atMs, member, memberId, reason }: Manag
   return { sequence, kind, atMs, member, memberId: id, summary, reason };
 }
 
+/** The record outlives managed mode, so it counts only on a member that runs with `--peers`. */
+export function recordOf({ managed }: Pick<Member, "managed">): ManagedRecord | undefined {
+  return managed.isEnabled ? managed.record : undefined;
+}
+
+const nameOf = ({ name, member }: Place): string => name || hex16(member!.ID);
+
 export function managedStateOf(
-  record: ManagedRecord | undefined,
-  members: readonly MemberRecord[],
+  host: Pick<Member, "managed" | "state">,
   reported: readonly Wait[],
 ): ManagedState {
+  const record = recordOf(host);
+  const members = host.state.members();
   const voters = votersOf({ members }).length;
   const waiting = [...new Map(reported.map((wait) => [waitText(wait), wait])).values()];
   if (record === undefined)
     return { size: undefined, isPaused: false, isShrinking: false, voters, members: [], waiting, steps: [] };
   const { size, isPaused, isShrinking } = record;
-  const places = placesOf({ record, members });
-  const staying = places.length - surplusOf({ record, members }).length;
+  const leaving = new Set(surplusOf({ record, members }).map(nameOf));
+  const stateOf = (place: Place): ManagedMember["state"] => {
+    if (leaving.has(nameOf(place))) return "leaving";
+    return place.join === undefined ? "voter" : place.join.isRepair ? "repairing" : "joining";
+  };
   return {
     size,
     isPaused,
     isShrinking,
     voters,
-    members: places.map(({ name, member, join }, at) => ({
-      name: name || hex16(member!.ID),
-      state:
-        at >= staying ? "leaving" : join === undefined ? "voter" : join.isRepair ? "repairing" : "joining",
-      clientUrls: member?.clientURLs ?? [],
+    members: placesOf({ record, members }).map((place) => ({
+      name: nameOf(place),
+      state: stateOf(place),
+      clientUrls: place.member?.clientURLs ?? [],
     })),
     waiting,
     steps: record.steps.map(stepOf).toReversed(),
@@ -130,7 +142,9 @@ export function planScale(state: ManagedState, previousSize: number, size: numbe
     );
   }
   if (size < 3 && previousSize >= 3)
-    warnings.push("With fewer than 3 members, no member can fail, and none is repaired automatically.");
+    warnings.push(
+      "With fewer than 3 members, the cluster tolerates no failure and repairs no member automatically.",
+    );
   const removes = members.slice(size).map(({ name }) => name);
   return { size, previousSize, removes, adds: Math.max(0, size - members.length), isPaused, warnings };
 }

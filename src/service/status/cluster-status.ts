@@ -19,12 +19,13 @@ import {
   OwnStatus,
 } from "./member-status";
 import { type Setting, SettingsShape } from "./settings";
-import { type ClusterEvent, mergedEvents, withNames } from "./recent-events";
+import { type ClusterEvent, mergedEvents, withNames, withSteps } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
 import { type LastBackup, lastSnapshotIn, newest, placed, scheduledBackups } from "./last-backup";
-import { judge, type Verdict } from "./verdict";
+import { type ManagedState, managedStateOf, type Wait } from "../managed/state";
+import { freshMs, judge, type Verdict } from "./verdict";
 
 export interface MemberView {
   /** The member's id, as 16 hexadecimal digits. */
@@ -65,6 +66,8 @@ export interface ClusterView {
   /** Whether a scheduled backup is overdue. Undefined if there is no backup schedule. */
   readonly backupOverdue: boolean | undefined;
   readonly backupProblem?: BackupProblem | undefined;
+  /** Undefined unless this member runs in managed mode. */
+  readonly managed?: ManagedState | undefined;
   /** The latest events of all members, newest first. */
   readonly events: readonly ClusterEvent[];
 }
@@ -104,6 +107,17 @@ interface Copy {
 }
 
 const nothing = new Uint8Array(0);
+
+/** What managed mode waits for. Of the other followers, only what concerns a particular member counts. */
+function waitingOf(members: readonly MemberView[], self: string, leader: string | undefined): Wait[] {
+  return members.flatMap(({ id, name, status, ageMs = Infinity }) => {
+    if (status === undefined || ageMs > freshMs) return [];
+    if (status.waiting !== undefined)
+      return status.waiting.filter(({ member }) => id === self || id === leader || member !== undefined);
+    const message = `the leader ${name} runs without --peers, so nothing is repaired or scaled; restart it with --peers`;
+    return id === leader ? [{ reason: "not-managed", message }] : [];
+  });
+}
 
 export class ClusterStatus {
   readonly clusterId: string;
@@ -197,9 +211,13 @@ export class ClusterStatus {
     const alarms = members.find((member) => member.id === self)?.status?.alarms ?? [];
     const schedule = scheduledBackups(state.namedRecords, this.#member.logTimeMs());
     const backupOverdue = schedule?.overdue;
+    const managed = this.#member.managed.isEnabled
+      ? managedStateOf(this.#member, waitingOf(members, self, known))
+      : undefined;
     const verdict = judge(
       {
         self,
+        managed,
         alarms,
         backupOverdue,
         backupProblem: schedule?.problem,
@@ -243,7 +261,8 @@ export class ClusterStatus {
       lastBackup,
       backupOverdue,
       backupProblem: schedule?.problem,
-      events,
+      managed,
+      events: withSteps(events, managed?.steps ?? [], self).slice(0, eventsShown),
     };
   }
 

@@ -5,6 +5,7 @@ import { hex16, type MemberId } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { etcdLevel, keelsonVersion } from "../../base/version";
+import { WaitShape } from "../managed/state";
 import { CommitTimes } from "./commit-times";
 import { type Growth, growthOf } from "./growth";
 import { oneOf } from "../../member/requests/peer-json";
@@ -103,6 +104,8 @@ export const MemberStatusShape = Type.Object({
   events: Type.Array(ClusterEventShape),
   pace: Type.Optional(PaceShape),
   recent: Type.Optional(RecentOutcomesShape),
+  /** What managed mode waits for. Absent unless the member runs in managed mode. */
+  waiting: Type.Optional(Type.Array(WaitShape)),
 });
 export type MemberStatus = Readonly<Static<typeof MemberStatusShape>>;
 
@@ -425,6 +428,7 @@ export class OwnStatus {
           totalBytes: receiving.totalBytes,
         },
       ),
+      ...(member.managed.isEnabled && { waiting: member.managed.waiting }),
       alarms: this.#alarms(),
       events: this.#events.latest.slice(0, eventsTold),
       pace: (this.#pace ??= this.#measurePace()),

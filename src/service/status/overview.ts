@@ -169,7 +169,7 @@ export function adviceFor(
   }
 }
 
-function quorumView(voters: readonly string[], reachable: readonly string[]): QuorumView {
+export function quorumView(voters: readonly string[], reachable: readonly string[]): QuorumView {
   const quorum = Math.floor(voters.length / 2) + 1;
   return { voters, quorum, reachable, spare: reachable.length - quorum };
 }

@@ -6,6 +6,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { oneOf } from "../../member/requests/peer-json";
 import { isFreezeAlarm } from "../../base/migration-freeze";
+import type { Step } from "../managed/state";
 import { marks } from "./series";
 
 export const ClusterEventShape = Type.Object({
@@ -37,6 +38,8 @@ export interface Observed {
 }
 
 const keptMax = 64;
+/** Equal events within this time are the same event. */
+const sameMs = 10_000;
 const stallWorthTellingMs = 500;
 /**
  * For this long after a reported stall, only much longer stalls are reported.
@@ -153,7 +156,6 @@ export function withNames(event: ClusterEvent, nameOf: (id: string) => string): 
 
 /** Merges the events of several members, newest first. An event that several of them saw is listed once. */
 export function mergedEvents(lists: readonly (readonly ClusterEvent[])[], countMax: number): ClusterEvent[] {
-  const sameMs = 10_000;
   const merged: ClusterEvent[] = [];
   for (const event of lists.flat().sort((a, b) => b.atMs - a.atMs)) {
     const told = merged.some(
@@ -164,4 +166,19 @@ export function mergedEvents(lists: readonly (readonly ClusterEvent[])[], countM
     if (merged.length === countMax) break;
   }
   return merged;
+}
+
+/** Adds the steps of managed mode. A step replaces the observed event for the same change, which lacks the reason. */
+export function withSteps(
+  events: readonly ClusterEvent[],
+  steps: readonly Step[],
+  self: string,
+): ClusterEvent[] {
+  const isStep = ({ text, atMs }: ClusterEvent): boolean =>
+    steps.some((step) => step.summary === text && Math.abs(step.atMs - atMs) <= sameMs);
+  const added = steps.map(({ kind, atMs, summary, reason }): ClusterEvent => {
+    const tone = ["repair-started", "join-suspended", "paused"].includes(kind) ? "warn" : "muted";
+    return { atMs, seenBy: self, tone, text: `${summary}: ${reason}` };
+  });
+  return [...added, ...events.filter((event) => !isStep(event))].sort((a, b) => b.atMs - a.atMs);
 }

@@ -4,9 +4,11 @@
  */
 import { type BackupProblem, backupProblemTexts } from "../../backup/health";
 import { isFreezeAlarm } from "../../base/migration-freeze";
+import type { ManagedState } from "../managed/state";
 import { fullVisibility, type Visibility } from "./activity/visibility";
 import { blockedWrites, stallOf } from "./blocked-writes";
 import { failingRequests } from "./failing-requests";
+import { downAdvice, lostQuorumAdvice, managedFindings } from "./managed-verdict";
 import {
   type JudgedAlarm,
   type JudgedMember,
@@ -54,6 +56,8 @@ interface Judged {
   readonly backupProblem?: BackupProblem | undefined;
   readonly alarms: readonly JudgedAlarm[];
   readonly isMigrationTarget?: boolean;
+  /** Undefined outside managed mode. */
+  readonly managed?: ManagedState | undefined;
 }
 
 /** A member's status report counts as missing if it is older than this. */
@@ -97,16 +101,31 @@ function counted(count: number, noun: string): string {
 export function judge({ members, ...cluster }: Judged, sight: Visibility = fullVisibility): Verdict {
   const awaited = members.filter(({ learner, name }) => learner && name === "");
   const started = members.filter((member) => !awaited.includes(member));
-  const found = withSpeed(
+  const measured = withSpeed(
     withFailures(judgeStarted({ ...cluster, members: started }), started.filter(isFresh), sight),
     slownessOf(started.filter(isFresh), sight),
   );
+  const found = cluster.managed === undefined ? measured : withManaged(measured, cluster.managed);
   const notes: string[] = [];
   if (awaited.length === 1) notes.push("A learner that was added has not been started yet.");
   if (awaited.length > 1) notes.push(`${awaited.length} learners that were added have not been started yet.`);
   const own = members.find(({ id }) => id === cluster.self);
   if (own?.learner === true) notes.push(`${named([own])} is a learner: it serves only serializable reads.`);
   return { ...found, reasons: [...found.reasons, ...notes] };
+}
+
+/** A concern of managed mode becomes the verdict if it is more severe, and otherwise a reason. */
+function withManaged(found: Verdict, managed: ManagedState): Verdict {
+  // Without a quorum nothing else matters, and the replicated state may be stale.
+  if (["no-quorum", "isolated", "unknown"].includes(found.kind)) return found;
+  const { concerns, advice } = managedFindings(managed);
+  const sentences = concerns.map(({ sentence }) => sentence);
+  const [first] = concerns;
+  const lesser = first?.kind === "degraded" ? ["healthy", "at-risk", "slow"] : ["healthy"];
+  if (first === undefined || !lesser.includes(found.kind))
+    return { ...found, reasons: [...found.reasons, ...sentences, ...advice] };
+  const reasons = [...sentences.slice(1), ...advice, found.sentence, ...found.reasons];
+  return { ...found, ...verdict(first.kind, first.sentence, reasons) };
 }
 
 /** If most requests fail although the cluster accepts writes, the verdict becomes "degraded". */
@@ -136,7 +155,9 @@ function judgeStarted({
   backupOverdue,
   backupProblem,
   isMigrationTarget = false,
+  managed: enabled,
 }: Judged): Verdict {
+  const managed = enabled?.size === undefined ? undefined : enabled;
   const own = members.find(({ id }) => id === self);
   if (own === undefined) return verdict("isolated", "This member is not in the cluster's list of members.");
   if (!isFresh(own)) return verdict("unknown", "This member has not measured itself yet.");
@@ -165,13 +186,17 @@ function judgeStarted({
   const spare = answering.length - quorum;
   const reasons = silent.map(({ name, id }) => `${name || id} does not answer.`);
   if (spare < 0) {
-    const down = named(voters.filter((voter) => !isFresh(voter)));
+    const down = voters.filter((voter) => !isFresh(voter));
+    const recovery =
+      enabled === undefined
+        ? ["If they are lost for good, restart one survivor with --force-new-cluster, or restore a backup."]
+        : lostQuorumAdvice(enabled, down, own.name);
     return verdict(
       "no-quorum",
       `Writes fail. ${answering.length} of ${counted(voters.length, "voter")} reachable, ${quorum} needed.`,
       [
-        `Start ${down}, or fix the network if they are running; writes then resume.`,
-        "If they are lost for good, restart one survivor with --force-new-cluster, or restore a backup.",
+        `Start ${named(down)}, or fix the network if they are running; writes then resume.`,
+        ...recovery,
         "Data may be stale: if only the network is down, the other members may still accept writes.",
       ],
     );
@@ -191,9 +216,11 @@ function judgeStarted({
   if (damaged.length > 0) {
     const sentence = `The database of ${named(damaged)} is damaged.`;
     const fix =
-      members.length > damaged.length
-        ? "Check the disk, then remove the member and add it again with an empty data directory."
-        : "Check the disk, then restore a backup. A member with a damaged database does not start again.";
+      managed !== undefined && voters.length - damaged.length >= quorum
+        ? "Check the disk. The member is repaired automatically while the others have a quorum without it."
+        : members.length > damaged.length
+          ? "Check the disk, then remove the member and add it again with an empty data directory."
+          : "Check the disk, then restore a backup. A member with a damaged database does not start again.";
     const obstacle = { cause: "damaged", word: words.degraded, sentence, reasons: [fix] } as const;
     return obstructed("degraded", obstacle, [...reasons, ...dangers]);
   }
@@ -205,7 +232,11 @@ function judgeStarted({
     return verdict(
       "degraded",
       `${named(silent)} ${silent.length === 1 ? "does" : "do"} not answer; ${left}.`,
-      [...reasons.filter((reason) => !reason.endsWith("does not answer.")), ...dangers],
+      [
+        ...(managed === undefined ? [] : downAdvice(managed, silent)),
+        ...reasons.filter((reason) => !reason.endsWith("does not answer.")),
+        ...dangers,
+      ],
     );
   }
   const behind = members.filter(({ lagMs, learner }) => !learner && (lagMs ?? 0) >= lagWarningMs);
@@ -220,15 +251,22 @@ function judgeStarted({
     const [first, ...further] = [...dangers, ...reasons];
     return verdict("at-risk", first!, further);
   }
+  // If the intended size is larger, managed mode has its own advice.
+  const growth = (advice: string): string[] =>
+    managed === undefined ? [advice] : managed.size! < 3 ? [`${advice} Run keelson scale 3.`] : [];
   if (voters.length === 1) {
-    return verdict("at-risk", "Can lose 0 of 1: one member keeps no copy elsewhere.", [
-      "Two more members let the cluster lose one of them.",
-    ]);
+    return verdict(
+      "at-risk",
+      "Can lose 0 of 1: one member keeps no copy elsewhere.",
+      growth("Two more members let the cluster lose one of them."),
+    );
   }
   if (spare === 0) {
-    return verdict("at-risk", `Can lose 0 of ${voters.length}: both voters are needed to write.`, [
-      "A third member lets the cluster lose one.",
-    ]);
+    return verdict(
+      "at-risk",
+      `Can lose 0 of ${voters.length}: both voters are needed to write.`,
+      growth("A third member lets the cluster lose one."),
+    );
   }
   return verdict("healthy", `Can lose ${spare} of ${voters.length}.`);
 }

@@ -30,7 +30,9 @@ const untold = (check: string): Finding => unknown(check, "No member tells.");
 const worstFirst = <Item>(items: readonly Item[], badness: (item: Item) => number): Item[] =>
   items.toSorted((a, b) => badness(b) - badness(a));
 
-function quorum({ members, leader }: OverviewJson): Finding {
+function quorum({ members, leader, managed, verdict }: OverviewJson): Finding {
+  // In managed mode, the verdict has the advice that fits the intended size.
+  const managedFix = managed && verdict.reasons.join(" ");
   const voters = members.filter(({ learner }) => !learner);
   const silent = members.filter(({ figures }) => figures === null);
   const answering = voters.filter(({ figures }) => figures !== null).length;
@@ -40,7 +42,8 @@ function quorum({ members, leader }: OverviewJson): Finding {
     return fail(
       "quorum",
       `${text}: too few to write.`,
-      "Start them again. If they are lost for good, restart one survivor with --force-new-cluster, or restore a backup.",
+      managedFix ||
+        "Start them again. If they are lost for good, restart one survivor with --force-new-cluster, or restore a backup.",
     );
   if (leader === null)
     return fail(
@@ -48,11 +51,29 @@ function quorum({ members, leader }: OverviewJson): Finding {
       "There is no leader.",
       "If the election does not end, check the peer ports and the members' logs.",
     );
-  if (silent.length === 0) return judgeVoters(voters.length);
+  if (silent.length === 0) return judgeVoters(voters.length, managed !== undefined);
   return warn(
     "quorum",
     `${text}: can lose ${spare} more.`,
-    `Start ${names(silent)}, or replace it on the console's page Members.`,
+    managedFix || `Start ${names(silent)}, or replace it on the console's page Members.`,
+  );
+}
+
+function managedMode({ managed }: OverviewJson): Finding[] {
+  if (managed === undefined) return [];
+  const { size, voters, paused, waiting } = managed;
+  const text =
+    size === null
+      ? "The cluster is not managed yet."
+      : `The intended size is ${size}, and the cluster has ${counted(voters, "voter")}.`;
+  const waits = waiting.flatMap(({ reason, message }) => (reason === "paused" ? [] : [message]));
+  const fix = waits.join(" ") || (size === voters ? "" : "See keelson managed status.");
+  return problemsOr(
+    [
+      ...(paused ? [warn("managed", "Automatic steps are paused.", "Run keelson managed resume.")] : []),
+      ...(fix === "" ? [] : [warn("managed", text, fix)]),
+    ],
+    ok("managed", text),
   );
 }
 
@@ -196,6 +217,7 @@ export function examineCluster({ overview, problems }: Survey): Finding[] {
   );
   return [
     quorum(overview),
+    ...managedMode(overview),
     ...problemsOr(
       alarms.map(({ type, member }) => judgeAlarm(type, nameOfId(overview, member))),
       ok("alarms", "None is raised."),

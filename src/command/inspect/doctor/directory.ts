@@ -1,6 +1,6 @@
 /** Runs the server's startup checks on the data directory of a stopped member, without changing anything. */
 import { constants, Database } from "bun:sqlite";
-import { accessSync, constants as modes, statSync } from "node:fs";
+import { accessSync, constants as modes, existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { messageOf } from "../../../base/errors";
@@ -9,6 +9,7 @@ import { hex16 } from "../../../base/ids";
 import { AlarmType } from "../../../proto/gen/etcd/rpc_pb";
 import type { ServerOptions } from "../../../config/server-options";
 import { lastSnapshotIn, newest, placed, scheduledBackups } from "../../../service/status/last-backup";
+import { volumeFileName } from "../../../start/managed/volume";
 import { StateMachine } from "../../../state/state-machine";
 import { systemDisk } from "../../../storage/disk";
 import { isLocked } from "../../../storage/lock";
@@ -39,15 +40,17 @@ import { examineCertificates, examineDisk, examineOpenFiles, examinePorts } from
 
 const replaceFix =
   "If the other members work, remove this one and join it again with an empty directory. Otherwise: keelson snapshot restore.";
+const repairFix =
+  "Start the member: it is repaired automatically if the others have a quorum. Otherwise see keelson status.";
 const newerFix = "Run the newer Keelson that wrote this directory.";
 
 /** Reports corrupt data or a too new format as a finding. Rethrows other errors, such as a full TMPDIR. */
-function damage(check: string, error: unknown): Finding {
+function damage(check: string, error: unknown, fix: string): Finding {
   const { name, code, cause } = error as Error & { code?: string; cause?: { code?: string } };
   const text = `${messageOf(error).split(/\. |; /, 1)[0]}.`;
   if (name === "LogVersionError" || text.includes("newer Keelson")) return fail("versions", text, newerFix);
   if (name.includes("Damaged") || /^SQLITE_(?:CORRUPT|NOTADB)/.test(code ?? cause?.code ?? ""))
-    return fail(check, text, replaceFix);
+    return fail(check, text, fix);
   throw error;
 }
 
@@ -78,7 +81,10 @@ async function openState(paths: readonly string[], scan: Scan | undefined): Prom
   return openState(paths.slice(1), scan);
 }
 
+const isManaged = (directory: string): boolean => existsSync(join(directory, volumeFileName));
+
 async function readData(directory: string, logDirectory: string) {
+  const fix = isManaged(directory) ? repairFix : replaceFix;
   const paths = databasesIn(directory);
   const findings: Finding[] = [];
   let scan: Scan | undefined;
@@ -87,15 +93,11 @@ async function readData(directory: string, logDirectory: string) {
     if (logExists(logDirectory, systemDisk())) scan = scanLog(logDirectory, systemDisk());
     else
       findings.push(
-        fail(
-          "log",
-          `There is no log in ${logDirectory}.`,
-          `If it is elsewhere, give --wal-dir. ${replaceFix}`,
-        ),
+        fail("log", `There is no log in ${logDirectory}.`, `If it is elsewhere, give --wal-dir. ${fix}`),
       );
     for (const { file } of scan?.index.segments ?? []) file.close();
   } catch (error) {
-    findings.push(damage("log", error));
+    findings.push(damage("log", error, fix));
   }
   try {
     state = await openState(paths, scan);
@@ -116,7 +118,7 @@ async function readData(directory: string, logDirectory: string) {
       );
     }
   } catch (error) {
-    findings.push(damage(state === undefined ? "database" : "log", error));
+    findings.push(damage(state === undefined ? "database" : "log", error, fix));
   }
   return { findings, state, self: scan?.identity.memberId };
 }
@@ -141,11 +143,13 @@ async function examineState(
       ? fail(
           "quorum",
           "This member was removed from its cluster.",
-          "Join again with an empty directory and --join.",
+          isManaged(dataDirectory)
+            ? "Start it: it rejoins automatically if the intended size has a place for it. See keelson scale."
+            : "Join again with an empty directory and --join.",
         )
       : voters === 0
         ? unknown("quorum", "The database lists no members yet.")
-        : judgeVoters(voters),
+        : judgeVoters(voters, isManaged(dataDirectory)),
     ...problemsOr(
       state
         .alarms()

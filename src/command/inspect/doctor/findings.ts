@@ -100,16 +100,14 @@ export function judgeCertificates(
 }
 
 /** Rates the failure tolerance of a cluster, assuming that all voters are up. */
-export function judgeVoters(voters: number): Finding {
+export function judgeVoters(voters: number, isManaged: boolean): Finding {
   const text = `Can lose ${Math.floor((voters - 1) / 2)} of ${counted(voters, "voter")}.`;
+  const how = isManaged ? "the same flags, and run keelson scale 3" : "keelson --join";
   if (voters < 3)
-    return warn(
-      "quorum",
-      text,
-      `Start ${voters === 2 ? "a third member" : "two more members"} with keelson --join.`,
-    );
+    return warn("quorum", text, `Start ${voters === 2 ? "a third member" : "two more members"} with ${how}.`);
+  const fix = isManaged ? "Run keelson scale with an odd size." : "Add or remove one.";
   return voters % 2 === 0
-    ? warn("quorum", text, `${voters} voters survive no more failures than ${voters - 1}. Add or remove one.`)
+    ? warn("quorum", text, `${voters} voters survive no more failures than ${voters - 1}. ${fix}`)
     : ok("quorum", text);
 }
 

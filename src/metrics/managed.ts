@@ -1,0 +1,33 @@
+/** The metrics of managed mode. A member that runs without it exports none of them. */
+import type { ManagedCluster } from "../member/managed/managed-cluster";
+import { waitReasons } from "../member/managed/protocol";
+import { stepKinds } from "../state/managed-record";
+import type { Metrics } from "./metrics";
+
+export function showManaged({ catalogue }: Metrics, managed: ManagedCluster): void {
+  if (!managed.isEnabled) return;
+  const sampleOf = (value: number | boolean | undefined) =>
+    value === undefined ? [] : [{ labels: {}, value: Number(value) }];
+  catalogue.series("keelson_managed_intended_size", "gauge", "The intended number of voters.", () =>
+    sampleOf(managed.record?.size),
+  );
+  catalogue.series("keelson_managed_paused", "gauge", "1 while automatic steps are paused.", () =>
+    sampleOf(managed.record?.isPaused),
+  );
+  catalogue.series(
+    "keelson_managed_waiting",
+    "gauge",
+    "1 for each reason for which managed mode waits.",
+    () => {
+      const current = new Set(managed.waiting.map(({ reason }) => reason));
+      return waitReasons.map((reason) => ({ labels: { reason }, value: Number(current.has(reason)) }));
+    },
+  );
+  const steps = catalogue.counters(
+    "keelson_managed_steps_total",
+    "Automatic steps that this member has taken as leader.",
+    "step",
+  );
+  for (const kind of stepKinds) steps.of(kind);
+  managed.onStep(({ kind }) => steps.of(kind).inc());
+}

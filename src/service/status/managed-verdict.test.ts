@@ -1,0 +1,92 @@
+import { expect, test } from "bun:test";
+import type { ManagedState } from "../managed/state";
+import { judge } from "./verdict";
+import type { JudgedMember } from "./verdict-types";
+
+const names = ["m-0", "m-1", "m-2"];
+const places = (...states: ManagedState["members"][number]["state"][]) =>
+  states.map((state, at) => ({ name: names[at]!, state, clientUrls: [] }));
+
+/** The verdict on the first `voters` members, as one text. */
+function verdictOf(
+  change: Partial<ManagedState>,
+  down: readonly string[] = [],
+  more: Partial<JudgedMember> = {},
+) {
+  const managed: ManagedState = {
+    size: 3,
+    voters: 3,
+    isPaused: false,
+    isShrinking: false,
+    members: places("voter", "voter", "voter"),
+    waiting: [],
+    steps: [],
+    ...change,
+  };
+  const members = names.slice(0, managed.voters).map((name): JudgedMember => {
+    const answer = down.includes(name)
+      ? { ageMs: undefined, silentMs: 9_000 }
+      : { ageMs: 0, silentMs: undefined };
+    return { id: name, name, learner: false, leader: "m-0", ...answer, ...(name === "m-2" && more) };
+  });
+  const { kind, sentence, reasons } = judge({ self: "m-0", members, alarms: [], managed });
+  return [`${kind}: ${sentence}`, ...reasons].join("\n");
+}
+
+test("a cluster at its intended size is healthy, also while a removed member waits", () => {
+  expect(verdictOf({})).toBe("healthy: Can lose 1 of 3.");
+  const waiting = [{ reason: "removed", member: "m-3", message: "scaling to 3 removes m-3" }];
+  expect(verdictOf({ waiting })).toBe("healthy: Can lose 1 of 3.\nScaling to 3 removes m-3.");
+});
+
+test("fewer voters than intended degrade a cluster that could still lose one", () => {
+  const waiting = [{ reason: "missing-members", message: "start the missing members" }];
+  expect(verdictOf({ size: 5, waiting })).toBe(
+    "degraded: 3 of 5 intended voters.\nStart the missing members.\nCan lose 1 of 3.",
+  );
+  const repairing = verdictOf({ voters: 2, members: places("voter", "voter", "repairing") });
+  expect(repairing).toStartWith("degraded: 2 of 3 intended voters; m-2 is being repaired.");
+  expect(repairing).not.toContain("third member");
+});
+
+test("a pause is a risk, and does not hide a failure", () => {
+  expect(verdictOf({ isPaused: true })).toMatch(
+    /^at-risk: Managed mode is paused.*\nRun keelson managed resume/,
+  );
+  expect(verdictOf({ isPaused: true }, ["m-1"])).toMatch(/^degraded: m-1 does not answer[^]*is paused/);
+});
+
+test("a member whose repair waits is not reported as stopped", () => {
+  const waiting = [
+    { reason: "back-off", member: "m-2", message: "m-2 was repaired recently; check its disk" },
+  ];
+  expect(verdictOf({ waiting }, ["m-2"])).toBe(
+    "degraded: m-2 does not answer; the next failure stops writes.\nm-2 was repaired recently; check its disk.",
+  );
+});
+
+test("lowered replicas are suspected only if the last members are down", () => {
+  expect(verdictOf({}, ["m-2"])).toContain(
+    "no data is lost: raise them again, or run keelson scale 2 to remove m-2",
+  );
+  expect(verdictOf({}, ["m-1"])).not.toContain("replicas");
+});
+
+test("without a quorum, the advice covers lowered replicas and a lost majority", () => {
+  const text = verdictOf({ isPaused: true }, ["m-1", "m-2"]);
+  expect(text).toMatch(
+    /^no-quorum: [^]*raise them to 3 again[^]*never repaired automatically.*--restore-from/,
+  );
+  expect(text).not.toMatch(/--force-new-cluster(?!-on)|paused/);
+});
+
+test("a damaged member need not be removed by hand", () => {
+  expect(verdictOf({}, [], { isDamaged: true })).toContain("repaired automatically");
+});
+
+test("a conversion is only mentioned, unless the sizes disagree", () => {
+  const converting = (reason: string) =>
+    verdictOf({ size: undefined, members: [], waiting: [{ reason, message: "why" }] });
+  expect(converting("not-managed")).toBe("healthy: Can lose 1 of 3.\nWhy.");
+  expect(converting("size-mismatch")).toStartWith("at-risk: Managed mode cannot start");
+});

@@ -1,0 +1,92 @@
+/** What managed mode adds to the verdict, and its advice where the manual procedure would be wrong. */
+import { plural } from "../../base/format";
+import { type ManagedState, waitText } from "../managed/state";
+import { type JudgedMember, named } from "./verdict-types";
+
+interface Concern {
+  readonly kind: "degraded" | "at-risk";
+  readonly sentence: string;
+}
+
+/** Managed mode's part of the verdict. */
+export interface ManagedFindings {
+  /** Most severe first. */
+  readonly concerns: readonly Concern[];
+  /** What is waiting, and what to do about it. */
+  readonly advice: readonly string[];
+}
+
+/** The number of members that still run, if the others are those that lowering the replicas would stop. */
+function replicasLeft({ members }: ManagedState, down: readonly JudgedMember[]): number | undefined {
+  const left = members.length - down.length;
+  const areLast = members.slice(left).every(({ name }) => down.some((member) => member.name === name));
+  return left > 0 && areLast ? left : undefined;
+}
+
+/** `survivor` is the member that makes the verdict. */
+export function lostQuorumAdvice(
+  managed: ManagedState,
+  down: readonly JudgedMember[],
+  survivor: string,
+): string[] {
+  const lowered =
+    "If the replicas were lowered without keelson scale, no data is lost: raise them to " +
+    `${managed.members.length} again, and run keelson scale before you lower them.`;
+  return [
+    ...(replicasLeft(managed, down) === undefined ? [] : [lowered]),
+    "A lost majority is never repaired automatically. If its data is lost, restart the most up-to-date survivor with " +
+      `--force-new-cluster-on and its name (this one is ${survivor}), or empty all volumes and use --restore-from.`,
+  ];
+}
+
+/** For members that are down while the cluster has a quorum. */
+export function downAdvice(managed: ManagedState, down: readonly JudgedMember[]): string[] {
+  // A member that has asked for its repair is running already, and one that is being removed is not needed.
+  const stopped = down.filter(
+    ({ name }) =>
+      !managed.waiting.some(({ member }) => member === name) &&
+      managed.members.some((place) => place.name === name && place.state === "voter"),
+  );
+  if (stopped.length === 0) return [];
+  const left = managed.isShrinking ? undefined : replicasLeft(managed, stopped);
+  const lowered =
+    "If the replicas were lowered without keelson scale, no data is lost: raise them again, or run " +
+    `keelson scale ${left} to remove ${named(stopped)}.`;
+  return [
+    `Start ${named(stopped)}. A member with lost or damaged data is repaired automatically once it runs.`,
+    ...(left === undefined ? [] : [lowered]),
+  ];
+}
+
+export function managedFindings(managed: ManagedState): ManagedFindings {
+  const { size, voters, isPaused, isShrinking, members, waiting } = managed;
+  const concerns: Concern[] = [];
+  const advice = waiting
+    // The concern about the pause, and `downAdvice`, say these already.
+    .filter(({ reason, member }) => member !== undefined || (reason !== "paused" && reason !== "unreachable"))
+    .map((wait) => waitText(wait).replaceAll("`", ""));
+  if (size === undefined) {
+    if (waiting.some(({ reason }) => reason === "size-mismatch"))
+      concerns.push({ kind: "at-risk", sentence: "Managed mode cannot start, so nothing is repaired." });
+    return { concerns, advice };
+  }
+  if (voters < size) {
+    const repaired = members.find(({ state }) => state === "repairing");
+    const cause = repaired === undefined ? "" : `; ${repaired.name} is being repaired`;
+    concerns.push({ kind: "degraded", sentence: `${voters} of ${size} intended voters${cause}.` });
+  }
+  if (waiting.some(({ reason }) => reason === "not-managed"))
+    concerns.push({ kind: "at-risk", sentence: "Managed mode is not active on the leader." });
+  if (isPaused) {
+    concerns.push({ kind: "at-risk", sentence: "Managed mode is paused: nothing is repaired or scaled." });
+    if (!waiting.some(({ reason, member }) => reason === "paused" && member !== undefined))
+      advice.push("Run keelson managed resume to continue.");
+  }
+  const leaving = members.filter(({ state }) => state === "leaving").map(({ name }) => name);
+  if (leaving.length > 0) advice.push(`Scaling to ${size} removes ${leaving.join(", ")}.`);
+  else if (voters > size && !isShrinking)
+    advice.push(
+      `The cluster has ${plural(voters, "voter")}, but its intended size is ${size}: run keelson scale.`,
+    );
+  return { concerns, advice };
+}
