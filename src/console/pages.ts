@@ -15,6 +15,7 @@ import { protectedActions, protectedPage } from "./pages/protected";
 import { maintenanceActions, maintenancePages } from "./pages/space/maintenance";
 import { spacePage } from "./pages/space/space";
 import { endRollback, rollbacksPage } from "./pages/rollbacks";
+import { scaleActions, scalePages } from "./pages/scale";
 import { restoreActions, restorePages } from "./pages/restore/all";
 import { snapshotActions, snapshotPages } from "./pages/snapshots";
 import { chooseTheme } from "./theme";
@@ -26,6 +27,7 @@ export const pages: readonly Page[] = [
   overview,
   members,
   ...membershipPages,
+  ...scalePages,
   replaceMember,
   member,
   ...keyPages,
@@ -56,6 +58,7 @@ const session: readonly Action[] = ["/login", "/logout"].map((path) => ({
 export const actions: readonly Action[] = [
   chooseTheme,
   ...membershipActions,
+  ...scaleActions,
   doReplaceMember,
   ...session,
   ...accessActions,

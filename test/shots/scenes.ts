@@ -13,6 +13,7 @@ import { backups } from "./backups";
 import { restore } from "./restore";
 import { busy } from "./busy";
 import type { Camera } from "./camera";
+import { managed } from "./managed";
 import { space } from "./space";
 import { data } from "./data-scene";
 import { access } from "./access";
@@ -608,6 +609,7 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   huge,
   busy,
   space,
+  managed,
   backups,
   restore,
 };

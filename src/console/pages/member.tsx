@@ -15,6 +15,7 @@ import { memberFlags, type Model, modelOf } from "../member-flags";
 import type { Page, StoreAccess } from "../page";
 import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../../base/format";
 import { isFresh, lagOf, listenUrls, nameOf, plainText, roleOf } from "../words";
+import { isManaged } from "./managed";
 import { Feed, followerOf, isSilent, MemberStateWords, tripTo } from "./members";
 import type { LogLine } from "../../service/status/recent-log";
 import { memberPlots } from "../components/member-plots";
@@ -66,7 +67,11 @@ export const member: Page = {
             {shown.name === "" && (
               <p class="muted">
                 {follower?.snapshot === undefined ? (
-                  "It was added, and has not been started yet."
+                  isManaged(view) ? (
+                    "It has not started yet. In managed mode, it runs with the same flags as the other members."
+                  ) : (
+                    "It was added, and has not been started yet."
+                  )
                 ) : (
                   <Feed member={shown} view={view} />
                 )}
@@ -74,7 +79,7 @@ export const member: Page = {
             )}
           </Live>
           <Live id="start" as="div" still>
-            {shown.name === "" && (
+            {shown.name === "" && !isManaged(view) && (
               <StartIt
                 model={modelOf(view, request)}
                 member={shown}

@@ -24,6 +24,7 @@ import {
   silence,
 } from "../words";
 import { JoinCommands } from "../components/join";
+import { isManaged, ManagedSection } from "./managed";
 
 export const unknown = <span class="unknown">–</span>;
 
@@ -45,7 +46,7 @@ export function isSilent(member: MemberView): boolean {
 
 /**
  * The button to add a member. If a member is unreachable, a button to replace that member is offered, because the
- * leader would refuse to add a member.
+ * leader would refuse to add a member. A managed cluster is scaled instead, and replaces members automatically.
  */
 export function GrowButton({
   view,
@@ -56,7 +57,7 @@ export function GrowButton({
 }): Html {
   // Offer to replace a member only while a leader is known. Without a leader, the replacement would fail. Also, the
   // silent member may be healthy, while this member is cut off.
-  const silent = view.leader === undefined ? undefined : view.members.find(isSilent);
+  const silent = view.leader === undefined || isManaged(view) ? undefined : view.members.find(isSilent);
   return (
     <Live id="grow" class="actions" still>
       {silent !== undefined && (
@@ -66,11 +67,11 @@ export function GrowButton({
         >{`Replace ${nameOf(silent)}`}</LinkButton>
       )}
       <LinkButton
-        href="/ui/members/add"
+        href={isManaged(view) ? "/ui/members/scale" : "/ui/members/add"}
         kind={silent === undefined && isMain ? "primary" : "secondary"}
-        icon="plus"
+        {...(!isManaged(view) && { icon: "plus" })}
       >
-        Add member
+        {isManaged(view) ? "Scale cluster" : "Add member"}
       </LinkButton>
     </Live>
   );
@@ -147,10 +148,11 @@ export const members: Page = {
             </Live>
           </div>
           <MembersTable view={view} columns={columnsOf(view)} />
+          {view.managed !== undefined && <ManagedSection managed={view.managed} nowMs={request.nowMs} />}
           <Live id="trips" as="div" still>
             {view.members.length > 1 && <RoundTrips view={view} />}
           </Live>
-          {request.may.root && (
+          {request.may.root && view.managed === undefined && (
             <Section
               title="Join by one command"
               lead="Run this on another machine, with its own address. It joins as a learner, catches up, and gets its vote by itself."
@@ -353,7 +355,9 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
       headContent: <span class="unseen">Actions</span>,
       cell: (member) => (
         <span class="row-actions">
-          {member.learner && <LinkButton href={`/ui/members/${member.id}/promote`}>Promote</LinkButton>}
+          {member.learner && !isManaged(view) && (
+            <LinkButton href={`/ui/members/${member.id}/promote`}>Promote</LinkButton>
+          )}
           {isSilent(member) && <LinkButton href={`/ui/members/${member.id}/replace`}>Replace</LinkButton>}
           {view.members.length > 1 && (
             <LinkButton href={`/ui/members/${member.id}/remove`}>Remove</LinkButton>

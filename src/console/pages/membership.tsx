@@ -10,18 +10,20 @@ import type { ClusterView, MemberView } from "../../service/status/cluster-statu
 import { hex16 } from "../../base/ids";
 import { Problem } from "../../transport/http/problem";
 import { NoticeBox, Panel, Section } from "../components/boxes";
-import { Button, LinkButton } from "../components/button";
-import { Field, Form, QueryForm, TextInput } from "../components/form";
+import { Button } from "../components/button";
+import { Confirmed } from "../components/confirmed";
+import { Field, QueryForm, TextInput } from "../components/form";
 import { QuorumChange } from "../components/quorum";
-import { type Command, Commands, shellQuoted } from "../components/values";
-import type { Child, Html } from "../html";
+import { shellQuoted } from "../components/values";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../page";
 import { address } from "../query";
 import { countOf, plural } from "../../base/format";
 import { clientUrlOf, freeName, isFresh, nameOf } from "../words";
 import { memberOf } from "./member";
 import { JoinCommands } from "../components/join";
+import { isManaged } from "./managed";
 import { isSilent } from "./members";
+import { scaleContent } from "./scale";
 
 const trail = [{ text: "Members", href: "/ui/members" }];
 /**
@@ -44,47 +46,6 @@ function addCommand(request: PageRequest, name: string, urls: readonly string[],
 
 export function idOf({ id }: Pick<MemberView, "id">): bigint {
   return BigInt(`0x${id}`);
-}
-
-function Confirmed({
-  request,
-  action,
-  effect,
-  danger,
-  refused,
-  verb,
-  back,
-  commands,
-  children,
-}: {
-  readonly request: PageRequest;
-  readonly action: string;
-  readonly effect: Child;
-  readonly danger?: boolean;
-  /** Whether the leader would refuse the change. The button is still there, but it is not highlighted. */
-  readonly refused?: boolean;
-  readonly verb: string;
-  readonly back: string;
-  readonly commands: readonly Command[];
-  readonly children?: Child;
-}): Html {
-  return (
-    <div class="stack narrow-page">
-      {effect}
-      <Form request={request} action={action}>
-        {children}
-        <div class="actions">
-          <Button kind={refused === true ? "secondary" : danger === true ? "danger" : "primary"}>
-            {verb}
-          </Button>
-          <LinkButton kind="quiet" href={back}>
-            Cancel
-          </LinkButton>
-        </div>
-      </Form>
-      <Commands of={commands} />
-    </div>
-  );
 }
 
 /** Parses URLs separated by line ends or commas. Also returns what is wrong with them. */
@@ -162,6 +123,7 @@ export function newMemberProblems(
 async function addContent(request: PageRequest): Promise<PageContent> {
   const { services, query } = request;
   const view = services.status.view(request.call);
+  if (isManaged(view)) return scaleContent(request, undefined);
   const text = query.text("url");
   const voter = query.text("kind") === "voter";
   const [name = "", clientUrl = ""] = [query.text("name")?.trim(), query.text("client")?.trim()];
@@ -366,6 +328,9 @@ const promoteMember: Page = {
           effect={
             <>
               <p>{`${name} gets a vote. It counts for every write from then on.`}</p>
+              {isManaged(view) && (
+                <p>In managed mode, a member that joins is promoted automatically when it has caught up.</p>
+              )}
               {shown.learner && lag !== undefined && lag > readyEntriesMax && (
                 <NoticeBox tone="warn" title={`${name} is ${countOf(lag)} entries behind`}>
                   <p>The leader refuses the promotion until it is in step, and nothing changes then.</p>
@@ -424,9 +389,18 @@ async function removeContent(request: PageRequest, problem?: string): Promise<Pa
         ]}
         effect={
           <>
-            <p>
-              {`${name} leaves for good: its id is never used again, its process ends, and its data is of no further use.`}
-            </p>
+            {isManaged(view) ? (
+              <NoticeBox tone="warn" title={`The intended size stays ${view.managed!.size}`}>
+                <p>
+                  {`If ${name} is running or starts again, it rejoins with fresh data while the cluster has a free place. To shrink the cluster, `}
+                  <a href="/ui/members/scale">scale it</a> instead.
+                </p>
+              </NoticeBox>
+            ) : (
+              <p>
+                {`${name} leaves for good: its id is never used again, its process ends, and its data is of no further use.`}
+              </p>
+            )}
             {shown.id === view.leader && (
               <p>{`${name} leads: it hands over first, and there is an election.`}</p>
             )}

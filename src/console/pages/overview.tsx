@@ -16,6 +16,7 @@ import type { Page, PageRequest } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../../base/format";
 import { isFresh, nameOf, nameOfId, plainText, releaseOf } from "../words";
 import { FullIn } from "./space/forecast";
+import { isManaged } from "./managed";
 import { GrowButton, lagColumn, memberCell, MembersTable, unknown } from "./members";
 import { JoinCommands } from "../components/join";
 
@@ -54,7 +55,9 @@ export const overview: Page = {
             </Section>
             <Events view={view} nowMs={request.nowMs} />
           </div>
-          {view.members.length === 1 && request.may.root && <AddTwo view={view} request={request} />}
+          {view.members.length === 1 && request.may.root && !isManaged(view) && (
+            <AddTwo view={view} request={request} />
+          )}
           <Section title="Members">
             <MembersTable view={view} columns={memberColumns} />
           </Section>

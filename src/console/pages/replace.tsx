@@ -21,6 +21,7 @@ import type { Action, Page, PageContent, PageRequest } from "../page";
 import { address, type Query } from "../query";
 import { plural } from "../../base/format";
 import { isFresh, lagOf, nameOf, plainText } from "../words";
+import { isManaged, Waiting } from "./managed";
 import { memberOf } from "./member";
 import { Feed, MemberStateWords } from "./members";
 import { idOf, memberCommand, peerUrlsOf, newMemberSettings, newMemberProblems } from "./membership";
@@ -190,11 +191,44 @@ function Progress({
   );
 }
 
+/** In managed mode, the leader removes the old member when its replacement asks to join. */
+function automaticReplacement(view: ClusterView, id: string | undefined): PageContent {
+  const old = view.members.find((member) => member.id === id);
+  const name = old === undefined ? "the old member" : nameOf(old);
+  return {
+    title: old === undefined ? "Replace member" : `Replace ${name}`,
+    trail,
+    body: (
+      <Live id="steps" as="div" class="narrow-page stack" still>
+        {old === undefined ? (
+          <p role="status">
+            This member id is not in the cluster. <a href="/ui/members#managed">Members</a> shows the
+            automatic steps.
+          </p>
+        ) : (
+          <>
+            <p>
+              <MemberStateWords member={old} view={view} />
+            </p>
+            <p>{`In managed mode, stop ${name} and start its replacement with the same name and flags, and an empty data directory. The leader then removes the old member id, adds a learner, and promotes it. The other voters need a quorum without ${name}.`}</p>
+            <p>
+              To use another name, <a href={`/ui/members/${old.id}/remove`}>{`remove ${name}`}</a> first.
+            </p>
+          </>
+        )}
+        <Waiting managed={view.managed!} />
+      </Live>
+    ),
+  };
+}
+
 export const replaceMember: Page = {
   ...route,
   live: true,
   async render(request) {
     const { services, query, path, call } = request;
+    if (isManaged(services.status.view(call)))
+      return automaticReplacement(services.status.view(call), path["id"]);
     const isListed = () => services.status.view(call).members.some(({ id }) => id === path["id"]);
     // The leader has confirmed the removal, but this member may not have applied it yet. A linearizable read waits
     // until it has.

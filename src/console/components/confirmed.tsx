@@ -1,0 +1,48 @@
+/** @jsxImportSource #console */
+/** The preview of a change: its effect, the form that confirms it, and the equivalent commands. */
+import type { Child, Html } from "../html";
+import type { PageRequest } from "../page";
+import { Button, LinkButton } from "./button";
+import { Form } from "./form";
+import { type Command, Commands } from "./values";
+
+export function Confirmed({
+  request,
+  action,
+  effect,
+  danger,
+  refused,
+  verb,
+  back,
+  commands,
+  children,
+}: {
+  readonly request: PageRequest;
+  readonly action: string;
+  readonly effect: Child;
+  readonly danger?: boolean;
+  /** Whether the leader would refuse the change. The button is still there, but it is not highlighted. */
+  readonly refused?: boolean;
+  readonly verb: string;
+  readonly back: string;
+  readonly commands: readonly Command[];
+  readonly children?: Child;
+}): Html {
+  return (
+    <div class="stack narrow-page">
+      {effect}
+      <Form request={request} action={action}>
+        {children}
+        <div class="actions">
+          <Button kind={refused === true ? "secondary" : danger === true ? "danger" : "primary"}>
+            {verb}
+          </Button>
+          <LinkButton kind="quiet" href={back}>
+            Cancel
+          </LinkButton>
+        </div>
+      </Form>
+      <Commands of={commands} />
+    </div>
+  );
+}

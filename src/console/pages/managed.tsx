@@ -1,0 +1,106 @@
+/** @jsxImportSource #console */
+/** The section about managed mode on the Members page: intended size, what is waiting, and the recent steps. */
+import { plural } from "../../base/format";
+import { type ManagedState, type Step, waitText } from "../../service/managed/state";
+import type { ClusterView } from "../../service/status/cluster-status";
+import { NoticeBox, Section } from "../components/boxes";
+import { LinkButton } from "../components/button";
+import { Live } from "../components/live";
+import { State } from "../components/state";
+import { type Column, Table } from "../components/table";
+import { Fact, Facts, Time } from "../components/values";
+import type { Html } from "../html";
+import { plainText } from "../words";
+
+const stepsShown = 20;
+
+/** Whether the leader adds, replaces and promotes members automatically. */
+export function isManaged({ managed }: Pick<ClusterView, "managed">): boolean {
+  return managed?.size !== undefined;
+}
+
+export function ManagedSection({
+  managed,
+  nowMs,
+}: {
+  readonly managed: ManagedState;
+  readonly nowMs: number;
+}): Html {
+  const { size, isPaused, steps } = managed;
+  const toggle = isPaused ? (
+    <LinkButton href="/ui/members/resume">Resume automatic steps</LinkButton>
+  ) : (
+    <LinkButton href="/ui/members/pause">Pause automatic steps</LinkButton>
+  );
+  return (
+    <Section
+      title="Managed mode"
+      id="managed"
+      actions={
+        <Live id="managed-toggle" class="actions" still>
+          {size !== undefined && toggle}
+        </Live>
+      }
+    >
+      <Live id="managed" as="div" class="stack" still>
+        {size !== undefined && <ManagedFacts managed={managed} size={size} />}
+        <Waiting managed={managed} />
+        <Table
+          caption="Recent automatic steps"
+          class="access-table log-lines"
+          columns={stepColumns(nowMs)}
+          rows={steps.slice(0, stepsShown)}
+          empty="No steps yet. The cluster becomes managed when all members run with --peers."
+        />
+      </Live>
+    </Section>
+  );
+}
+
+function ManagedFacts({ managed, size }: { readonly managed: ManagedState; readonly size: number }): Html {
+  const { voters, isPaused, members } = managed;
+  const changing = members.filter(({ state }) => state !== "voter");
+  return (
+    <Facts class="compact">
+      <Fact label="Intended size">{plural(size, "voter")}</Fact>
+      <Fact label="Current size">
+        {voters === size ? plural(voters, "voter") : <State tone="warn">{plural(voters, "voter")}</State>}
+      </Fact>
+      <Fact label="Automatic steps">{isPaused ? <State tone="warn">Paused</State> : "Active"}</Fact>
+      {changing.length > 0 && (
+        <Fact label="In progress">
+          {changing.map(({ name, state }) => `${plainText(name)} (${state})`).join(", ")}
+        </Fact>
+      )}
+    </Facts>
+  );
+}
+
+export function Waiting({ managed }: { readonly managed: ManagedState }): Html {
+  const waiting = managed.waiting.filter(({ reason, member }) => reason !== "paused" || member !== undefined);
+  if (waiting.length === 0) return <></>;
+  const isExpected = waiting.every(({ reason }) => ["removed", "catching-up", "busy"].includes(reason));
+  return (
+    <NoticeBox tone={isExpected ? "muted" : "warn"} title="Waiting">
+      {waiting.map((wait) => (
+        <p>
+          {plainText(waitText(wait))
+            .split("`")
+            .map((part, at) => (at % 2 === 0 ? part : <code>{part}</code>))}
+        </p>
+      ))}
+    </NoticeBox>
+  );
+}
+
+const stepColumns = (nowMs: number): readonly Column<Step>[] => [
+  { head: "Step", names: true, cell: ({ summary }) => plainText(summary) },
+  { head: "Reason", bare: true, cell: ({ reason }) => <span class="muted">{plainText(reason)}</span> },
+  {
+    head: "When",
+    bare: true,
+    numeric: true,
+    priority: 1,
+    cell: ({ atMs }) => <Time atMs={atMs} nowMs={nowMs} coarse />,
+  },
+];

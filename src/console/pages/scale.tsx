@@ -1,0 +1,249 @@
+/** @jsxImportSource #console */
+/** Pages that scale, pause and resume a managed cluster. Each first shows its effect. */
+import { plural } from "../../base/format";
+import { clusterSizeMax, type ManagedState, type ScalePlan } from "../../service/managed/state";
+import type { ClusterView } from "../../service/status/cluster-status";
+import { type Preview, quorumView } from "../../service/status/overview";
+import { Empty, NoticeBox, Section } from "../components/boxes";
+import { Button, LinkButton } from "../components/button";
+import { Confirmed } from "../components/confirmed";
+import { QueryForm } from "../components/form";
+import { QuorumChange } from "../components/quorum";
+import { TextField } from "../components/text-field";
+import { type Command, shellQuoted } from "../components/values";
+import type { Html } from "../html";
+import type { Action, Page, PageContent, PageRequest } from "../page";
+import { clientUrlOf, isFresh, nameOf, plainText } from "../words";
+import { isManaged, Waiting } from "./managed";
+
+const trail = [{ text: "Members", href: "/ui/members" }];
+const back = "/ui/members";
+const route = { section: "members", permission: "root" } as const;
+
+function notManaged(title: string): PageContent {
+  const body = (
+    <Empty title="This cluster is not in managed mode.">
+      <p>Start all members with --peers to have them scaled and repaired automatically.</p>
+      <LinkButton href="/ui/help/managed">Open the manual</LinkButton>
+    </Empty>
+  );
+  return { title, trail, body };
+}
+
+function keelsonCommand({ services, call, origin }: PageRequest, words: string): string {
+  return `keelson ${words} --endpoints ${shellQuoted(clientUrlOf(services.status.view(call), origin))}`;
+}
+
+function sizeOf(text: string): number | undefined {
+  const size = /^\d{1,2}$/.test(text.trim()) ? Number(text) : 0;
+  return size >= 1 && size <= clusterSizeMax ? size : undefined;
+}
+
+/** The quorum before and after. Members that are still to join are assumed to answer. */
+function quorumPreview(view: ClusterView, { size, removes, warnings }: ScalePlan): Preview {
+  const voters = view.members.filter(({ learner }) => !learner);
+  const staying = voters.filter(({ name, id }) => !removes.includes(name || id));
+  const joining = Array.from({ length: Math.max(0, size - staying.length) }, () => "new");
+  const quorumOf = (members: typeof voters, more: readonly string[]) =>
+    quorumView(
+      [...members.map(({ id }) => id), ...more],
+      [...members.filter(isFresh).map(({ id }) => id), ...more],
+    );
+  const [before, after] = [quorumOf(voters, []), quorumOf(staying, joining)];
+  const down = staying.filter((member) => !isFresh(member)).map(nameOf);
+  // `QuorumChange` has its own remark about growing to an even size.
+  const problems = after.voters.length > before.voters.length ? [] : [...warnings];
+  if (after.spare < 0) problems.unshift(`Scaling would wait until ${down.join(", ")} can be reached.`);
+  return { before, after, needed: [], problems };
+}
+
+function ScaleEffect({ view, plan }: { readonly view: ClusterView; readonly plan: ScalePlan }): Html {
+  const { removes, adds, isPaused } = plan;
+  const leaving = view.members.filter(({ name, id }) => removes.includes(name || id));
+  return (
+    <>
+      {removes.length > 0 && (
+        <p>
+          {`Removes ${plainText(removes.join(", "))}. Stop a member only after it has left the member list. `}
+          {leaving.some(({ id }) => id === view.leader) && "Leadership is transferred first. "}
+          {leaving.some(({ id }) => id === view.self) && "This page is served by a member that is removed."}
+        </p>
+      )}
+      {adds > 0 && (
+        <p>{`Start ${plural(adds, "more member")} with the same flags as the others. Each joins as a learner and is promoted automatically.`}</p>
+      )}
+      {removes.length === 0 && adds === 0 && <p>No member is added or removed.</p>}
+      {isPaused && (
+        <NoticeBox tone="warn" title="Automatic steps are paused">
+          <p>The new size takes effect when you resume them.</p>
+        </NoticeBox>
+      )}
+      <QuorumChange preview={quorumPreview(view, plan)} view={view} />
+      <p class="muted">
+        With Helm, change the replicas instead: the next upgrade sets the size to their number.
+      </p>
+    </>
+  );
+}
+
+/** `typed` is the size that the reader has entered, if any. */
+export async function scaleContent(
+  request: PageRequest,
+  typed: string | undefined,
+  confirmProblem?: string,
+): Promise<PageContent> {
+  const title = "Scale cluster";
+  const view = request.services.status.view(request.call);
+  if (!isManaged(view)) return notManaged(title);
+  const size = typed === undefined ? undefined : sizeOf(typed);
+  const isWrong = typed !== undefined && size === undefined;
+  const plan = size === undefined ? undefined : await request.services.managed.plan(size);
+  const commands: readonly Command[] = [
+    { tool: "keelson", text: keelsonCommand(request, `scale ${size}`) },
+    { tool: "curl", text: `curl -X PUT ${request.origin}/api/v1/managed/size --json '{"size":${size}}'` },
+  ];
+  return {
+    title,
+    trail,
+    status: isWrong || confirmProblem !== undefined ? 422 : 200,
+    body: (
+      <>
+        <div class="narrow-page">
+          <QueryForm action="/members/scale">
+            <TextField
+              label="Intended size"
+              name="size"
+              width={4}
+              required
+              value={typed ?? view.managed!.size}
+              problem={isWrong ? `Enter a whole number from 1 to ${clusterSizeMax}.` : undefined}
+              help={`Currently ${view.managed!.size}. In managed mode, members are added and removed by changing this number.`}
+            />
+            <Button kind={plan === undefined ? "primary" : "secondary"}>Show effect</Button>
+          </QueryForm>
+        </div>
+        {plan !== undefined && (
+          <Section title="Effect">
+            <Confirmed
+              request={request}
+              action="/members/scale"
+              verb={`Scale to ${plan.size}`}
+              danger={plan.removes.length > 0}
+              back={back}
+              commands={commands}
+              effect={<ScaleEffect view={view} plan={plan} />}
+            >
+              <input type="hidden" name="size" value={plan.size} />
+              {plan.removes.length > 0 && (
+                <TextField
+                  label={`Type ${plan.size} to confirm`}
+                  name="confirm"
+                  width={4}
+                  required
+                  problem={confirmProblem}
+                />
+              )}
+            </Confirmed>
+          </Section>
+        )}
+      </>
+    ),
+  };
+}
+
+const scalePage: Page = {
+  ...route,
+  path: "/members/scale",
+  render: (request) => scaleContent(request, request.query.text("size")),
+};
+
+const scaleAction: Action = {
+  ...route,
+  path: "/members/scale",
+  async run(request) {
+    const { form, services } = request;
+    const typed = form.text("size") ?? "";
+    const size = sizeOf(typed);
+    if (size === undefined) return { kind: "page", content: await scaleContent(request, typed) };
+    const { removes } = await services.managed.plan(size);
+    if (removes.length > 0 && form.text("confirm")?.trim() !== String(size)) {
+      const problem = `Type ${size} to confirm the removal. Nothing was changed.`;
+      return { kind: "page", content: await scaleContent(request, typed, problem) };
+    }
+    const command = keelsonCommand(request, `scale ${size}`);
+    await services.managed.scale(size);
+    return { kind: "done", to: back, command, notice: { tone: "ok", text: `Intended size set to ${size}` } };
+  },
+};
+
+const switches = {
+  pause: {
+    title: "Pause automatic steps",
+    done: "Automatic steps paused",
+    effect:
+      "No member is repaired, added, promoted or removed until you resume. Clients and elections are not affected.",
+  },
+  resume: {
+    title: "Resume automatic steps",
+    done: "Automatic steps resumed",
+    effect: "Repairs and scaling continue at once.",
+  },
+} as const;
+const verbs = ["pause", "resume"] as const;
+
+function ResumeEffect({ managed }: { readonly managed: ManagedState }): Html {
+  const leaving = managed.members.filter(({ state }) => state === "leaving").map(({ name }) => name);
+  return (
+    <>
+      {leaving.length > 0 && (
+        <NoticeBox
+          tone="warn"
+          title={`Scaling to ${managed.size} removes ${plainText(leaving.join(", "))}`}
+        />
+      )}
+      <Waiting managed={managed} />
+    </>
+  );
+}
+
+const switchPage = (verb: (typeof verbs)[number]): Page => ({
+  ...route,
+  path: `/members/${verb}`,
+  render(request) {
+    const { title, effect } = switches[verb];
+    const view = request.services.status.view(request.call);
+    if (!isManaged(view)) return notManaged(title);
+    const body = (
+      <Confirmed
+        request={request}
+        action={`/members/${verb}`}
+        verb={title}
+        back={back}
+        commands={[
+          { tool: "keelson", text: keelsonCommand(request, `managed ${verb}`) },
+          { tool: "curl", text: `curl -X POST ${request.origin}/api/v1/managed/${verb}` },
+        ]}
+        effect={
+          <>
+            <p>{effect}</p>
+            {verb === "resume" && <ResumeEffect managed={view.managed!} />}
+          </>
+        }
+      />
+    );
+    return { title, trail, body };
+  },
+});
+
+const switchAction = (verb: (typeof verbs)[number]): Action => ({
+  ...route,
+  path: `/members/${verb}`,
+  async run(request) {
+    await request.services.managed.setPaused(verb === "pause");
+    const command = keelsonCommand(request, `managed ${verb}`);
+    return { kind: "done", to: back, command, notice: { tone: "ok", text: switches[verb].done } };
+  },
+});
+
+export const scalePages: readonly Page[] = [scalePage, ...verbs.map(switchPage)];
+export const scaleActions: readonly Action[] = [scaleAction, ...verbs.map(switchAction)];
