@@ -8,7 +8,7 @@ export function timeText(atMs: number): string {
 export function listingJson(destination: string, { backups, spans, problems }: Listing) {
   return {
     destination,
-    backups: backups.map(({ name, series, cluster, takenAtMs, revision, bytes, sha256 }) => ({
+    backups: backups.map(({ name, series, cluster, takenAtMs, revision, bytes, sha256, ancestors }) => ({
       name,
       series,
       cluster,
@@ -16,6 +16,7 @@ export function listingJson(destination: string, { backups, spans, problems }: L
       revision: String(revision),
       bytes: String(bytes),
       sha256,
+      ...(ancestors !== undefined && { ancestors: ancestors.map((one) => one.series) }),
     })),
     spans: spans.map(({ series, fromMs, untilMs, fromRevision, untilRevision }) => ({
       series,

@@ -4,6 +4,7 @@ import type { LogIndex, Revision, Term } from "../base/ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
 import type { Rng } from "../base/rng";
 import type { Progress } from "../state/backup-records";
+import type { Lineage } from "../state/lineage";
 import type { HashSource } from "./state-hash";
 
 export interface SnapshotSource {
@@ -29,7 +30,10 @@ export interface Leader {
   readonly cluster: string;
   readonly origin: Origin;
   readonly rng: Rng;
-  readonly state: HashSource["state"] & { readonly appliedIndex: LogIndex };
+  readonly state: HashSource["state"] & {
+    readonly appliedIndex: LogIndex;
+    readonly lineage: Lineage | undefined;
+  };
   readonly log: {
     readonly firstIndex: LogIndex;
     read(low: LogIndex, high: LogIndex, bytesMax: number): Entry[];

@@ -4,6 +4,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import type { Rng } from "../base/rng";
+import { AncestorShape } from "../state/lineage";
 import { BackupError } from "./backup-error";
 import { StateHashShape } from "./state-hash";
 
@@ -33,6 +34,8 @@ const ManifestShape = Type.Object({
   sha256: Type.String({ pattern: "^[0-9a-f]{64}$" }),
   /** The hash of the live store. Absent before release 0.3.0, and if a compaction came first. */
   hashkv: Type.Optional(StateHashShape),
+  /** The series that this one was restored from or has replaced, nearest first. Absent before release 0.3.0. */
+  ancestors: Type.Optional(Type.Array(AncestorShape)),
 });
 export type Backup = Readonly<Static<typeof ManifestShape>>;
 

@@ -5,6 +5,7 @@ import type { ReportProgress } from "../ports";
 import type { BackupSchedule } from "./options";
 import { Archiver } from "./archiver";
 import { type Catalog, orphansOf } from "./catalog";
+import { withEnds } from "./chain";
 import { Checker, checkIntervalMs } from "./checker";
 import { clockErrorMs, dueAtMs, lossOf } from "./health";
 import type { Leader } from "./leader";
@@ -207,10 +208,12 @@ export class Runner {
     const progress: ReportProgress = (done, total) => void (this.running = { done, total });
     progress(0, 0);
     try {
-      const run = { series, ...(dueMs !== undefined && { dueAtMs: dueMs }) };
+      const ancestors = await withEnds(leader.progress()?.ancestors ?? [], this.catalog);
+      const lineage = ancestors.length > 0 && { ancestors };
+      const run = { series, ...lineage, ...(dueMs !== undefined && { dueAtMs: dueMs }) };
       return await uploadBackup(leader, this.catalog.store, run, progress, async (claim) => {
         const directories = withOrigin(leader.progress()?.directories, leader.origin);
-        await this.#series.update(series, { claims: withClaim(claims, claim), directories });
+        await this.#series.update(series, { claims: withClaim(claims, claim), directories, ...lineage });
         if (leader.progress()?.series !== series) throw refuse("recordChanged");
       });
     } finally {

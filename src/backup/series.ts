@@ -6,7 +6,8 @@ import { newSeries } from "./manifest";
 import { OwnSegments } from "./own-segments";
 import { claimsOf, whyNotOwn, withOrigin } from "./ownership";
 import { Queue } from "./queue";
-import type { Claims, Progress } from "../state/backup-records";
+import { type Claims, lineOf, type Progress } from "../state/backup-records";
+import { mergeAncestors } from "../state/lineage";
 import type { Segment } from "./segment";
 
 /** The files of the current series. All its backups were written by this cluster. */
@@ -102,10 +103,13 @@ export class Series {
       const before = leader.progress();
       if (before?.series !== previous) return;
       const series = newSeries(leader.rng);
+      const ancestors =
+        before === undefined ? leader.state.lineage?.ancestors : mergeAncestors(lineOf(before));
       await leader.save({
         series,
         beganAtMs: leader.wallMs(),
         beganAtIndex: leader.state.appliedIndex + 1,
+        ...(ancestors !== undefined && { ancestors }),
         directories: withOrigin(undefined, leader.origin),
         mountPoint: before?.mountPoint,
         notice: reason && `Series ${series} replaced series ${previous}, whose files are kept: ${reason}.`,

@@ -17,7 +17,7 @@ const chunkBytes = 512 * 1024;
 export async function uploadBackup(
   leader: Leader,
   store: Store,
-  run: Pick<Backup, "series" | "dueAtMs">,
+  run: Pick<Backup, "series" | "dueAtMs" | "ancestors">,
   progress: (done: number, total: number) => void,
   claim: (backup: Pick<Backup, "name" | "appliedIndex">) => Promise<void>,
 ): Promise<Backup> {

@@ -3,6 +3,7 @@ import { Type } from "@sinclair/typebox";
 import { jsonCodec, type JsonOf, optional } from "./database/codecs";
 import { declareRecords } from "./database/kinds";
 import type { RecordReader } from "./database/named-records";
+import { type Ancestor, AncestorShape } from "./lineage";
 
 export type Records = Pick<RecordReader, "get">;
 
@@ -57,6 +58,8 @@ const ProgressShape = Type.Object({
   beganAtIndex: optional(Type.Number()),
   /** Why this series has replaced another one. */
   notice: optional(Type.String()),
+  /** The series that this one was restored from or has replaced, nearest first. */
+  ancestors: optional(Type.Array(AncestorShape)),
   claims: optional(ClaimsShape),
   /** The `Origin.directory` of the members that have written to the series, by member id. */
   directories: optional(Type.Record(Type.String(), Type.String())),
@@ -98,6 +101,11 @@ export const backupProgressKind = declareRecords({
   rebase: "drop",
   export: "keep",
 });
+
+/** The ancestors of a series that follows this one. */
+export function lineOf({ series, ancestors = [] }: Progress): Ancestor[] {
+  return [{ series }, ...ancestors];
+}
 
 export function storedSchedule(records: Records): StoredSchedule | undefined {
   return records.get(backupScheduleKind, scheduleName)?.value;

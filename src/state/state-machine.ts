@@ -42,6 +42,7 @@ import { ResponseRecords } from "./txn/response-records";
 import type { Steps } from "./slices";
 import { oldestRevisionOf, type SlicedTxn, TxnRun } from "./txn/txn";
 import type { LeaseInfo, LeaseTable } from "./lease/lease-table";
+import type { Lineage } from "./lineage";
 import type { Pin } from "./mvcc/pins";
 import type { History } from "./mvcc/history";
 
@@ -568,6 +569,10 @@ export class StateMachine {
     if (this.isMigrating || bumps.exists() || namedRecords.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
+  }
+  /** Undefined unless the cluster was restored from one that had backups. */
+  get lineage(): Lineage | undefined {
+    return this.#now.lineage.get();
   }
   /** The cluster version that members agreed on; undefined until it was decided. */
   get clusterVersion(): string | undefined {

@@ -9,6 +9,7 @@ import { Catalog } from "./database/kinds";
 import { recordRowKind, recordVersionKind } from "./database/named-records";
 import { clockJumpsKind } from "./history/clock-jumps";
 import { writerBlockKind } from "./history/writers";
+import { lineageKind } from "./lineage";
 import { managedKind } from "./managed-record";
 import { migrationPartKind, migrationProgressKind, migrationSourceKind } from "./migration";
 import { bumpsKind } from "./mvcc/bumps";
@@ -25,6 +26,7 @@ export const storedKinds = new Catalog([
   clockJumpsKind,
   clusterVersionKind,
   featureLevelKind,
+  lineageKind,
   managedKind,
   migrationPartKind,
   migrationProgressKind,

@@ -189,6 +189,11 @@ async function listBackups(
       ({ series, from, until, fromRevision, untilRevision }) =>
         `series ${series}: any moment from ${from} to ${until}, revisions ${fromRevision} to ${untilRevision}`,
     ),
+    ...new Set(
+      listing.backups.flatMap(({ series, ancestors: [parent] = [] }) =>
+        parent === undefined ? [] : [`series ${series}: started from series ${parent}`],
+      ),
+    ),
   ];
   printLines(lines);
 }

@@ -60,6 +60,11 @@ const ListShape = named("BackupList", {
       revision: Decimal,
       bytes: Decimal,
       sha256: Type.String(),
+      ancestors: Type.Optional(
+        Type.Array(Type.String(), {
+          description: "The series that this one was restored from or has replaced, nearest first.",
+        }),
+      ),
     }),
   ),
   spans: Type.Array(

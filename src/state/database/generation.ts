@@ -15,6 +15,7 @@ import { Sweep } from "../mvcc/sweep";
 import { Journal } from "./position";
 import { NamedRecords } from "./named-records";
 import { SettingsTable, type StoredValue } from "./settings-table";
+import { type Lineage, lineageKind } from "../lineage";
 import { Migration } from "../migration";
 import { bumpsKind } from "../mvcc/bumps";
 import { storedKinds } from "../stored-kinds";
@@ -36,6 +37,7 @@ export class Generation {
   readonly namedRecords: NamedRecords;
   readonly migration: Migration;
   readonly bumps: StoredValue<readonly Revision[]>;
+  readonly lineage: StoredValue<Lineage>;
   readonly kept: StoredResults;
   readonly times: TimeMarks;
   readonly store: MvccStore;
@@ -56,6 +58,7 @@ export class Generation {
     this.namedRecords = new NamedRecords(settings, storedKinds);
     this.migration = new Migration(settings);
     this.bumps = settings.value(bumpsKind);
+    this.lineage = settings.value(lineageKind);
     this.kept = new StoredResults(this.journal);
     this.times = new TimeMarks(this.journal);
     this.store = new MvccStore(this.journal, this.leases);

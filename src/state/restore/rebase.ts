@@ -2,8 +2,10 @@
 import type { Database } from "bun:sqlite";
 import type { ConfigurationChange } from "../../consensus/types";
 import type { LogIndex, Revision, Term } from "../../base/ids";
+import { backupProgressKind, lineOf } from "../backup-records";
 import { Generation } from "../database/generation";
 import { rowsOfKinds } from "../database/kinds";
+import { type Lineage, mergeAncestors } from "../lineage";
 import { storedKinds } from "../stored-kinds";
 import { removeRows } from "./rows";
 
@@ -22,6 +24,8 @@ interface RebaseOptions {
    * instead of missing events.
    */
   readonly markCompacted: boolean;
+  /** What the caller knows about the snapshot's origin, in addition to the series that the snapshot names. */
+  readonly lineage?: Lineage | undefined;
 }
 
 /**
@@ -39,6 +43,7 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   removeRows(journal, "settings", rowsOfKinds(dropped.filter((kind) => kind.layout !== "record")));
   state.loadMetadata();
   for (const founder of options.founders) state.cluster.change(founder);
+  recordLineage(state, options.lineage);
   // Removing a named record also raises the version counter of records.
   for (const kind of dropped) if (kind.layout === "record") state.namedRecords.removeAll(kind);
   position.revision += options.bumpRevision;
@@ -49,4 +54,17 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   journal.committedIndex = 0;
   journal.commit();
   return position.revision;
+}
+
+/** The backup series of the old cluster become the ancestors of those that the new cluster starts. */
+function recordLineage({ namedRecords, lineage }: Generation, given: Lineage | undefined): void {
+  const ancestors = mergeAncestors([
+    ...(given?.ancestors ?? []),
+    ...namedRecords
+      .list(backupProgressKind)
+      .sort((a, b) => b.version - a.version)
+      .flatMap(({ value }) => lineOf(value)),
+    ...(lineage.get()?.ancestors ?? []),
+  ]);
+  if (ancestors.length > 0) lineage.set({ ...given, ancestors });
 }

@@ -1,0 +1,94 @@
+/** Chooses the newest of the series at a destination, by the ancestors that their manifests name and without clocks. */
+import type { LogIndex, Revision } from "../base/ids";
+import { type Ancestor, mergeAncestors } from "../state/lineage";
+import { BackupError } from "./backup-error";
+import type { Catalog, Contents } from "./catalog";
+import { type Backup, parseFileName } from "./manifest";
+
+const listedSeriesMax = 8;
+
+/** What the files of a series say about it. All numbers are 0 if none of its manifests can be read. */
+export interface SeriesEnd {
+  readonly series: string;
+  readonly ancestors: readonly Ancestor[];
+  /** The end of its newest file, whether or not that can be restored. */
+  readonly index: LogIndex;
+  readonly revision: Revision;
+  readonly atMs: number;
+}
+
+/** `orphans` are the readable manifests whose snapshot is missing. */
+export function seriesEnds(contents: Contents, orphans: readonly Backup[] = []): SeriesEnd[] {
+  const backups = Map.groupBy([...contents.backups, ...orphans], ({ series }) => series);
+  const segments = Map.groupBy(contents.segments, ({ series }) => series);
+  // A series that cannot be read may be the newest, so it must not be overlooked.
+  const unreadable = [...contents.problems, ...(contents.orphans ?? [])].flatMap(
+    (text) => parseFileName(/[\w-]+\.json\b/.exec(text)?.[0] ?? "")?.series ?? [],
+  );
+  return [...new Set([...backups.keys(), ...unreadable])].sort().map((series) => {
+    const own = backups.get(series) ?? [];
+    const end = { index: 0, revision: 0, atMs: 0 };
+    const extend = (index: LogIndex, revision: Revision, atMs: number): void => {
+      end.revision = Math.max(end.revision, revision);
+      if (index > end.index || (index === end.index && atMs > end.atMs)) Object.assign(end, { index, atMs });
+    };
+    for (const one of own) extend(one.appliedIndex, one.revision, one.takenAtMs);
+    for (const one of segments.get(series) ?? []) extend(one.lastIndex, one.revision, one.untilMs);
+    return { series, ancestors: mergeAncestors(own.flatMap(({ ancestors = [] }) => ancestors)), ...end };
+  });
+}
+
+/** Fills in where each ancestor ends now, unless that is known. An ancestor without backups here ends at 0. */
+export async function withEnds(ancestors: readonly Ancestor[], catalog: Catalog): Promise<Ancestor[]> {
+  if (ancestors.every(({ endIndex }) => endIndex !== undefined)) return [...ancestors];
+  const ends = seriesEnds(await catalog.contents());
+  return ancestors.map(({ series, endIndex }) => ({
+    series,
+    endIndex: endIndex ?? ends.find((end) => end.series === series)?.index ?? 0,
+  }));
+}
+
+/** A series that was written to after its descendant had started is a branch of its own, and is not superseded. */
+function supersedes({ ancestors }: SeriesEnd, older: SeriesEnd): boolean {
+  return ancestors.some(({ series, endIndex = 0 }) => series === older.series && older.index <= endIndex);
+}
+
+/** `first`, and all series that supersede it, directly or through others. */
+export function chainFrom(first: SeriesEnd, all: readonly SeriesEnd[]): SeriesEnd[] {
+  const chain = new Set([first]);
+  for (const older of chain) for (const one of all) if (supersedes(one, older)) chain.add(one);
+  return [...chain];
+}
+
+/** The only series that no other supersedes. With `named`, only the chain from that series counts. */
+export function newestSeries(destination: string, all: readonly SeriesEnd[], named?: string): SeriesEnd {
+  const candidates = named === undefined ? all : chainFrom(findSeries(destination, all, named), all);
+  const heads = candidates.filter((one) => !candidates.some((other) => supersedes(other, one)));
+  if (heads.length === 1) return heads[0]!;
+  throw new BackupError(
+    "invalid",
+    `${destination} holds several series, and none continues all the others: ` +
+      `${listOf(heads.length > 0 ? heads : candidates)}; choose one with --restore-series`,
+  );
+}
+
+export function findSeries(destination: string, all: readonly SeriesEnd[], series: string): SeriesEnd {
+  const found = all.find((one) => one.series === series);
+  if (found !== undefined) return found;
+  throw new BackupError(
+    "missing",
+    `${destination} holds no backups of series ${series}, only of ${listOf(all)}; choose one with --restore-series`,
+  );
+}
+
+function listOf(ends: readonly SeriesEnd[]): string {
+  const texts = ends
+    .toSorted((a, b) => b.atMs - a.atMs)
+    .map(({ series, ancestors: [parent], revision, atMs }) => {
+      if (revision === 0) return `${series} (its manifests cannot be read)`;
+      const origin = parent === undefined ? "" : `, started from ${parent.series}`;
+      return `${series} (revision ${revision} at ${new Date(atMs).toISOString()}${origin})`;
+    });
+  const more = texts.splice(listedSeriesMax).length;
+  return texts.join(", ") + (more > 0 ? ` and ${more} more (see keelson snapshot list)` : "");
+}

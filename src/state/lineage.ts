@@ -1,0 +1,58 @@
+/** The backup series that a cluster descends from. `backup/chain.ts` orders series by it. */
+import { Type } from "@sinclair/typebox";
+import { jsonCodec, type JsonOf, optional } from "./database/codecs";
+import { declareValue } from "./database/kinds";
+
+/** Older ancestors are forgotten. They are still found through the manifests of the newer ones. */
+const ancestorsMax = 64;
+
+export const AncestorShape = Type.Object({
+  series: Type.String(),
+  /**
+   * The log index at which that series ended when its successor started. Absent until the successor has listed the
+   * destination.
+   */
+  endIndex: optional(Type.Integer({ minimum: 0 })),
+});
+export type Ancestor = JsonOf<typeof AncestorShape>;
+
+export const RestoredShape = Type.Object({
+  source: Type.String(),
+  series: Type.String(),
+  backup: Type.String(),
+  /** The revision and the time of the restored point. */
+  revision: Type.Integer(),
+  time: Type.String(),
+  /** The revision at which the new cluster started. */
+  newRevision: Type.Integer(),
+});
+
+const LineageShape = Type.Object({
+  /** Nearest first. Each destination has its own series, so a cluster can have several parents. */
+  ancestors: Type.Array(AncestorShape),
+  /** Present if the cluster was created by `--restore-from`. */
+  restored: optional(RestoredShape),
+});
+export type Lineage = JsonOf<typeof LineageShape>;
+
+/** Not a named record: writing one raises a counter, which would differ on a member restored by an older release. */
+export const lineageKind = declareValue({
+  name: "lineage",
+  codec: jsonCodec(LineageShape),
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
+
+/** Lists each series once, at its first position, with the highest known end. */
+export function mergeAncestors(ancestors: readonly Ancestor[]): Ancestor[] {
+  return [...Map.groupBy(ancestors, ({ series }) => series)].slice(0, ancestorsMax).map(([series, same]) => {
+    const ends = same.flatMap(({ endIndex }) => endIndex ?? []);
+    return ends.length === 0 ? { series } : { series, endIndex: Math.max(...ends) };
+  });
+}
+
+export function restoredText(restored: JsonOf<typeof RestoredShape>): string {
+  const { source, series, revision, time, newRevision } = restored;
+  return `restored revision ${revision} of ${time} from ${source} (series ${series}); the new revision is ${newRevision}`;
+}
