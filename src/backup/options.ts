@@ -12,3 +12,11 @@ export interface S3Settings {
   /** Whether credentials come from the EC2 instance metadata service. Default false. */
   readonly instanceRole?: boolean | undefined;
 }
+
+/** `--restore-from`, and the flags that narrow it. At most one of `backup` and `revision` is set. */
+export interface RestoreSource {
+  readonly destination: string;
+  readonly series?: string | undefined;
+  readonly backup?: string | undefined;
+  readonly revision?: number | undefined;
+}

@@ -119,6 +119,13 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   );
 }
 
+/** Plans a restore that ends with the log entry `untilIndex`, or earlier if `all` has a gap. */
+export function planUntilIndex(backup: Backup, all: readonly Segment[], untilIndex: LogIndex): RestorePlan {
+  const chain = segmentsAfter(backup, all);
+  const last = chain.findIndex(({ lastIndex }) => lastIndex >= untilIndex);
+  return { backup, segments: last < 0 ? chain : chain.slice(0, last + 1), point: {}, untilIndex };
+}
+
 /** The newest revision and time that the plan's backup and log segments cover. */
 export function endOf({ backup, segments }: RestorePlan): { revision: Revision; time: string } {
   return {

@@ -26,7 +26,7 @@ import type { Store } from "./stores/store";
 export type CommandInit = Omit<MessageInitShape<typeof CommandSchema>, "$typeName" | "$unknown">;
 
 export class TestCluster {
-  readonly state = StateMachine.open(openStateDatabase(":memory:"));
+  readonly state: StateMachine;
   readonly entries: Entry[] = [];
   readonly log = {
     firstIndex: 1,
@@ -61,7 +61,13 @@ export class TestCluster {
     },
   };
 
-  constructor(readonly files = new Map<string, Buffer>()) {}
+  /** The applied index of `database` must be 0. */
+  constructor(
+    readonly files = new Map<string, Buffer>(),
+    database = openStateDatabase(":memory:"),
+  ) {
+    this.state = StateMachine.open(database);
+  }
 
   /** A cluster with the same log and the same destination, as after a copy of the whole disk. */
   clone(): TestCluster {

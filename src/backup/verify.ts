@@ -70,7 +70,10 @@ export function failedVerification(destination: string, error: unknown): Verific
   return { destination, sound: false, problem: error.message };
 }
 
-async function newestHashIn(store: Store, { backup, segments }: RestorePlan): Promise<StateHash | undefined> {
+export async function newestHashIn(
+  store: Store,
+  { backup, segments }: RestorePlan,
+): Promise<StateHash | undefined> {
   for (const segment of segments.slice(-searchedSegmentsMax).toReversed()) {
     // The replay reports a missing file, together with the newest point before it.
     const file = await readWhole(store, pathOf(segment), segmentBytesMax).catch((error: unknown) => {
@@ -82,7 +85,8 @@ async function newestHashIn(store: Store, { backup, segments }: RestorePlan): Pr
   return backup.hashkv;
 }
 
-async function trialRestore(
+/** Restores to a database at `path`. Throws if it does not have the `recorded` hash at that hash's revision. */
+export async function trialRestore(
   store: Store,
   plan: RestorePlan,
   recorded: StateHash | undefined,

@@ -7,6 +7,7 @@ import { parseEndpoint } from "../backup/stores/s3-address";
 import type { ServerOptions } from "./server-options";
 import type { BackupSchedule } from "../backup/options";
 import { type FlagName, flagOf, type FlagValues } from "./flags";
+import { readRestoreSettings } from "./restore-settings";
 
 type Refuse = (name: FlagName, problem: string) => never;
 
@@ -24,7 +25,7 @@ export function readBackupSettings(
   environment: Readonly<Record<string, string | undefined>>,
   refuse: Refuse,
   warnings: string[],
-): Pick<ServerOptions, "backupSchedule" | "s3"> {
+): Pick<ServerOptions, "backupSchedule" | "s3"> & ReturnType<typeof readRestoreSettings> {
   const s3 = {
     endpoint: values["s3-endpoint"] || undefined,
     region: values["s3-region"] || undefined,
@@ -44,8 +45,17 @@ export function readBackupSettings(
   ) {
     const problem = problemOf(() => checkS3Access(s3, environment));
     if (problem !== undefined) warnings.push(`backups to S3 will fail: ${problem}`);
+  } else if (isUrl(values["restore-from"])) {
+    const problem = problemOf(() => checkS3Access(s3, environment));
+    if (problem !== undefined) warnings.push(`a restore from S3 will fail: ${problem}`);
   }
-  return { backupSchedule, s3 };
+  const restore = readRestoreSettings(values, refuse);
+  const written = typeof backupSchedule === "object" ? backupSchedule.to : undefined;
+  if (restore.restoreFrom !== undefined && written?.includes(restore.restoreFrom.destination) === false)
+    warnings.push(
+      "--restore-from is not one of --backup-to, so a later restore will not find this cluster's backups",
+    );
+  return { backupSchedule, s3, ...restore };
 }
 
 function problemOf(check: () => unknown): string | undefined {

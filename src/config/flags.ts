@@ -704,6 +704,28 @@ const flags = {
     "auto",
     "age of the newest good backup that raises the alarm; auto is two runs",
   ),
+  "restore-from": backups(
+    text,
+    "",
+    "folder or s3://bucket/prefix whose newest backup and log are restored if all members are empty",
+  ),
+  "restore-series": backups(
+    text,
+    "",
+    "with --restore-from: use this series, or the newest one that continues it",
+  ),
+  "restore-backup": backups(text, "", "with --restore-from: restore this backup, without the log after it"),
+  "restore-to-revision": backups(text, "", "with --restore-from: restore the store at this revision"),
+  "restore-from-file": backups(
+    text,
+    "",
+    "with --peers: file with the value of --restore-from, or empty; read again while the member waits",
+  ),
+  "prevent-empty-start": backups(
+    list,
+    "",
+    "with --peers: form no empty cluster while one of these folders or s3://bucket/prefix holds backups",
+  ),
   "s3-endpoint": backups(text, "", "URL of the S3 server; unless given, AWS_ENDPOINT_URL or Amazon's"),
   "s3-region": backups(text, "", "region of the buckets; unless given, AWS_REGION or us-east-1"),
   "s3-credentials-file": backups(

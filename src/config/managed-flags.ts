@@ -10,7 +10,13 @@ import { defaultPeerPort, type PeerItem } from "./peer-sources";
 import { type Endpoint, isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";
 import { BadUsage, parseSetting, type Settings } from "./settings";
 
-const needPeers = ["cluster-size", "cluster-secret-file", "force-new-cluster-on"] as const;
+const needPeers = [
+  "cluster-size",
+  "cluster-secret-file",
+  "force-new-cluster-on",
+  "restore-from-file",
+  "prevent-empty-start",
+] as const;
 const firstStartFlags = ["initial-cluster", "initial-cluster-state", "join", "discovery-srv"] as const;
 
 /** Typed access to settings that have not been combined yet. */

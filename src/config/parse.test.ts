@@ -78,6 +78,9 @@ test("without anything said, a member serves etcd's ports with etcd's defaults f
     quotaBytes: 2 * 1024 ** 3,
     quotaCompactionKeepMs: 3_600_000,
     backupSchedule: undefined,
+    restoreFrom: undefined,
+    restoreFromFile: undefined,
+    preventEmptyStart: [],
     s3: {
       endpoint: undefined,
       region: undefined,

@@ -3,7 +3,7 @@
  * named after etcd's flags, without abbreviations and with the unit last, as in `heartbeatIntervalMs`.
  */
 import { join } from "node:path";
-import type { BackupSchedule, S3Settings } from "../backup/options";
+import type { BackupSchedule, RestoreSource, S3Settings } from "../backup/options";
 import { isLoopbackHost, isUnspecifiedHost } from "../base/loopback";
 
 /** An address where a listener binds, or that a member advertises, already parsed. */
@@ -146,6 +146,11 @@ export interface JwtFiles {
 export interface ServerOptions {
   /** Undefined if no flag sets a backup schedule. The cluster then keeps its stored schedule. */
   readonly backupSchedule: BackupSchedule | "off" | undefined;
+  /** Has no effect on a member with data. */
+  readonly restoreFrom: RestoreSource | undefined;
+  readonly restoreFromFile: string | undefined;
+  /** The destinations whose backups keep an empty cluster from forming. */
+  readonly preventEmptyStart: readonly string[];
   readonly s3: S3Settings;
   /** When the database nears its quota, history older than this is compacted. Undefined turns that off. */
   readonly quotaCompactionKeepMs: number | undefined;

@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import type { ServerOptions } from "../config/server-options";
 import { type Logger } from "../base/log";
 import { removedMemberError } from "../member/data-directory";
+import type { Founding } from "../member/membership/bootstrap";
 import { readJoinPlan, writeJoinPlan } from "../member/membership/join-plan";
 import { replayed } from "../member/membership/publication";
 import { Member } from "../member/member";
@@ -25,6 +26,8 @@ import { openClientApis, openMetricsPort, type Server } from "./client-apis";
 import { bootstrapIo, dialableUrls, openPeers } from "./peer-port";
 import { bindServerPorts, type ServerPorts } from "./ports";
 import { latencyHistogram } from "./request-meter";
+import { openRestoreIo } from "./restore-from/open";
+import { restoreSingleMember } from "./restore-from/single-member";
 import { type ServerEnds, startMember } from "./start-member";
 import { announceLargeDatabase, watchReplay } from "./start-progress";
 import { openTls, type ServerTls } from "./tls";
@@ -99,7 +102,11 @@ async function startLocked(options: ServerOptions, host: ServerHost, ends: Serve
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls);
   const progressed = () => ends.progressed?.();
-  const io = { ...bootstrapIo(options, log, disk), progressed };
+  const { restore: restorer } = await openRestoreIo(options, log, progressed);
+  const restore =
+    restorer &&
+    ((founding: Founding) => restoreSingleMember(restorer, founding, { clock: systemClock, log }));
+  const io = { ...bootstrapIo(options, log, disk), progressed, restore };
   let wasReady = false;
   const removed = () => {
     if (wasReady || opened.member === undefined || ends.removedEarlier === undefined) return ends.removed();

@@ -3,9 +3,10 @@
  * (--initial-cluster-state=existing), or add itself (--join). The flags are checked against the other running members
  * first, so that a mistake is found before anything is written.
  */
+import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { type ClusterId, hexId } from "../base/ids";
-import { foundCluster, type InitialMember } from "../member/membership/bootstrap";
+import { foundCluster, type Founding, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
 import type { Disk } from "../ports";
@@ -43,6 +44,8 @@ export interface BootstrapIo extends JoinIo {
   readonly progressed?: () => void;
   /** Finds the initial cluster through DNS when --discovery-srv is set. */
   readonly findInitialCluster?: (() => Promise<readonly InitialMember[]>) | undefined;
+  /** Present with --restore-from. Creates the member's data from a backup. */
+  readonly restore?: ((founding: Founding) => Promise<void>) | undefined;
   /** Looks up the IP addresses of a host. Rejects when it has none. */
   addresses(host: string): Promise<readonly string[]>;
 }
@@ -89,6 +92,8 @@ export async function chooseBootstrap(
   refuseOtherData({ dataDirectory, walDirectory, etcdDefaultDirectory }, io.disk);
   if (before === undefined && options.bootstrapProblem !== undefined)
     throw new BootstrapError(options.bootstrapProblem);
+  if (before === undefined && io.restore !== undefined)
+    return void (await io.restore(foundAlone(options, io)));
   if (before !== undefined) {
     if (joinEndpoints.length === 0 || (await stillWanted(before, options, io))) {
       io.report("goes on with a join that was cut short", { memberId: hexId(before.memberId) });
@@ -118,6 +123,20 @@ export async function chooseBootstrap(
   if (options.initialClusterState === "existing") return joinAsAdded(placed, io);
   await awaitFounders(placed, io);
   return undefined;
+}
+
+/** Without managed mode, several members could not agree on one restore point. */
+function foundAlone(options: BootstrapOptions, io: BootstrapIo): Founding {
+  const { name, initialCluster, initialClusterState, joinEndpoints } = options;
+  const joins = joinEndpoints.length > 0 || initialClusterState === "existing";
+  if (joins || initialCluster.length > 1 || io.findInitialCluster !== undefined) {
+    throw new BootstrapError(
+      "--restore-from without --peers restores a single member, but the flags name others; use --peers to restore " +
+        "several members, or remove --restore-from to join a running cluster",
+    );
+  }
+  // Surviving members of the old cluster must not take this one for their own.
+  return foundCluster(name, initialCluster, randomUUID());
 }
 
 /**

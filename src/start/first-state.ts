@@ -17,6 +17,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { decodeConfigurationChange } from "../consensus/configuration-change";
+import type { Lineage } from "../state/lineage";
 import { rebaseState } from "../state/restore/rebase";
 import { StateMachine } from "../state/state-machine";
 import { systemDisk } from "../storage/disk";
@@ -33,7 +34,7 @@ import { databasePathOf, unfinishedName } from "../member/snapshots/generations"
  * The highest revision that a restored cluster may start at. JavaScript integers are exact only up to 2^53, so this
  * limit leaves the revision room to grow.
  */
-const revisionMax = 2 ** 52;
+export const revisionMax = 2 ** 52;
 /**
  * The name of a file in the temporary folder of `createMember`. The file contains the path of the new Raft log, so that
  * the log can be found and removed after an interruption.
@@ -53,6 +54,7 @@ export interface FirstState {
   readonly sha256: string;
   readonly bumpRevision: number;
   readonly markCompacted: boolean;
+  readonly lineage?: Lineage | undefined;
 }
 
 /**
@@ -110,7 +112,8 @@ export function hasUnfinishedLog(places: MemberPlaces): boolean {
   );
 }
 
-function removeUnfinished(places: MemberPlaces): void {
+/** Removes what an interrupted {@link createMember} has left. The data of a member is never touched. */
+export function removeUnfinished(places: MemberPlaces): void {
   if (hasUnfinishedLog(places)) {
     const directory = logDirectoryOf(places);
     for (const name of systemDisk().list(directory))
@@ -134,12 +137,12 @@ export function saysFull(error: unknown): boolean {
 /** Makes the database at `path` the first state of the new cluster. */
 export function rebase(
   path: string,
-  { founding: { first }, bumpRevision, markCompacted }: FirstState,
+  { founding: { first }, bumpRevision, markCompacted, lineage }: FirstState,
 ): Contents {
   using database = openStateDatabase(path);
   const { index, term } = first.entries.at(-1)!;
   const founders = first.entries.map(({ data }) => decodeConfigurationChange(data));
-  if (rebaseState(database, { founders, index, term, bumpRevision, markCompacted }) > revisionMax) {
+  if (rebaseState(database, { founders, index, term, bumpRevision, markCompacted, lineage }) > revisionMax) {
     throw new BadSnapshot(`--bump-revision: the revision would be above ${revisionMax}`);
   }
   // Checks all rows and checksums, as a starting member does.

@@ -8,6 +8,7 @@ import { plural } from "../../base/format";
 import { type ClusterId, hexId, type LogIndex, type MemberId, type Term } from "../../base/ids";
 import { etcdClusterVersion } from "../../base/version";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import { restoredText } from "../../state/lineage";
 import { recordLimits } from "../../state/database/named-records";
 import { managedKind, managedName, type ManagedRecord } from "../../state/managed-record";
 import type { ApplyResult } from "../../state/results";
@@ -193,12 +194,15 @@ export class Controller {
       await this.#propose({ case: "clusterVersion", value });
     }
     const size = formed?.size ?? Math.max(flag, state.configuration().voters.length);
+    const restored = state.lineage?.restored;
     const step: NewStep =
       formed === undefined
         ? { kind: "adopted", reason: `all members run in managed mode; the intended size is ${size}` }
         : {
             kind: formed.isRestored ? "restored" : "formed",
-            reason: `the expected ${plural(size, "member")} answered, and no volume held data`,
+            reason:
+              `the expected ${plural(size, "member")} answered, and no volume held data` +
+              (formed.isRestored && restored !== undefined ? `; ${restoredText(restored)}` : ""),
           };
     const lists = { joins: [], departed: [], repairs: [], steps: [] };
     await this.#write({ record: { size, isPaused: false, isShrinking: false, ...lists }, step });

@@ -21,6 +21,7 @@ import { peerAuthenticationProblem } from "../../transport/peer/peer-authenticat
 import { SecretGate } from "../../transport/peer/secret-gate";
 import type { Server } from "../client-apis";
 import { bootstrapIo, openPeers } from "../peer-port";
+import { openRestoreIo, type RestoreIo } from "../restore-from/open";
 import { prepareDirectory, serveMember, type ServerHost, withHost } from "../server";
 import { type ServerEnds, startMember } from "../start-member";
 import { discoveryOf, nodeIoOf, nodeOptionsOf } from "./node-io";
@@ -55,7 +56,8 @@ export function runManagedServer(
     const waitingApis = new WaitingApis(host.ports);
     waitingApis.open();
     await handleEtcdData(options, host, events);
-    await new ManagedServer(options, managed, host, events, waitingApis).run();
+    const restoreIo = await openRestoreIo(options, host.log, () => events.progressed?.());
+    await new ManagedServer(options, managed, host, events, waitingApis, restoreIo).run();
   });
 }
 
@@ -89,6 +91,7 @@ class ManagedServer {
     private readonly host: ServerHost,
     private readonly events: ManagedEvents,
     private readonly waitingApis: WaitingApis,
+    restoreIo: RestoreIo,
   ) {
     const discovery = discoveryOf(options, managed);
     this.#discovery = discovery;
@@ -102,6 +105,10 @@ class ManagedServer {
     }
     this.#node = new ManagedNode(nodeOptionsOf(options, managed, discovery), {
       ...nodeIoOf(options, { host, discovery, gate: this.#gate, hasData }),
+      get restore() {
+        return restoreIo.restore;
+      },
+      checkEmptyStart: restoreIo.checkEmptyStart,
       waiting(waiting) {
         waitingApis.waiting = waiting;
         if (waiting !== undefined) events.waiting(waiting.message);

@@ -18,7 +18,7 @@ export type Setting = Readonly<Static<typeof SettingsShape>[number]>;
 
 /** A member's identity, addresses, directories, logs and priority, and the flags of its first start. */
 const personal =
-  /^(?:(?:name|data-dir|wal-dir|cacert|cert|key|insecure-skip-tls-verify|audit-log|enable-log-rotation|config-file|leader-priority)$|listen-|advertise-|initial-|join|log-|discovery|force-new)/;
+  /^(?:(?:name|data-dir|wal-dir|cacert|cert|key|insecure-skip-tls-verify|audit-log|enable-log-rotation|config-file|leader-priority)$|listen-|advertise-|initial-|join|log-|discovery|force-new|restore-)/;
 
 /** Whether a setting is a file of credentials. Its path may differ between members, but all should have one or none. */
 export function isCredentialFile(name: string): boolean {

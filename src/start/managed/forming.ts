@@ -2,7 +2,7 @@
 import { messageOf } from "../../base/errors";
 import { plural } from "../../base/format";
 import type { Waiting, WaitReason } from "../../member/managed/protocol";
-import type { NodeIo, NodeOptions } from "./io";
+import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { type Formation, type Founder, type Hello, isSameFormation } from "./messages";
 import { incompleteness, type Survey } from "./survey";
 import { type Volume, volumeFileName } from "./volume";
@@ -23,15 +23,24 @@ export class Forming {
   readonly #io: NodeIo;
   readonly #volume: Volume;
   readonly #incarnation: string;
+  readonly #restoreProgress: RestoreProgress;
   #clusterExistsUntilMs = Number.NEGATIVE_INFINITY;
   /** The founders that discovery has given without interruption, and the restore point that was chosen for them. */
-  #candidate: { readonly founders: Founder[]; readonly sinceMs: number; point?: string } | undefined;
+  #candidate:
+    { readonly founders: Founder[]; readonly sinceMs: number; restore?: Formation["restore"] } | undefined;
 
-  constructor(options: NodeOptions, io: NodeIo, volume: Volume, incarnation: string) {
+  constructor(
+    options: NodeOptions,
+    io: NodeIo,
+    volume: Volume,
+    incarnation: string,
+    restoreProgress: RestoreProgress,
+  ) {
     this.#options = options;
     this.#io = io;
     this.#volume = volume;
     this.#incarnation = incarnation;
+    this.#restoreProgress = restoreProgress;
   }
 
   /** The advertised URLs of the other founders that this volume has promised. Each survey must ask them. */
@@ -102,7 +111,7 @@ export class Forming {
   async #wanted(survey: Survey): Promise<Formation | Waiting> {
     const { clock, restore } = this.#io;
     const peers = peersOf(survey);
-    const obstacle = this.#obstacle(survey, peers);
+    const obstacle = this.#obstacle(survey, peers, restore?.source);
     if (obstacle !== undefined) {
       this.#candidate = undefined;
       return obstacle;
@@ -114,7 +123,10 @@ export class Forming {
     const candidate = this.#candidate!;
     if (clock.monotonicMs() - candidate.sinceMs < this.#options.settleMs)
       return wait("forming", "all expected members are empty; waiting for the DNS answers to settle");
-    if (restore === undefined) return { founders };
+    if (restore === undefined) {
+      const refusal = await this.#io.checkEmptyStart?.();
+      return refusal === undefined ? { founders } : wait("restore", refusal);
+    }
     const { source } = restore;
     const first = peers[0]!;
     const proposed = first.promise?.formation;
@@ -123,17 +135,17 @@ export class Forming {
     if (first.incarnation !== this.#incarnation)
       return wait("restore", `waiting for ${first.name} to choose a backup in ${source}; see its log`);
     try {
-      candidate.point ??= await restore.choose();
+      if (candidate.restore?.source !== source)
+        candidate.restore = { source, point: await restore.choose(this.#restoreProgress) };
     } catch (error) {
       return wait("restore", `cannot restore from ${source}: ${messageOf(error)}`);
     }
-    return { founders, restore: { source, point: candidate.point } };
+    return { founders, restore: candidate.restore };
   }
 
-  #obstacle(survey: Survey, peers: readonly Hello[]): Waiting | undefined {
+  #obstacle(survey: Survey, peers: readonly Hello[], source: string | undefined): Waiting | undefined {
     const options = this.#options;
     const { size } = options;
-    const source = this.#io.restore?.source;
     const namesOf = (test: (peer: Hello) => boolean) =>
       peers
         .filter(test)

@@ -19,24 +19,30 @@ export interface NodeOptions {
   readonly logSegmentBytes?: number | undefined;
 }
 
+/** Shows how far a restore has got, as the reason for waiting. */
+export type RestoreProgress = (message: string) => void;
+
 /** `--restore-from`. Each error is shown as the reason for waiting, and the call is repeated. */
 export interface RestoreHook {
   /** Names the destination, without credentials. All founders must have the same. */
   readonly source: string;
   /** Returns the point from which all founders restore, as text. Only one of them is asked. */
-  choose(): Promise<string>;
+  choose(progress: RestoreProgress): Promise<string>;
   /**
    * Creates this founder's log and database. The database must appear last. After a crash before that, this is called
    * again with the same arguments.
    */
-  build(point: string, founding: Founding): Promise<void>;
+  build(point: string, founding: Founding, progress: RestoreProgress): Promise<void>;
 }
 
 export interface NodeIo {
   readonly clock: Clock;
   readonly rng: Rng;
   readonly disk: Disk;
+  /** May change while the member waits. */
   readonly restore?: RestoreHook | undefined;
+  /** Resolves with the reason why no cluster may form without a restore, if there is one. */
+  readonly checkEmptyStart?: (() => Promise<string | undefined>) | undefined;
   /** The peer URLs that `--peers` stands for now, including this member's. Rejects if any lookup fails. */
   discover(): Promise<readonly string[]>;
   /** Delivers `body` to `ManagedNode.answer` at `url`. The message of a rejection is shown to the operator. */

@@ -24,7 +24,7 @@ import { LogFullError } from "../../storage/wal/errors";
 import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
 import { Forming } from "./forming";
-import type { NodeIo, NodeOptions } from "./io";
+import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, RequestShape } from "./messages";
 import { removed, supervise } from "./supervision";
@@ -60,6 +60,7 @@ export class ManagedNode {
   #waiting: Waiting | undefined;
   #isClosed = false;
   #wake = () => {};
+  readonly #restoreProgress: RestoreProgress = (message) => this.#report({ reason: "forming", message });
 
   /** The data directory must exist and be locked. Throws if the options or the volume's file cannot be used. */
   constructor(options: NodeOptions, io: NodeIo) {
@@ -68,7 +69,7 @@ export class ManagedNode {
     this.#io = io;
     this.#incarnation = hexId(io.rng.bits64());
     this.#volume = new Volume(options, io);
-    this.#forming = new Forming(options, io, this.#volume, this.#incarnation);
+    this.#forming = new Forming(options, io, this.#volume, this.#incarnation, this.#restoreProgress);
     this.#joining = new Joining(options, io, this.#volume, this.#incarnation);
   }
 
@@ -315,7 +316,7 @@ export class ManagedNode {
       try {
         if (hook?.source !== restore.source)
           throw new Error("the founders agreed on it; set --restore-from again");
-        await hook.build(restore.point, founding);
+        await hook.build(restore.point, founding, this.#restoreProgress);
       } catch (error) {
         return { reason: "restore", message: `cannot restore from ${restore.source}: ${messageOf(error)}` };
       }

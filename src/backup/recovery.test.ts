@@ -1,0 +1,224 @@
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import { scratchDir } from "../../test/tools/server";
+import { backupProgressKind } from "../state/backup-records";
+import { rebaseState } from "../state/restore/rebase";
+import { openStateDatabase } from "../storage/sqlite";
+import { Catalog } from "./catalog";
+import { decodeManifest, encodeManifest } from "./manifest";
+import type { RestoreSource } from "./options";
+import { buildExactPoint, planRecovery, tryRecovery } from "./recovery";
+import { bumpMin, revisionAbove, writeRestoreMark } from "./revision-bump";
+import { pathOf } from "./segment";
+import { TestCluster } from "./test-support";
+
+type Named = Omit<RestoreSource, "destination">;
+
+const folder = scratchDir("recovery");
+const schedule = { keep: "2", logInterval: "1s" };
+const dayMs = 24 * 3_600_000;
+const silent = () => {};
+let databases = 0;
+const newPath = () => join(folder, String(databases++));
+
+/** A cluster with one backup, and one write in the archived log. */
+async function running(cluster = new TestCluster()) {
+  const runner = cluster.elect(schedule);
+  await runner.backUp();
+  const write = async (key: string) => {
+    cluster.put(key);
+    await runner.archive(false);
+  };
+  await write("first");
+  return { cluster, runner, write, series: cluster.progress!.series };
+}
+
+const planOf = ({ store }: TestCluster, named: Named = {}) =>
+  planRecovery(new Catalog(store), { destination: store.destination, ...named });
+const chosenBy = async (cluster: TestCluster, named?: Named) =>
+  (await planOf(cluster, named)).plan.backup.series;
+const trialOf = async (cluster: TestCluster, named?: Named) =>
+  tryRecovery(cluster.store, (await planOf(cluster, named)).plan, folder, silent);
+
+/** A restored cluster. Its clock is a year behind, so that times would give the wrong order. */
+async function restoredFrom(old: TestCluster, named?: Named): Promise<TestCluster> {
+  const { ancestors, marks } = await planOf(old, named);
+  const { point } = await trialOf(old, named);
+  const path = newPath();
+  await buildExactPoint(new Catalog(old.store), point, path, silent);
+  const database = openStateDatabase(path);
+  const bumpRevision = revisionAbove(marks, old.nowMs) - point.revision;
+  const lineage = { ancestors };
+  rebaseState(database, { founders: [], index: 0, term: 0, bumpRevision, markCompacted: true, lineage });
+  return Object.assign(new TestCluster(old.files, database), { nowMs: old.nowMs - 365 * dayMs });
+}
+
+function filesOf({ files }: TestCluster, series: string, ending = ""): string[] {
+  return [...files.keys()].filter((path) => path.includes(series) && path.endsWith(ending));
+}
+
+test("the newest series of a chain is chosen, also without a middle link", async () => {
+  const parent = await running();
+  const child = await running(await restoredFrom(parent.cluster));
+  expect(await chosenBy(child.cluster)).toBe(child.series);
+  const { cluster, series } = await running(await restoredFrom(child.cluster));
+  expect(await chosenBy(cluster)).toBe(series);
+  expect(await chosenBy(cluster, { series: parent.series })).toBe(series);
+  for (const path of filesOf(cluster, child.series)) cluster.files.delete(path);
+  expect(await chosenBy(cluster)).toBe(series);
+});
+
+test("the retention of a restored cluster leaves its parent's files", async () => {
+  const parent = await running();
+  const files = filesOf(parent.cluster, parent.series);
+  const { cluster, runner, series } = await running(await restoredFrom(parent.cluster));
+  for (let at = 0; at < 3; at++) await runner.backUp();
+  expect(filesOf(cluster, series, ".db")).toHaveLength(2);
+  expect(filesOf(cluster, parent.series)).toEqual(files);
+});
+
+test("after a cluster that died before its first backup, the parent is restored at a higher revision", async () => {
+  const { cluster, series } = await running();
+  const { nowMs } = cluster;
+  const { marks } = await planOf(cluster);
+  const first = revisionAbove(marks, nowMs);
+  expect(first).toBeGreaterThanOrEqual(cluster.state.revision + bumpMin);
+  // Without write access to the destination, only the clock separates the two.
+  expect(revisionAbove(marks, nowMs + 60_000) - first).toBeGreaterThan(60 * 50_000);
+  await writeRestoreMark(cluster.store, { revision: first, atMs: nowMs });
+  cluster.files.set("20300101T000000Z-0000abcd-000000.db", Buffer.from("an unfinished upload"));
+  const second = await planOf(cluster);
+  expect(second.plan.backup.series).toBe(series);
+  expect(second.warnings).toEqual([expect.stringContaining("has left no backup here")]);
+  expect(revisionAbove(second.marks, 0)).toBe(first + bumpMin);
+  expect(revisionAbove(second.marks, Date.UTC(9999, 0))).toBeLessThan(1e14);
+});
+
+test("two series restored from one parent must be told apart, and the name then follows its chain", async () => {
+  const parent = await running();
+  const restored = [await restoredFrom(parent.cluster), await restoredFrom(parent.cluster)];
+  const [one, other] = [await running(restored[0]), await running(restored[1])];
+  const message = await planOf(one.cluster).then(String, String);
+  for (const part of [one.series, other.series, `started from ${parent.series}`, "--restore-series"])
+    expect(message).toContain(part);
+  await expect(planOf(one.cluster, { series: parent.series })).rejects.toThrow("several series");
+  const named = { series: one.series };
+  const next = await running(await restoredFrom(one.cluster, named));
+  expect(await chosenBy(next.cluster, named)).toBe(next.series);
+});
+
+test("a parent that was written to after the restore is not superseded", async () => {
+  const parent = await running();
+  const restored = await restoredFrom(parent.cluster);
+  await parent.write("before the child's first backup");
+  const child = await running(restored);
+  await expect(planOf(child.cluster)).rejects.toThrow("several series");
+  for (const { series } of [parent, child]) expect(await chosenBy(child.cluster, { series })).toBe(series);
+});
+
+test("a restore of an earlier point supersedes its parent, and its flag cannot discard the result", async () => {
+  const parent = await running();
+  const backup = parent.cluster.progress!.newest!.name;
+  await parent.write("unwanted");
+  const child = await running(await restoredFrom(parent.cluster, { revision: 2 }));
+  expect(child.cluster.state.sizes().keys).toBe(1);
+  expect(await chosenBy(child.cluster)).toBe(child.series);
+  for (const named of [{ backup }, { series: parent.series, revision: 2 }])
+    await expect(planOf(child.cluster, named)).rejects.toThrow(`newer data in series ${child.series}`);
+  await expect(planOf(child.cluster, { revision: 2 })).rejects.toThrow("cannot restore revision 2");
+  const { marks } = await planOf(child.cluster);
+  expect(revisionAbove(marks, 0)).toBe(child.cluster.state.revision + bumpMin);
+});
+
+test.each([
+  ["--force-new-cluster", (index: number) => ({ directory: "original", forcedAtIndex: index })],
+  ["a copied directory", () => ({ directory: "copy" })],
+])("the series that %s starts supersedes the old one, until that is written to", async (_, originAt) => {
+  const original = await running();
+  const copy = original.cluster.clone();
+  await original.write("only in the old series");
+  copy.origin = { member: "1", ...originAt(copy.state.appliedIndex) };
+  const { series } = await running(copy);
+  expect(series).not.toBe(original.series);
+  expect(await chosenBy(copy)).toBe(series);
+  await original.write("the original still runs");
+  await expect(planOf(copy)).rejects.toThrow("several series");
+});
+
+test("a cluster restored from a snapshot file continues the series that the snapshot names", async () => {
+  const parent = await running();
+  const change = parent.cluster.state.namedRecords.changeOf(
+    backupProgressKind,
+    "/memory",
+    parent.cluster.progress,
+    {
+      byMember: true,
+    },
+  );
+  parent.cluster.apply({ operation: { case: "record", value: change } });
+  await parent.write("second");
+  const path = newPath();
+  await buildExactPoint(
+    new Catalog(parent.cluster.store),
+    (await trialOf(parent.cluster)).point,
+    path,
+    silent,
+  );
+  const database = openStateDatabase(path);
+  rebaseState(database, { founders: [], index: 0, term: 0, bumpRevision: 0, markCompacted: false });
+  const child = await running(new TestCluster(parent.cluster.files, database));
+  expect(await chosenBy(child.cluster)).toBe(child.series);
+});
+
+test("an empty destination, unrelated series and series without ancestors are refused", async () => {
+  await expect(planOf(new TestCluster())).rejects.toThrow("/memory holds no backups");
+  const parent = await running();
+  const { cluster, series } = await running(await restoredFrom(parent.cluster));
+  // As release 0.2.0 writes them.
+  for (const path of filesOf(cluster, series, ".json")) {
+    const { ancestors: _ancestors, ...backup } = decodeManifest(path, cluster.files.get(path)!);
+    cluster.files.set(path, encodeManifest(backup));
+  }
+  await expect(planOf(cluster)).rejects.toThrow(new RegExp(`${parent.series} \\(revision 2 at .*${series}`));
+  await expect(planOf(cluster, { series: "0000abcd" })).rejects.toThrow(`only of ${parent.series}`);
+  expect(await chosenBy(cluster, { series })).toBe(series);
+});
+
+test.each([
+  [".json", "alter", "its manifests cannot be read"],
+  [".db", "alter", "has no intact earlier backup"],
+  [".db", "delete", "holds no backups of series"],
+])(
+  "a newest series whose only %s file is lost (%s) is not replaced by its parent",
+  async (ending, harm, text) => {
+    const { cluster, series } = await running(await restoredFrom((await running()).cluster));
+    const [path] = filesOf(cluster, series, ending);
+    if (harm === "delete") cluster.files.delete(path!);
+    else cluster.files.get(path!)![40]! ^= 1;
+    await expect(trialOf(cluster)).rejects.toThrow(text);
+  },
+);
+
+test("a damaged newest backup is bypassed through the log, and a gap in the log is refused", async () => {
+  const { cluster, runner, write } = await running();
+  const older = cluster.progress!.newest!.name;
+  const { name } = await runner.backUp();
+  for (const key of ["a", "b", "c"]) await write(key);
+  cluster.files.get(`${name}.db`)![40]! ^= 1;
+  const { point, warnings } = await trialOf(cluster);
+  expect([point.backup, point.revision, warnings.length]).toEqual([older, 5, 1]);
+  await buildExactPoint(new Catalog(cluster.store), point, newPath(), silent);
+  cluster.files.delete(pathOf((await cluster.contents()).segments.at(-2)!));
+  await expect(planOf(cluster)).rejects.toThrow("--to-revision 3");
+  expect((await trialOf(cluster, { revision: 3 })).point.revision).toBe(3);
+});
+
+test("a chosen point ignores later files, and is refused if it gives another state", async () => {
+  const { cluster, write } = await running();
+  const { point } = await trialOf(cluster);
+  const build = () => buildExactPoint(new Catalog(cluster.store), point, newPath(), silent);
+  await write("later");
+  await build();
+  for (const segment of (await cluster.contents()).segments) cluster.files.delete(pathOf(segment));
+  await expect(build()).rejects.toThrow("differs from the chosen one");
+});

@@ -1,0 +1,175 @@
+/** Plans what `--restore-from` restores, and builds that state. */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { type Static, Type } from "@sinclair/typebox";
+import type { ReportProgress } from "../ports";
+import { Journal } from "../state/database/position";
+import { type Ancestor, mergeAncestors } from "../state/lineage";
+import { openStateDatabase } from "../storage/sqlite";
+import { BackupError, isDamage } from "./backup-error";
+import type { Catalog } from "./catalog";
+import { chainFrom, findSeries, newestSeries, type SeriesEnd, seriesEnds } from "./chain";
+import { restoreWithFallback } from "./fallback";
+import { timeText } from "./json";
+import { type Backup, parseFileName } from "./manifest";
+import type { RestoreSource } from "./options";
+import { buildDatabase } from "./replay";
+import { endOf, planRestore, planUntilIndex, type RestorePlan } from "./restore-plan";
+import { restoreMarksIn, type RevisionMark } from "./revision-bump";
+import type { Store } from "./stores/store";
+import { newestHashIn, trialRestore } from "./verify";
+
+export interface Recovery {
+  readonly plan: RestorePlan;
+  /** The chosen series, and its own ancestors. */
+  readonly ancestors: readonly Ancestor[];
+  /** All that the destination knows of revisions that clients may have seen. */
+  readonly marks: readonly RevisionMark[];
+  readonly warnings: readonly string[];
+}
+
+/** A state that is known to be restorable. It stays the same when the destination gets more files. */
+export const ExactPointShape = Type.Object({
+  backup: Type.String({ pattern: "^[\\w-]+$" }),
+  replaysLog: Type.Boolean(),
+  index: Type.Integer(),
+  revision: Type.Integer(),
+  /** See {@link summaryOf}. */
+  digest: Type.String({ pattern: "^[0-9a-f]{64}$" }),
+});
+export type ExactPoint = Readonly<Static<typeof ExactPointShape>>;
+
+export interface Trial {
+  readonly point: ExactPoint;
+  readonly time: string;
+  readonly warnings: readonly string[];
+}
+
+/** Throws unless the destination has exactly one newest state, or `source` names one. Reads only manifests. */
+export async function planRecovery(catalog: Catalog, source: RestoreSource): Promise<Recovery> {
+  const { store } = catalog;
+  const { destination } = store;
+  await requireFolder(store);
+  const contents = await catalog.contents();
+  const ends = seriesEnds(contents, await readOrphans(catalog, contents.orphans ?? []));
+  if (ends.length === 0) {
+    throw new BackupError(
+      "missing",
+      `${destination} holds no backups; check --restore-from, or remove it to start an empty cluster`,
+    );
+  }
+  const chosen = chooseSeries(destination, ends, source);
+  const { series } = chosen;
+  const plan = planRestore(destination, contents, { series, name: source.backup, revision: source.revision });
+  const restores = restoreMarksIn(await store.list(""));
+  const warnings = restores
+    .filter((mark) => ends.every(({ revision }) => revision < mark.revision))
+    .map(
+      ({ atMs }) =>
+        `a restore at ${timeText(atMs)} has left no backup here; if its cluster accepted writes, they are not restored`,
+    );
+  const ancestors = mergeAncestors([{ series, endIndex: chosen.index }, ...chosen.ancestors]);
+  const marks = [...ends.filter(({ revision }) => revision > 0), ...restores];
+  return { plan, ancestors, marks, warnings };
+}
+
+function chooseSeries(destination: string, ends: readonly SeriesEnd[], source: RestoreSource): SeriesEnd {
+  const { backup, revision } = source;
+  const named = backup === undefined ? source.series : parseFileName(`${backup}.db`)?.series;
+  if (named === undefined || (backup ?? revision) === undefined)
+    return newestSeries(destination, ends, named);
+  // Flags outlive the restore for which they were set. They must not discard the restored cluster in the next disaster.
+  const chosen = findSeries(destination, ends, named);
+  const [, ...newer] = chainFrom(chosen, ends).map(({ series }) => series);
+  if (newer.length === 0) return chosen;
+  const flag = backup === undefined ? "--restore-to-revision" : "--restore-backup";
+  throw new BackupError(
+    "invalid",
+    `${flag} names a point in series ${named}, but ${destination} has newer data in series ${newer.join(", ")}; ` +
+      "remove the flag, or move the files of the newer series away",
+  );
+}
+
+async function requireFolder(store: Store): Promise<void> {
+  if (store.locate === undefined || (await store.locate(false)) !== undefined) return;
+  throw new BackupError(
+    "unavailable",
+    `directory ${store.destination} does not exist; mount it on every member`,
+  );
+}
+
+async function readOrphans(catalog: Catalog, files: readonly string[]): Promise<Backup[]> {
+  const orphans: Backup[] = [];
+  for (const file of files) {
+    try {
+      orphans.push(await catalog.readManifest(file));
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+    }
+  }
+  return orphans;
+}
+
+/**
+ * Restores `plan` into the existing `folder`, bypasses damaged backups, and compares the result with the hash that the
+ * cluster recorded. Blocks for long.
+ */
+export async function tryRecovery(
+  store: Store,
+  plan: RestorePlan,
+  folder: string,
+  progress: ReportProgress,
+): Promise<Trial> {
+  const recorded = await newestHashIn(store, plan);
+  const { result, backup, warnings } = await restoreWithFallback(store, plan, async (tried) => {
+    const path = join(folder, `${tried.backup.name}.state`);
+    try {
+      await trialRestore(store, tried, recorded, path, progress);
+      return { ...summaryOf(path), replaysLog: tried.segments.length > 0 };
+    } finally {
+      for (const suffix of ["", "-wal", "-shm"]) rmSync(path + suffix, { force: true });
+    }
+  });
+  const { lastWriteMs, ...reached } = result;
+  const end = endOf(plan);
+  // A named revision can be in the middle of a segment.
+  const time = reached.revision < end.revision && lastWriteMs !== null ? timeText(lastWriteMs) : end.time;
+  return { point: { backup: backup.name, ...reached }, time, warnings };
+}
+
+/** Writes the state at `point` as a new database. Throws if it is not the state that `tryRecovery` got. Blocks for long. */
+export async function buildExactPoint(
+  catalog: Catalog,
+  point: ExactPoint,
+  path: string,
+  progress: ReportProgress,
+): Promise<void> {
+  const { store } = catalog;
+  await requireFolder(store);
+  const backup = await catalog.readManifest(`${point.backup}.json`);
+  const segments = point.replaysLog ? await catalog.segments(backup.series) : [];
+  const plan = planUntilIndex(backup, segments, point.index);
+  await buildDatabase(store, plan, path, progress);
+  const { revision, digest } = summaryOf(path);
+  if (digest === point.digest) return;
+  throw new BackupError(
+    "damaged",
+    `the state restored here (revision ${revision}) differs from the chosen one (revision ${point.revision})`,
+  );
+}
+
+/**
+ * The digest covers the count and the checksums of all rows, which each opening of the database verifies. HashKV would
+ * miss leases, users and settings.
+ */
+function summaryOf(path: string) {
+  using database = openStateDatabase(path);
+  const { position } = new Journal(database);
+  const { appliedIndex: index, revision, compactedRevision, rows } = position;
+  const digest = Bun.SHA256.hash(
+    [index, revision, compactedRevision, rows.count, rows.sum, rows.mix].join(),
+    "hex",
+  );
+  const [lastWriteMs] = database.query("SELECT max(time_ms) FROM time_marks").values()[0] as [number | null];
+  return { index, revision, digest, lastWriteMs };
+}

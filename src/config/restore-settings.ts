@@ -1,0 +1,91 @@
+/** Reads `--restore-from` and the flags that belong to it. */
+import { BackupError } from "../backup/backup-error";
+import { fromWorkingDirectory, parseDestination } from "../backup/destination";
+import { parseFileName } from "../backup/manifest";
+import type { RestoreSource } from "../backup/options";
+import { parseRevision } from "../backup/point-text";
+import type { FlagName, FlagValues } from "./flags";
+import type { ServerOptions } from "./server-options";
+
+type Refuse = (name: FlagName, problem: string) => never;
+
+const pointFlags = ["restore-series", "restore-backup", "restore-to-revision"] as const;
+type SourceValues = Pick<FlagValues, "restore-from" | (typeof pointFlags)[number]>;
+
+export function readRestoreSettings(
+  values: FlagValues,
+  refuse: Refuse,
+): Pick<ServerOptions, "restoreFrom" | "restoreFromFile" | "preventEmptyStart"> {
+  const restoreFrom = readSource(values, refuse);
+  const restoreFromFile = values["restore-from-file"] || undefined;
+  if (restoreFrom !== undefined && restoreFromFile !== undefined)
+    refuse("restore-from-file", "cannot be combined with --restore-from; remove one of them");
+  const preventEmptyStart = values["prevent-empty-start"].map((text) =>
+    parsed("prevent-empty-start", text, destinationOf, refuse),
+  );
+  return { restoreFrom, restoreFromFile, preventEmptyStart };
+}
+
+/** Parses a destination, followed by optional lines such as `series=ID`. Returns undefined for an empty text. */
+export function parseRestoreFile(text: string): RestoreSource | undefined {
+  const [destination = "", ...lines] = text.split("\n").flatMap((line) => line.trim() || []);
+  if (/^[\w-]+=/.test(destination)) throw new Error("the first line must be the destination");
+  const values = {
+    "restore-from": destination,
+    "restore-series": "",
+    "restore-backup": "",
+    "restore-to-revision": "",
+  };
+  for (const line of lines) {
+    const [, key, value = ""] = /^([\w-]+)=(.*)$/.exec(line) ?? [];
+    const name = pointFlags.find((flag) => flag === `restore-${key}`);
+    // The line is not quoted, because the wrong file may hold a secret.
+    if (name === undefined)
+      throw new Error("only series=, backup= and to-revision= can follow the destination");
+    values[name] = value;
+  }
+  return readSource(values, (name, problem) => {
+    throw new Error(`${name}: ${problem}`);
+  });
+}
+
+function readSource(values: SourceValues, refuse: Refuse): RestoreSource | undefined {
+  if (values["restore-from"] === "") {
+    const given = pointFlags.find((name) => values[name] !== "");
+    return given && refuse(given, "requires --restore-from");
+  }
+  const [series, backup, revision] = pointFlags.map((name) => values[name] || undefined);
+  if (series !== undefined && !/^[0-9a-f]{8}$/.test(series))
+    refuse(
+      "restore-series",
+      `"${series}" is not a series id (8 hexadecimal digits); see keelson snapshot list`,
+    );
+  const file = backup === undefined ? undefined : parseFileName(`${backup.replace(/\.db$/, "")}.db`);
+  if (backup !== undefined) {
+    if (file === undefined)
+      refuse("restore-backup", `"${backup}" is not a backup name; see keelson snapshot list`);
+    if (revision !== undefined) refuse("restore-backup", "cannot be combined with --restore-to-revision");
+    if (series !== undefined && series !== file.series)
+      refuse("restore-backup", `is not in series ${series}; remove --restore-series`);
+  }
+  return {
+    destination: parsed("restore-from", values["restore-from"], destinationOf, refuse),
+    series,
+    backup: file?.name,
+    revision:
+      revision === undefined ? undefined : parsed("restore-to-revision", revision, parseRevision, refuse),
+  };
+}
+
+function destinationOf(text: string): string {
+  return parseDestination(fromWorkingDirectory(text)).text;
+}
+
+function parsed<Value>(name: FlagName, text: string, parse: (text: string) => Value, refuse: Refuse): Value {
+  try {
+    return parse(text);
+  } catch (error) {
+    if (error instanceof BackupError) refuse(name, error.message);
+    throw error;
+  }
+}

@@ -1,0 +1,14 @@
+/** All that founders must agree on to get the same first state. One founder makes it, and the others receive it as text. */
+import { Type } from "@sinclair/typebox";
+import { ExactPointShape } from "../../backup/recovery";
+import { jsonCodec, type JsonOf } from "../../state/database/codecs";
+import { AncestorShape, RestoredShape } from "../../state/lineage";
+
+const ChoiceShape = Type.Object({
+  point: ExactPointShape,
+  ancestors: Type.Array(AncestorShape),
+  restored: RestoredShape,
+});
+export type Choice = JsonOf<typeof ChoiceShape>;
+
+export const choiceCodec = jsonCodec(ChoiceShape);

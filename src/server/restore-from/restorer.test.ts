@@ -1,0 +1,84 @@
+import { expect, test } from "bun:test";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
+import { scratchDir } from "../../../test/tools/server";
+import { TestCluster } from "../../backup/test-support";
+import { foundCluster } from "../../member/membership/bootstrap";
+import { systemClock } from "../../member/system";
+import { choiceCodec } from "./choice";
+import { RestoreFile } from "./restore-file";
+import { Restorer } from "./restorer";
+
+const silent = () => {};
+
+test("a read-only bucket is enough, a failed download is not repeated at once, and another state leaves no data", async () => {
+  using bucket = startS3Mock({
+    intercept: ({ method }) => (method === "GET" ? undefined : s3Error(403, "AccessDenied")),
+  });
+  const cluster = new TestCluster(bucket.objects);
+  const runner = cluster.elect({ keep: "2" });
+  const [older, newer] = [await runner.backUp(), await runner.backUp()];
+  const folder = scratchDir("restorer");
+  const [dataDirectory, credentialsFile] = [join(folder, "data"), join(folder, "credentials")];
+  mkdirSync(dataDirectory);
+  writeFileSync(credentialsFile, "[default]\naws_access_key_id = id\naws_secret_access_key = secret\n");
+  const warnings: string[] = [];
+  let nowMs = 0;
+  const restorer = new Restorer(
+    { destination: "s3://backups" },
+    { dataDirectory, s3: { endpoint: bucket.endpoint, region: "us-east-1", credentialsFile } },
+    {
+      clock: { ...systemClock, monotonicMs: () => nowMs },
+      log: { info: silent, warn: (message) => void warnings.push(message) },
+      progressed: silent,
+    },
+  );
+  const flipBit = () => void (bucket.objects.get(`${newer.name}.db`)![40]! ^= 1);
+  const downloads = () => bucket.requests.filter(({ url }) => url.endsWith(".db")).length;
+
+  flipBit();
+  await expect(restorer.choose(silent)).rejects.toThrow(`--restore-backup ${older.name}`);
+  flipBit();
+  const before = downloads();
+  await expect(restorer.choose(silent)).rejects.toThrow("was altered");
+  expect(downloads()).toBe(before);
+  nowMs += 5_000;
+  const choice = choiceCodec.decode(await restorer.choose(silent));
+  expect(choice.restored).toMatchObject({ source: "s3://backups", backup: newer.name, revision: 1 });
+  expect(warnings).toEqual([expect.stringContaining("cannot record the new revision")]);
+
+  const other = choiceCodec.encode({ ...choice, point: { ...choice.point, digest: "0".repeat(64) } });
+  const founding = foundCluster("m", [{ name: "m", peerUrls: ["http://m:2380"] }], "token");
+  await expect(restorer.build(other, founding, silent)).rejects.toThrow("differs from the chosen one");
+  expect(readdirSync(dataDirectory)).toEqual([]);
+});
+
+test("the restore file is read again, and only an empty one means no restore", async () => {
+  const path = join(scratchDir("restore-file"), "file");
+  let nowMs = 0;
+  const file = new RestoreFile(path, { monotonicMs: () => nowMs }, (source) => ({
+    source: JSON.stringify(source),
+    choose: async () => "",
+    build: async () => {},
+  }));
+  const hookWith = (text: string | undefined) => {
+    if (text === undefined) rmSync(path);
+    else writeFileSync(path, text);
+    nowMs += 1_000;
+    return file.hook;
+  };
+  expect(hookWith("\n")).toBeUndefined();
+  const text = "s3://backups/a/\r\nseries=0123abcd\nto-revision=7\n";
+  const hook = hookWith(text)!;
+  expect(JSON.parse(hook.source)).toEqual({ destination: "s3://backups/a", series: "0123abcd", revision: 7 });
+  expect(hookWith(text)).toBe(hook);
+  for (const [bad, problem] of [
+    ["/b\nseries=new", "is not a series id"],
+    ["/b\n/c", "only series="],
+    ["series=0123abcd", "the first line must be the destination"],
+    ["x".repeat(5_000), "at most 4096 bytes"],
+    [undefined, "ENOENT"],
+  ] as const)
+    await expect(hookWith(bad)!.choose(silent)).rejects.toThrow(problem);
+});

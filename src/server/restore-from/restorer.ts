@@ -1,0 +1,159 @@
+/** `--restore-from`: chooses a point at the backup destination, and creates a founder's data from it. */
+import { BackupError, isDamage } from "../../backup/backup-error";
+import { Catalog } from "../../backup/catalog";
+import type { RestoreSource, S3Settings } from "../../backup/options";
+import { planRecovery, type Trial } from "../../backup/recovery";
+import { revisionAbove, writeRestoreMark } from "../../backup/revision-bump";
+import { openStore } from "../../backup/stores/open-store";
+import { messageOf } from "../../base/errors";
+import type { Logger } from "../../base/log";
+import type { Founding } from "../../member/membership/bootstrap";
+import type { Clock } from "../../ports";
+import { type MemberPlaces, revisionMax } from "../../start/first-state";
+import type { RestoreHook, RestoreProgress } from "../../start/managed/io";
+import { JobThread } from "../../storage/jobs/job-thread";
+import { choiceCodec } from "./choice";
+import type { RecoveryJob, RecoveryOutcome, RecoveryTask } from "./recovery-worker";
+
+const progressIntervalMs = 2_000;
+const retryMs = 5_000;
+/** Downloads cost money, so a failed one is repeated ever less often. */
+const backoffMsMax = 5 * 60_000;
+
+interface RestorerOptions extends MemberPlaces {
+  readonly s3: S3Settings;
+}
+
+export interface RestorerParts {
+  readonly clock: Clock;
+  readonly log: Pick<Logger, "info" | "warn">;
+  /** Called whenever a long step advances. */
+  readonly progressed: () => void;
+}
+
+export class Restorer implements RestoreHook {
+  readonly source: string;
+  readonly #from: RestoreSource;
+  readonly #s3: S3Settings;
+  readonly #parts: RestorerParts;
+  readonly #places: MemberPlaces;
+  readonly #catalog: Catalog;
+  #failure: { readonly task: RecoveryTask; error: unknown; delayMs: number; untilMs: number } | undefined;
+
+  constructor(
+    from: RestoreSource,
+    { s3, dataDirectory, walDirectory }: RestorerOptions,
+    parts: RestorerParts,
+  ) {
+    this.source = sourceText(from);
+    this.#from = from;
+    this.#s3 = s3;
+    this.#parts = parts;
+    this.#places = { dataDirectory, walDirectory };
+    this.#catalog = new Catalog(openStore(from.destination, s3));
+  }
+
+  /** Founders cannot take back their agreement, so the point is restored on trial before it is proposed. */
+  async choose(progress: RestoreProgress): Promise<string> {
+    const { clock, log } = this.#parts;
+    const recovery = await planRecovery(this.#catalog, this.#from).catch(throwWithServerFlags);
+    const { plan, ancestors, marks } = recovery;
+    const { point, time, warnings } = await this.#inWorker<Trial>({ kind: "try", plan }, (percent) =>
+      progress(`verifying backup ${plan.backup.name} from ${this.source}: ${percent} %`),
+    );
+    const { backup, revision } = point;
+    const atMs = Math.floor(clock.wallMs());
+    const newRevision = revisionAbove([...marks, { revision, atMs }], atMs);
+    if (newRevision > revisionMax) {
+      throw new BackupError(
+        "invalid",
+        `the new revision would be above ${revisionMax}; check the restore-r*.txt files at the destination`,
+      );
+    }
+    const source = this.#from.destination;
+    for (const warning of [...recovery.warnings, ...warnings])
+      log.warn(`--restore-from: ${warning}`, { source });
+    await writeRestoreMark(this.#catalog.store, { revision: newRevision, atMs }).catch(
+      // Read-only credentials must be enough for a restore.
+      (error: unknown) =>
+        log.warn(
+          "--restore-from: cannot record the new revision; a repeated restore will rely on the clock",
+          {
+            error: messageOf(error),
+          },
+        ),
+    );
+    const restored = { source, series: plan.backup.series, backup, revision, time, newRevision };
+    return choiceCodec.encode({ point, ancestors, restored });
+  }
+
+  async build(text: string, founding: Founding, progress: RestoreProgress): Promise<void> {
+    const choice = choiceCodec.decode(text);
+    const { restored } = choice;
+    try {
+      const contents = await this.#inWorker<object>({ kind: "build", choice, founding }, (percent) =>
+        progress(`restoring revision ${restored.revision} from ${this.source}: ${percent} %`),
+      );
+      // The field "time" is the log line's own.
+      const { time: restoredTime, ...fields } = restored;
+      this.#parts.log.info("restored from a backup", { ...fields, restoredTime, ...contents });
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      throw new BackupError(
+        error.kind,
+        `${error.message.split(";")[0]}; every member needs the same files and the same release. If the files are ` +
+          "lost, empty the data directories of the members that wait, and restart them",
+      );
+    }
+  }
+
+  async #inWorker<Result>(task: RecoveryTask, report: (percent: number) => void): Promise<Result> {
+    const { clock, progressed } = this.#parts;
+    const failure = Bun.deepEquals(this.#failure?.task, task) ? this.#failure : undefined;
+    if (failure !== undefined && clock.monotonicMs() < failure.untilMs) throw failure.error;
+    const job = { task, destination: this.#from.destination, s3: this.#s3, places: this.#places };
+    const thread = new JobThread<RecoveryJob>(new Worker(new URL("./recovery-worker.ts", import.meta.url)));
+    // A retry that fails at once does not replace the error that the operator sees.
+    let reportAtMs = clock.monotonicMs() + progressIntervalMs;
+    if (failure === undefined) report(0);
+    let hasDownloaded = false;
+    const running = thread.run<RecoveryOutcome<Result>>(job, (done, total) => {
+      hasDownloaded = true;
+      progressed();
+      if (clock.monotonicMs() < reportAtMs) return;
+      reportAtMs = clock.monotonicMs() + progressIntervalMs;
+      report(Math.floor((100 * done) / Math.max(1, total)));
+    });
+    try {
+      return resultOf(await running);
+    } catch (error) {
+      const delayMs = hasDownloaded ? Math.min(backoffMsMax, 2 * (failure?.delayMs ?? 0) || retryMs) : 0;
+      this.#failure = { task, error, delayMs, untilMs: clock.monotonicMs() + delayMs };
+      throw error;
+    } finally {
+      thread.close("its work is done");
+    }
+  }
+}
+
+function resultOf<Result>(outcome: RecoveryOutcome<Result>): Result {
+  if ("result" in outcome) return outcome.result;
+  return throwWithServerFlags(new BackupError(outcome.failure.kind, outcome.failure.message));
+}
+
+/** The advice in errors names the flags of `keelson snapshot restore`. */
+function throwWithServerFlags(error: unknown): never {
+  if (!(error instanceof BackupError)) throw error;
+  throw new BackupError(
+    error.kind,
+    error.message.replaceAll(/--(series|backup|to-revision)(?![\w-])/g, "--restore-$1"),
+  );
+}
+
+/** Includes the flags that name a point, because founders must agree on these too. */
+function sourceText({ destination, series, backup, revision }: RestoreSource): string {
+  const named = Object.entries({ series, backup, revision }).filter(([, value]) => value !== undefined);
+  return named.length === 0
+    ? destination
+    : `${destination} (${named.map((pair) => pair.join(" ")).join(", ")})`;
+}
