@@ -25,6 +25,7 @@ export class ManagedJudge {
   readonly faulty = new Map<Machine, MemberId | undefined>();
   readonly #volumes = new Map<MemberId, { readonly machine: Machine; readonly generation: number }>();
   readonly #everVoters = new Set<MemberId>();
+  readonly #restorePoints = new Map<ClusterId, string>();
   #clusterId: ClusterId | undefined;
 
   constructor(private readonly count: (what: string) => void) {}
@@ -41,6 +42,15 @@ export class ManagedJudge {
     this.members.clear();
     this.count("formed again after the loss of the first founder");
     return true;
+  }
+
+  memberRestores(machine: Machine, clusterId: ClusterId, point: string): void {
+    const agreed = this.#restorePoints.get(clusterId) ?? point;
+    this.#restorePoints.set(clusterId, agreed);
+    claim(
+      point === agreed,
+      () => `${machine.name} restores the point ${point}, and another founder ${agreed}`,
+    );
   }
 
   memberStarts(machine: Machine, id: MemberId): void {

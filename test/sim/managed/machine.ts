@@ -1,6 +1,6 @@
 /** A machine in managed mode: a fixed name and peer URL, a volume that can be replaced, and the server's main loop. */
 import { dirname } from "node:path";
-import type { MemberId } from "../../../src/base/ids";
+import type { ClusterId, MemberId } from "../../../src/base/ids";
 import type { SeededRng } from "../../../src/base/rng";
 import { Member, type MemberOptions } from "../../../src/member/member";
 import type { Disk, Ports } from "../../../src/ports";
@@ -38,6 +38,7 @@ export interface MachineSurroundings extends Omit<HostSurroundings, "started" | 
   /** Called before a member opens its log, and when it runs. */
   starting(machine: Machine, identity: LogIdentity | undefined): void;
   started(machine: Machine, member: Member): void;
+  restoring(machine: Machine, clusterId: ClusterId, point: string): void;
   diskCall(machine: Machine, call: keyof Disk, path: string): void;
   /** Called when the process has stored that its member must not run again. */
   retired(machine: Machine, cause: string): void;
@@ -198,7 +199,9 @@ export class Machine {
       clock,
       rng,
       disk,
-      restore: around.options.restores ? restoreHook(first, disk) : undefined,
+      restore: around.options.restores
+        ? restoreHook(first, disk, (...restored) => around.restoring(this, ...restored))
+        : undefined,
       discover: () => around.discover(this, size),
       request: (url, body) => around.request(this, url, body),
       log: (_level, message, fields) => around.trace(this.host, `${message} ${JSON.stringify(fields)}`),
@@ -244,7 +247,11 @@ function whileAlive(disk: Disk, isAlive: () => boolean): Disk {
 }
 
 /** A destination that often fails, and whose backups hold no keys. Each call of `choose` finds a newer point. */
-function restoreHook({ clock, rng }: Pick<Ports, "clock" | "rng">, disk: Disk): RestoreHook {
+function restoreHook(
+  { clock, rng }: Pick<Ports, "clock" | "rng">,
+  disk: Disk,
+  restoring: (clusterId: ClusterId, point: string) => void,
+): RestoreHook {
   const fetch = async (): Promise<void> => {
     await new Promise<void>((resolve) => clock.after(rng.below(1_000), resolve));
     if (rng.below(4) === 0) throw new Error("the bucket is unreachable");
@@ -255,7 +262,8 @@ function restoreHook({ clock, rng }: Pick<Ports, "clock" | "rng">, disk: Disk): 
       await fetch();
       return String(clock.wallMs());
     },
-    async build(_point, { identity, first }) {
+    async build(point, { identity, first }) {
+      restoring(identity.clusterId, point);
       await fetch();
       await disk.removeTree(logDirectory);
       const log = await createLog({

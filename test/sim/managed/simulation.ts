@@ -117,6 +117,8 @@ export class ManagedSimulation {
         this.#referee.restarted(machine.host, this.#refereed.get(machine.host) !== identity.memberId);
         this.#refereed.set(machine.host, identity.memberId);
       },
+      restoring: (machine, clusterId, point) =>
+        this.#guarded(() => judge.memberRestores(machine, clusterId, point)),
       started: (machine, member) => {
         this.#hasMoved = true;
         network.applyCuts();
