@@ -10,6 +10,7 @@ import type { RestApi } from "../rest/rest";
 import { AuditLog } from "../service/audit/audit-log";
 import { rpcEvent } from "../service/audit/audited-rpcs";
 import type { Access } from "../service/auth/access";
+import { auditSteps } from "../service/managed/audit";
 import { Sampler } from "../service/status/activity/sampler";
 import type { Measures } from "../service/status/member-status";
 import { slowRequestMs } from "../service/status/slowness";
@@ -66,6 +67,7 @@ interface ClientApiParts extends HttpApiBasics {
 export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const { options, log, member, metrics, ports, ends } = parts;
   const audit = createAuditLog(parts);
+  auditSteps(member.managed, audit);
   const { auth, services, methods, health, access, logins } = createServices(member, options, log, audit);
   const exposure = exposureOf(options, access.enabled);
   if (exposure !== undefined) log.warn("this member is not protected from other machines", exposure);
