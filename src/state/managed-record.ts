@@ -70,7 +70,7 @@ const RecordShape = Type.Object({
   removing: optional(Type.Object({ name: Type.String(), memberId: Id })),
   /** The name of a leader that hands over because scaling removes it. */
   handover: optional(Type.String()),
-  /** The names that scaling has removed since the size last grew. They cannot rejoin. */
+  /** The names that scaling removes or has removed. They cannot join until the size grows. */
   departed: Type.Array(Type.String()),
   /** Recent repairs by member name, for the back-off. */
   repairs: Type.Array(Type.Object({ name: Type.String(), count: Type.Integer(), atMs: Type.Number() })),

@@ -115,6 +115,11 @@ export class SimulatedDatabases {
     }
   }
 
+  /** Called when a folder is moved away. A later file with the same path and content is another database. */
+  forget(folder: string): void {
+    this.#entries.delete(join(folder, databaseName));
+  }
+
   /** Closes all databases at the end of a run. */
   dispose(): void {
     const entries = [...this.#entries.values()];

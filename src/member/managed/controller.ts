@@ -27,6 +27,7 @@ import {
 import { nextAction, noQuorumWithout } from "./next-action";
 import { type ProbeParts, Probes } from "./probes";
 import type { JoinAnswer, JoinRequest, LeaderRequest, ManagedOptions, Verdict, Waiting } from "./protocol";
+import { resized } from "./resize";
 
 export interface ControllerParts extends ProbeParts {
   readonly member: {
@@ -267,9 +268,7 @@ export class Controller {
 
   /** Writes even if nothing changes: only a commit proves that this member still leads. */
   async #scale(size: number, record: ManagedRecord): Promise<Verdict> {
-    const isShrinking = placesOf(this.#facts()).length > size;
-    const departed = size > record.size ? [] : record.departed;
-    const next = { ...record, size, isShrinking, departed, handover: undefined };
+    const next = resized(size, this.#facts());
     const step: NewStep = { kind: "size-changed", reason: `scaled from ${record.size} to ${size}` };
     await this.#write(size === record.size ? { record: next } : { record: next, step });
     this.#checkedAtMs = Number.NEGATIVE_INFINITY;

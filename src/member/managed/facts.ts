@@ -77,7 +77,10 @@ export function placesOf(facts: Pick<Facts, "record" | "members">): Place[] {
 
 /** The places that scaling is about to remove. */
 export function surplusOf(facts: Pick<Facts, "record" | "members">): Place[] {
-  return facts.record.isShrinking ? placesOf(facts).slice(facts.record.size) : [];
+  const { isShrinking, departed, size } = facts.record;
+  const places = isShrinking ? placesOf(facts) : [];
+  const staying = places.filter(({ name }) => !departed.includes(name)).slice(0, size);
+  return places.filter((place) => !staying.includes(place));
 }
 
 export function votersOf({ members }: Pick<Facts, "members">): MemberRecord[] {

@@ -9,6 +9,7 @@ import type { MembershipChange } from "../membership/membership-rules";
 import { paused } from "./admission";
 import {
   activeJoin,
+  compareNames,
   type Facts,
   hasQuorumWithout,
   idOf,
@@ -24,8 +25,10 @@ import {
 import type { Waiting } from "./protocol";
 
 /** A join stops blocking others when its learner has been unreachable, or has applied nothing, for this long. */
-export const silentLearnerMs = 60_000;
+const silentLearnerMs = 60_000;
 const stalledLearnerMs = 600_000;
+/** A voter is reported after this time, which a restart does not take. */
+const silentVoterMs = 30_000;
 const departedMax = 32;
 
 export type Action =
@@ -55,11 +58,22 @@ export function nextAction(facts: Facts): Action | undefined {
   if (active >= 0) return joining[active];
   if (surplus.length > 0) return shrink(surplus, facts);
   const { length } = placesOf(facts);
-  if (length >= record.size) return joining[0];
+  if (length >= record.size) return joining[0] ?? unreachableVoters(facts);
   const message =
     `the intended size is ${record.size}, but the cluster has ${length}; start the missing members, or run ` +
     `\`keelson scale ${length}\``;
   return { kind: "wait", waiting: { reason: "missing-members", message } };
+}
+
+/** Nothing happens automatically, but the operator may have stopped them instead of scaling down. */
+function unreachableVoters(facts: Facts): Action | undefined {
+  const silent = votersOf(facts).filter(({ ID }) => facts.silentMs(ID) >= silentVoterMs);
+  if (silent.length === 0) return undefined;
+  const names = silent.map(({ ID, name }) => name || hexId(ID)).sort(compareNames);
+  const message =
+    `unreachable: ${names.join(", ")}. Start these members or replacements with their names; to shrink the ` +
+    "cluster instead, run `keelson scale`";
+  return { kind: "wait", waiting: { reason: "unreachable", message } };
 }
 
 /** Records a change that has already happened. So the list of steps shows no change that failed. */

@@ -1,23 +1,285 @@
+/** Forming, and what stops it. `test/sim/managed` tests running clusters. */
 import { expect, test } from "bun:test";
-import { World } from "../../../test/sim/world";
+import { VirtualClock } from "../../../test/sim/clock";
+import { SimulatedDisk } from "../../../test/sim/disk";
 import { SeededRng } from "../../base/rng";
+import { encodeJson } from "../../member/requests/peer-json";
+import { readLogIdentity } from "../../storage/wal/identity";
+import { createLog } from "../../storage/wal/open-log";
+import type { NodeOptions, RestoreHook } from "./io";
+import type { Hello } from "./messages";
 import { ManagedNode } from "./node";
 
-test("a single member forms a cluster, and records its size", () => {
-  const world = new World();
-  const url = "http://m0:2380";
-  const node: ManagedNode = new ManagedNode(
-    { name: "m0", peerUrls: [url], size: 1, peers: url, settleMs: 0, dataDirectory: "/data" },
-    {
-      clock: world.clock,
-      rng: new SeededRng(1),
-      disk: world.disk,
-      discover: async () => [url],
-      request: (_url, body) => node.answer(body),
-      log() {},
+const urlOf = (name: string) => `http://${name}:2380`;
+const notePath = "/data/managed.json";
+
+interface Peer {
+  readonly node: ManagedNode;
+  readonly disk: SimulatedDisk;
+  readonly logged: string[];
+}
+
+interface StartOptions extends Partial<NodeOptions> {
+  readonly disk?: SimulatedDisk;
+  readonly restore?: (disk: SimulatedDisk) => RestoreHook;
+}
+
+/** Processes that never start their members. */
+class Site {
+  readonly clock = new VirtualClock();
+  readonly rng = new SeededRng(1);
+  readonly answerers = new Map<string, (body: Uint8Array) => Promise<Uint8Array>>();
+  /** What DNS answers to each name. */
+  listed = (_name: string): string[] => ["a", "b", "c"];
+  isCut = (_from: string, _url: string): boolean => false;
+  readonly #nodes = new Map<string, ManagedNode>();
+
+  start(host: string, { disk = new SimulatedDisk(this.rng), restore, ...options }: StartOptions = {}): Peer {
+    const logged: string[] = [];
+    disk.makeDirectory("/data");
+    this.#nodes.get(host)?.close();
+    const node = new ManagedNode(
+      {
+        name: host,
+        peerUrls: [urlOf(host)],
+        size: 3,
+        peers: "",
+        settleMs: 0,
+        dataDirectory: "/data",
+        logSegmentBytes: 8_192,
+        ...options,
+      },
+      {
+        clock: this.clock,
+        rng: this.rng,
+        disk,
+        restore: restore?.(disk),
+        discover: async () => this.listed(host).map(urlOf),
+        request: async (url, body) => {
+          await new Promise<void>((resolve) => this.clock.after(1, resolve));
+          const answer = this.isCut(host, url) ? undefined : this.answerers.get(url);
+          if (answer === undefined) throw new Error("connection refused");
+          return answer(body);
+        },
+        log: (_level, message) => logged.push(message),
+      },
+    );
+    this.#nodes.set(host, node);
+    this.answerers.set(urlOf(host), (body) => node.answer(body));
+    void node.prepare();
+    return { node, disk, logged };
+  }
+
+  /** A peer that runs a member, and makes every applicant wait. */
+  runCluster(host: string, id: string, voters: readonly string[]): void {
+    const cluster = { id, isLeader: true, voterUrls: voters.map(urlOf), isRemoved: false };
+    const identity = { incarnation: id, volumeId: id.repeat(32), name: host, peerUrls: [urlOf(host)] };
+    const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
+    const wait = { kind: "wait", waiting: { reason: "no-place", message: "no place" } };
+    this.answerers.set(urlOf(host), async (body) =>
+      encodeJson(Buffer.from(body).includes('"hello"') ? hello : wait),
+    );
+  }
+
+  /** Lets time pass, and returns the number of different clusters that `peers` have logs of. */
+  clusters(peers: readonly Peer[]): number {
+    this.clock.run(15_000);
+    return new Set(peers.flatMap(({ disk }) => readLogIdentity("/data/log", disk)?.clusterId ?? [])).size;
+  }
+
+  /** Checks that nothing forms, and that the first peer says why. */
+  expectWaiting(peers: readonly Peer[], reason: string, text: string): void {
+    expect(this.clusters(peers)).toBe(0);
+    const { node, logged } = peers[0]!;
+    expect(node.waiting).toMatchObject({ reason, message: expect.stringContaining(text) });
+    expect(logged.filter((line) => line.includes(text))).toHaveLength(1);
+  }
+
+  expectOneCluster(peers: readonly Peer[]): void {
+    expect(this.clusters(peers)).toBe(1);
+    const ids = peers.map(({ disk }) => readLogIdentity("/data/log", disk)!.memberId);
+    expect(new Set(ids).size).toBe(peers.length);
+  }
+}
+
+test("a majority waits for the last member, and all form one cluster", () => {
+  const site = new Site();
+  const peers = [site.start("a"), site.start("b")];
+  site.expectWaiting(peers, "unreachable", "no answer from http://c:2380 (connection refused)");
+  site.expectOneCluster([...peers, site.start("c")]);
+});
+
+test("two addresses of one process count once", () => {
+  const site = new Site();
+  const peers = ["a", "b", "c"].map((name) => site.start(name));
+  site.answerers.set(urlOf("alias"), site.answerers.get(urlOf("a"))!);
+  site.listed = () => ["a", "alias", "b", "c"];
+  site.expectOneCluster(peers);
+});
+
+test.each<[string, StartOptions, string, string]>([
+  ["another size", { size: 5 }, "size-mismatch", "--cluster-size is 3 here, but not on c"],
+  ["the same name", { name: "b" }, "duplicate", "two members are named b"],
+  ["the same peer URL", { peerUrls: [urlOf("b")] }, "duplicate", "advertise the same peer URL"],
+  [
+    "a peer URL that leads nowhere",
+    { peerUrls: [urlOf("x")] },
+    "unreachable",
+    "no answer from http://x:2380",
+  ],
+])("nothing forms if one member has %s", (_what, options, reason, text) => {
+  const site = new Site();
+  const peers = [site.start("a"), site.start("b"), site.start("c", options)];
+  expect(site.clusters(peers.slice(0, 2))).toBe(0);
+  expect(peers[0]!.node.waiting).toMatchObject({ reason, message: expect.stringContaining(text) });
+});
+
+test.each([
+  ["too few", ["a", "b"], "size-mismatch", "--peers leads to 2 members (a, b)"],
+  ["too many", ["a", "b", "c", "d"], "size-mismatch", "--peers leads to 4 members"],
+  ["a stale address", ["a", "b", "c", "gone"], "unreachable", "http://gone:2380"],
+  ["nothing", [], "discovery", "--peers resolves to no address"],
+])("nothing forms while DNS answers with %s", (_what, names, reason, text) => {
+  const site = new Site();
+  site.listed = () => names;
+  const peers = ["a", "b", "c", "d"].map((name) => site.start(name));
+  site.expectWaiting(peers, reason, text);
+  site.listed = () => ["a", "b", "c"];
+  site.expectOneCluster(peers.slice(0, 3));
+  expect(peers[3]!.node.waiting!.reason).toBe("not-empty");
+});
+
+test("a copy of an empty volume is noticed", () => {
+  const site = new Site();
+  const peers = [site.start("a"), site.start("b")];
+  site.clock.run(100);
+  const copy = site.start("c", { disk: peers[1]!.disk.clone(site.rng) });
+  site.expectWaiting([...peers, copy], "duplicate", "is a copy");
+});
+
+test("a copy of a member's volume does not start under another name", () => {
+  const site = new Site();
+  const peers = ["a", "b", "c"].map((name) => site.start(name));
+  site.expectOneCluster(peers);
+  const copy = site.start("c", { disk: peers[1]!.disk.clone(site.rng) });
+  site.clock.run(5_000);
+  expect(copy.node.waiting!.message).toContain("a copy of that of b");
+});
+
+test.each<[string, (disk: SimulatedDisk) => void]>([
+  ["data that was set aside", (disk) => disk.makeDirectory("/data/set-aside-1")],
+  ["a damaged managed.json", (disk) => disk.open(notePath, "create").write(0, Buffer.from("{"))],
+  [
+    "a database without a log",
+    (disk) => {
+      disk.makeDirectory("/data/state-1");
+      disk.open("/data/state-1/state.db", "create");
     },
+  ],
+])("a volume with %s is not empty", (_what, fill) => {
+  const site = new Site();
+  const disk = new SimulatedDisk(site.rng);
+  fill(disk);
+  site.expectWaiting([site.start("a"), site.start("b"), site.start("c", { disk })], "not-empty", "data on c");
+});
+
+test("a volume whose promise was counted does not move to another set of founders", () => {
+  const site = new Site();
+  site.isCut = (from, url) => from !== "a" && url === urlOf("a") && peers.every(hasPromised);
+  const hasPromised = ({ disk }: Peer) => Buffer.from(disk.content(notePath)).includes("founders");
+  const peers = ["a", "b", "c"].map((name) => site.start(name));
+  expect(site.clusters(peers.slice(0, 1))).toBe(1);
+  expect(site.clusters(peers.slice(1))).toBe(0);
+  site.listed = () => ["b", "c", "d"];
+  const spare = site.start("d");
+  expect(site.clusters([...peers.slice(1), spare])).toBe(0);
+  site.isCut = () => false;
+  site.expectOneCluster(peers);
+});
+
+test("a volume that has asked to join forms a cluster only with all voters of the old one", () => {
+  const site = new Site();
+  site.runCluster("x", "1", ["a", "b", "x"]);
+  site.listed = () => ["a", "x"];
+  const { disk } = site.start("a");
+  site.clock.run(1_000);
+  site.listed = () => ["a", "b", "c"];
+  const peers = [site.start("a", { disk }), site.start("b"), site.start("c")];
+  site.expectWaiting(peers, "unreachable", "voters at http://x:2380");
+  site.listed = () => ["a", "b", "x"];
+  site.expectOneCluster([...peers.slice(0, 2), site.start("x")]);
+});
+
+test.each([
+  [["a", "x", "y"], "other-cluster", "--peers leads to different clusters"],
+  [["x"], "discovery", "--peers does not lead to this member"],
+])("an empty member does not join through the peers %j", (names, reason, text) => {
+  const site = new Site();
+  site.runCluster("x", "1", ["x"]);
+  site.runCluster("y", "2", ["y"]);
+  site.listed = () => names;
+  site.expectWaiting([site.start("a")], reason, text);
+});
+
+test("damaged data of another cluster is not set aside", () => {
+  const site = new Site();
+  site.listed = () => ["a"];
+  const { node, disk } = site.start("a", { size: 1 });
+  site.clock.run(5_000);
+  site.runCluster("x", "1", ["x"]);
+  site.listed = () => ["a", "x"];
+  expect(site.clock.settle(node.failed(new Error("permission denied"), false))).toBe(false);
+  expect(site.clock.settle(node.failed(new Error("bad checksum"), true))).toBe(true);
+  void node.prepare();
+  site.clock.run(5_000);
+  expect(node.waiting).toMatchObject({ reason: "other-cluster" });
+  expect(disk.list("/data")).toEqual(["log", "managed.json"]);
+});
+
+test("a full disk is waited for", () => {
+  const site = new Site();
+  const disk = new SimulatedDisk(site.rng, { budgetBytes: 0 });
+  const peers = [site.start("a", { disk }), site.start("b"), site.start("c")];
+  site.expectWaiting(peers, "disk", "no space left");
+  disk.budgetBytes = Number.POSITIVE_INFINITY;
+  site.expectOneCluster(peers);
+});
+
+test("all founders restore the same point, and none starts empty", () => {
+  const site = new Site();
+  const built: string[] = [];
+  let isReachable = false;
+  const restore = (disk: SimulatedDisk): RestoreHook => ({
+    source: "s3://backups",
+    choose: async () =>
+      isReachable ? String(site.rng.bits64()) : Promise.reject(new Error("no such bucket")),
+    async build(point, { identity, first }) {
+      built.push(point);
+      await createLog({ directory: "/data/log", disk, identity, first, segmentBytes: 8_192 });
+      disk.makeDirectory("/data/state-1");
+      disk.open("/data/state-1/state.db", "create");
+    },
+  });
+  const peers = [site.start("a", { restore }), site.start("b", { restore }), site.start("c")];
+  site.expectWaiting(peers, "restore", "--restore-from differs on c");
+  peers[2] = site.start("c", { restore });
+  expect(site.clusters(peers)).toBe(0);
+  expect(peers.map(({ node }) => node.waiting!.message)).toContain(
+    "cannot restore from s3://backups: no such bucket",
   );
-  const member = world.start({ name: "m0", ...world.clock.settle(node.prepare()) });
-  world.clock.run(1_000);
-  expect(member.managed.record).toMatchObject({ size: 1, steps: [{ kind: "formed" }] });
+  isReachable = true;
+  site.expectOneCluster(peers);
+  expect(built).toEqual([built[0]!, built[0]!, built[0]!]);
+});
+
+test("bad options, a newer managed.json and malformed requests are refused", () => {
+  const site = new Site();
+  expect(() => site.start("a", { size: 16 })).toThrow("--cluster-size must be between 1 and 15");
+  expect(() => site.start("a", { name: "a\nb" })).toThrow("--name");
+  const disk = new SimulatedDisk(site.rng);
+  disk.open(notePath, "create").write(0, encodeJson({ format: 2 }));
+  expect(() => site.start("a", { disk })).toThrow("start the newer release");
+  const { node } = site.start("a");
+  for (const body of [Buffer.from("{"), encodeJson({ kind: "join", request: { name: "b" } })])
+    expect(() => site.clock.settle(node.answer(body))).toThrow("a message between members");
 });

@@ -179,21 +179,14 @@ export class ManagedFaults {
     if (record === undefined && options.converts) return false;
     const nowMs = clock.monotonicMs();
     this.#recentSizes = this.#recentSizes.filter(({ atMs }) => nowMs - atMs < scaleDelayMsMax);
-    const repairs = record?.joins.filter(({ isRepair, name }) => isRepair && name !== machine.name) ?? [];
-    // A repair takes its voter out for a while.
-    const voters =
-      judge.voters + (record?.joins.filter((join) => join.isRepair && !join.replaces).length ?? 0);
-    const sizes =
-      record === undefined ? [] : [record.size, voters, ...this.#recentSizes.map(({ size }) => size)];
-    const harmed = new Set([machine, ...judge.faulty.keys()].map(({ name }) => name));
-    for (const { name } of repairs) harmed.add(name);
-    const intact = simulation.machines.filter(
-      (other) => !harmed.has(other.name) && judge.members.get(judge.idAt(other) ?? 0n)?.isLearner === false,
-    );
-    return (
-      harmed.size < Math.min(replicas, ...sizes) / 2 &&
-      (record === undefined || intact.length > judge.voters / 2)
-    );
+    const repairs = record?.joins.filter(({ isRepair }) => isRepair).map(({ name }) => name) ?? [];
+    const harmed = new Set([...repairs, ...[machine, ...judge.faulty.keys()].map(({ name }) => name)]);
+    if (record === undefined) return harmed.size < replicas / 2;
+    const smallest = Math.min(replicas, record.size, ...this.#recentSizes.map(({ size }) => size));
+    const isIntactVoter = (other: Machine) =>
+      !harmed.has(other.name) && judge.members.get(judge.idAt(other) ?? 0n)?.isLearner === false;
+    const intact = simulation.machines.slice(0, smallest).filter(isIntactVoter);
+    return harmed.size < intact.length && simulation.machines.filter(isIntactVoter).length > judge.voters / 2;
   }
 
   /** Stops the process, lets `change` harm the volume, and starts the process again. */

@@ -4,11 +4,10 @@ import type { ClusterId, MemberId } from "../../../src/base/ids";
 import type { SeededRng } from "../../../src/base/rng";
 import { Member, type MemberOptions } from "../../../src/member/member";
 import type { Disk, Ports } from "../../../src/ports";
+import { isDamagedData } from "../../../src/start/managed/damage";
 import type { NodeIo, RestoreHook } from "../../../src/start/managed/io";
 import { ManagedNode } from "../../../src/start/managed/node";
-import { isDamage } from "../../../src/state/database/damage";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
-import { LogDamagedError } from "../../../src/storage/wal/errors";
 import { readLogIdentity } from "../../../src/storage/wal/identity";
 import { createLog } from "../../../src/storage/wal/open-log";
 import type { LogIdentity } from "../../../src/storage/wal/types";
@@ -56,6 +55,8 @@ export class Machine {
   host: SimulatedHost;
   node: ManagedNode | undefined;
   isManaged: boolean;
+  /** `--cluster-size`, if it does not follow the replicas. */
+  flag: number | undefined;
   /** Changes whenever the volume loses its log. A member id must stay within one generation. */
   generation = 0;
   /** The member whose database shows damage only while it runs. */
@@ -78,6 +79,7 @@ export class Machine {
     this.#around = around;
     this.#rng = rng;
     this.isManaged = !around.options.converts || number >= around.options.size;
+    this.flag = around.options.flag;
     this.host = this.#newHost();
   }
 
@@ -194,7 +196,8 @@ export class Machine {
       return member;
     };
     if (!this.isManaged) return void (await start({}));
-    const size = around.flagOf(this);
+    const listed = around.flagOf(this);
+    const size = this.flag ?? listed;
     const io: NodeIo = {
       clock,
       rng,
@@ -202,11 +205,11 @@ export class Machine {
       restore: around.options.restores
         ? restoreHook(first, disk, (...restored) => around.restoring(this, ...restored))
         : undefined,
-      discover: () => around.discover(this, size),
+      discover: () => around.discover(this, listed),
       request: (url, body) => around.request(this, url, body),
       log: (_level, message, fields) => around.trace(this.host, `${message} ${JSON.stringify(fields)}`),
     };
-    const settleMs = around.options.usesDns ? 2_000 : 0;
+    const settleMs = around.options.usesDns ? 5_000 : 0;
     const place = { name: this.name, peerUrls: [this.url], dataDirectory, logSegmentBytes };
     const node = new ManagedNode({ ...place, size, peers: "peers", settleMs }, io);
     this.node = node;
@@ -217,7 +220,7 @@ export class Machine {
       try {
         member = await start(prepared);
       } catch (error) {
-        if (!(await node.failed(error, saysDamage(error)))) throw error;
+        if (!(await node.failed(error, isDamagedData(error)))) throw error;
         around.retired(this, (error as Error).name);
         continue;
       }
@@ -230,10 +233,6 @@ export class Machine {
       process.ended();
     }
   }
-}
-
-function saysDamage(error: unknown): boolean {
-  return error instanceof LogDamagedError || isDamage(error) || /no state database/.test(String(error));
 }
 
 /** Promises of a crashed process still settle. Its code must not reach the disk then. */

@@ -25,6 +25,8 @@ export interface ManagedRunOptions {
   /** The virtual seconds before all faults end. */
   readonly seconds: number;
   readonly size: number;
+  /** `--cluster-size`, if it does not follow the replicas. */
+  readonly flag?: number;
   /** Whether `--peers` is a DNS name instead of a list. */
   readonly usesDns: boolean;
   readonly restores: boolean;

@@ -27,8 +27,8 @@ import { MachineNetwork } from "./network";
 import type { ManagedRunOptions } from "./options";
 
 export const machineCount = 5;
-/** The back-off of a member that was repaired several times takes minutes. */
-const convergenceMs = 40 * 60_000;
+/** Time in which a member waits for its back-off is not counted. */
+const convergenceMs = 120_000;
 const eventsMax = 3_000_000;
 
 /** What the faults want to know. Scripts have none. */
@@ -129,6 +129,7 @@ export class ManagedSimulation {
           this.#guarded(() => judge.logSetAside(machine));
           machine.logLost();
         }
+        if (call === "rename" && /state-\d+$/.test(path)) machine.host.databases.forget(path);
         if (call === "removeTree" && path.includes("set-aside"))
           this.#guarded(() => judge.setAsideDeleted(machine));
         if (call === "rename" && path.endsWith("managed.json.tmp")) this.listener?.stepTaken(machine);
@@ -337,6 +338,9 @@ export class ManagedSimulation {
         machine.isManaged = true;
         this.restart(machine, false, 500);
       } else if (host.state === "down" && nowMs >= (this.#startAtMs.get(machine) ?? Infinity)) host.start();
+      // A snapshot from the leader replaces a damaged database.
+      if (machine.member !== undefined && machine.member.damage.current === undefined)
+        machine.latentDamage = undefined;
       const isRepaired =
         judge.isVoter(machine) && this.#isInSync(machine) && machine.latentDamage !== host.id;
       const isGone = record !== undefined && isSurplus && judge.idAt(machine) === undefined;
@@ -409,7 +413,11 @@ export class ManagedSimulation {
     }
     const wanted = machines.slice(0, this.replicas);
     const isDone = () => this.isSettled() && wanted.every((machine) => this.#isInSync(machine));
-    claim(this.pass(convergenceMs, isDone), () => `P21: the cluster does not converge: ${this.#waiting()}`);
+    for (let leftMs = convergenceMs; !this.pass(1_000, isDone);) {
+      const waiting = this.#waiting();
+      if (!waiting.includes("was repaired recently")) leftMs -= 1_000;
+      claim(leftMs > 0, `P21: the cluster does not converge: ${waiting}`);
+    }
     const before = this.acknowledged.length;
     for (let attempt = 0; this.acknowledged.length === before; attempt++) {
       claim(attempt < 60, "P21: the cluster accepts no write");

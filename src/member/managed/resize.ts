@@ -1,0 +1,20 @@
+/** Applies a request to scale to the record. */
+import type { ManagedRecord } from "../../state/managed-record";
+import { type Facts, placesOf, surplusOf } from "./facts";
+
+/**
+ * A StatefulSet deletes its pods by ordinal, also if a pod with a lower one has not joined yet. So if the members are
+ * named like its pods, all ordinals from `size` on depart, whether they are members or still applicants.
+ */
+export function resized(size: number, facts: Pick<Facts, "record" | "members">): ManagedRecord {
+  const { record, members } = facts;
+  const names = placesOf(facts).map(({ name }) => name);
+  const prefix = /^(.*\D)0$/.exec(names[0] ?? "")?.[1];
+  const pods = (count: number) => Array.from({ length: count }, (_, ordinal) => `${prefix}${ordinal}`);
+  const known = [...new Set([...pods(record.size), ...record.departed])];
+  const isStatefulSet = prefix !== undefined && names.every((name) => known.includes(name));
+  const kept = size > record.size ? [] : record.departed;
+  const departed = isStatefulSet ? known.filter((name) => !pods(size).includes(name)) : kept;
+  const next = { ...record, size, departed, isShrinking: true, handover: undefined };
+  return { ...next, isShrinking: surplusOf({ record: next, members }).length > 0 };
+}

@@ -1,0 +1,327 @@
+/** Single cases of managed mode, with all checks of the simulator. Each story must end with a complete cluster. */
+import { expect, test } from "bun:test";
+import { hexId } from "../../../src/base/ids";
+import type { JoinAnswer, JoinRequest } from "../../../src/member/managed/protocol";
+import type { Member } from "../../../src/member/member";
+import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
+import { dataDirectory, logDirectory, type Machine } from "./machine";
+import { drawManagedOptions, type ManagedRunOptions } from "./options";
+import { ManagedSimulation } from "./simulation";
+
+const never = 1e9;
+
+class Story {
+  constructor(readonly simulation: ManagedSimulation) {}
+
+  until(condition: () => boolean, withinMs = 30_000): void {
+    expect(this.simulation.pass(withinMs, condition)).toBe(true);
+  }
+
+  settles(withinMs?: number): void {
+    this.until(() => this.simulation.isSettled(), withinMs);
+  }
+
+  waits(machine: Machine, reason: string): void {
+    this.until(() => machine.node?.waiting?.reason === reason);
+  }
+
+  get leader(): Machine {
+    this.until(() => this.simulation.leader() !== undefined);
+    return this.simulation.leader()!;
+  }
+
+  get followers(): Machine[] {
+    const { leader } = this;
+    return this.simulation.machines.filter((machine) => machine !== leader && machine.member !== undefined);
+  }
+
+  /** The steps after the one that created the record. */
+  get steps(): string[] {
+    const { steps } = this.simulation.judge.record!;
+    return steps.slice(1).map(({ kind, member }) => (member === undefined ? kind : `${kind} ${member}`));
+  }
+
+  call<Result>(machine: Machine, call: (member: Member) => Promise<Result>): Result | Error {
+    const outcomes: (Result | Error)[] = [];
+    this.simulation.ask(machine, async (member) =>
+      outcomes.push(await call(member).catch((error: Error) => error)),
+    );
+    this.until(() => outcomes.length > 0);
+    return outcomes[0]!;
+  }
+
+  /** Stops the machine for `downMs`, and harms its volume meanwhile. */
+  harm(machine: Machine, change: () => void, downMs = 0): void {
+    this.simulation.restart(machine, false, downMs);
+    this.simulation.judge.faulty.set(machine, machine.host.id);
+    change();
+  }
+
+  wipe(machine: Machine, downMs = 0): void {
+    this.harm(machine, () => machine.replaceVolume(), downMs);
+  }
+
+  damageLog(machine: Machine): void {
+    const { disk } = machine.host;
+    this.harm(machine, () => disk.flipBit(`${logDirectory}/${disk.list(logDirectory)[0]}`, 70, 1));
+  }
+
+  start(machine: Machine): void {
+    this.simulation.restart(machine, false, 0);
+  }
+}
+
+function play(
+  options: Partial<ManagedRunOptions>,
+  script: (story: Story, simulation: ManagedSimulation, machines: Machine[]) => void,
+): void {
+  const drawn = drawManagedOptions(1, 0);
+  const simulation = new ManagedSimulation({
+    ...drawn,
+    size: 3,
+    usesDns: false,
+    restores: false,
+    converts: false,
+    link: { ...drawn.link, lossPermille: 0, repeatPermille: 0, overtakePermille: 0, delayMeanMs: 1 },
+    requestLossPermille: 0,
+    requestReplayPermille: 0,
+    syncMeanMs: 1,
+    putsPerSecond: 2,
+    ...options,
+  });
+  simulation.play(() => {
+    const story = new Story(simulation);
+    story.settles();
+    script(story, simulation, simulation.machines);
+  });
+}
+
+const filesOf = (machine: Machine) => machine.host.disk.list(dataDirectory);
+
+test("a damaged member gets a new id, and keeps its old files until it is a voter", () => {
+  play({}, (story, simulation) => {
+    const [machine] = story.followers as [Machine];
+    const reported: string[] = [];
+    story.leader.member!.managed.onStep(({ kind }) => reported.push(kind));
+    const before = machine.host.id;
+    story.damageLog(machine);
+    story.until(() => machine.member !== undefined);
+    expect(machine.member!.id).not.toBe(before!);
+    expect(machine.host.disk.list(`${dataDirectory}/set-aside-1`)).toEqual(["log", "state-1"]);
+    story.settles();
+    simulation.pass(500);
+    const kinds = ["repair-started", "member-removed", "learner-added", "promoted", "files-deleted"];
+    expect(story.steps).toEqual(kinds.map((kind) => `${kind} ${machine.name}`));
+    expect(reported).toEqual(kinds);
+    expect(simulation.judge.record!.steps[1]!.reason).toStartWith("its data is damaged: the log is damaged");
+  });
+});
+
+test("nothing is repaired or moved while the others have no quorum", () => {
+  play({}, (story, simulation) => {
+    const [damaged, down] = story.followers as [Machine, Machine];
+    simulation.restart(down, false, never);
+    story.damageLog(damaged);
+    simulation.pass(20_000);
+    expect(damaged.node!.waiting).toMatchObject({ reason: "no-quorum" });
+    expect(filesOf(damaged)).toContain("log");
+    expect(story.steps).toEqual([]);
+  });
+});
+
+test("the second repair of a name waits, also with another volume and another leader", () => {
+  play({}, (story, simulation) => {
+    const [machine, other] = story.followers as [Machine, Machine];
+    story.wipe(machine);
+    story.settles();
+    story.call(story.leader, (member) => member.transferLeader(other.host.id!));
+    story.wipe(machine);
+    story.waits(machine, "back-off");
+    story.settles();
+    const [first, second] = simulation.judge.record!.steps.filter(({ kind }) => kind === "repair-started");
+    expect(second!.atMs - first!.atMs).toBeGreaterThanOrEqual(15_000);
+  });
+});
+
+test("a pause holds repairs, promotions and shrinking", () => {
+  play({}, (story, simulation, machines) => {
+    const { judge } = simulation;
+    const pause = (isPaused: boolean) => {
+      simulation.setPaused(isPaused);
+      story.until(() => judge.record!.isPaused === isPaused);
+    };
+    pause(true);
+    story.wipe(machines[0]!);
+    story.waits(machines[0]!, "paused");
+    simulation.setPaused(false);
+    story.until(() => judge.voters === 2 && judge.members.size === 3);
+    simulation.restart(machines[0]!, false, 2_000);
+    pause(true);
+    simulation.scale(1);
+    simulation.pass(10_000);
+    expect([judge.voters, judge.members.size, judge.record!.size]).toEqual([2, 3, 1]);
+  });
+});
+
+test("an abandoned repair stops blocking others, and its learner is not removed", () => {
+  play({ size: 5 }, (story, simulation) => {
+    const [first, second] = story.followers as [Machine, Machine];
+    story.wipe(first);
+    story.until(() => first.member !== undefined);
+    simulation.restart(first, false, never);
+    story.wipe(second);
+    story.waits(second, "busy");
+    story.until(() => simulation.judge.isVoter(second), 90_000);
+    expect(story.steps).toContain(`join-suspended ${first.name}`);
+    expect(simulation.judge.idAt(first)).toBe(first.host.id!);
+  });
+});
+
+test("an unreachable member is reported, but not removed, and a surplus machine does not get its place", () => {
+  play({}, (story, simulation) => {
+    const [down, follower] = story.followers as [Machine, Machine];
+    simulation.restart(down, false, never);
+    simulation.pass(90_000);
+    const request = { name: "a", peerUrls: ["http://a:2380"], memberId: "1", reason: "" };
+    expect(story.call(follower, ({ managed }) => managed.join(request))).toMatchObject({
+      waiting: { reason: "no-place" },
+    });
+    expect(story.call(follower, ({ managed }) => managed.waitingInCluster())).toMatchObject([
+      { reason: "unreachable", message: expect.stringContaining(down.name) },
+      { reason: "no-place", member: "a" },
+    ]);
+    expect(story.steps).toEqual([]);
+  });
+});
+
+test("requests that are late, or come from a second machine, remove nobody", () => {
+  play({}, (story, simulation) => {
+    const [machine, other] = story.followers as [Machine, Machine];
+    const oldId = hexId(machine.host.id!);
+    const join = (changes: Partial<JoinRequest>): JoinAnswer | Error => {
+      const request = { name: machine.name, peerUrls: [machine.url], memberId: "1", reason: "", ...changes };
+      return story.call(other, ({ managed }) => managed.join({ replaces: oldId, ...request }));
+    };
+    expect(join({})).toMatchObject({ waiting: { reason: "duplicate" } });
+    expect(join({ clusterId: "1" })).toMatchObject({ waiting: { reason: "other-cluster" } });
+    expect(join({ peerUrls: [other.url] })).toMatchObject({ waiting: { reason: "duplicate" } });
+    simulation.restart(machine, false, never);
+    expect(join({ peerUrls: ["http://elsewhere:2380"] })).toMatchObject({ waiting: { reason: "duplicate" } });
+    expect(story.steps).toEqual([]);
+    story.wipe(machine);
+    story.settles();
+    simulation.restart(machine, false, never);
+    expect(join({})).toEqual({ kind: "replaces", id: hexId(machine.host.id!) });
+    expect(join({ memberId: oldId })).toEqual({ kind: "id-used" });
+  });
+});
+
+test.each([
+  ["before it starts", false],
+  ["from a heartbeat, if its request is lost", true],
+])("a rolled-back disk is detected %s, and stays retired after a restart", (_when, isRequestLost) => {
+  play({ usesDns: true }, (story, simulation) => {
+    const [machine] = story.followers as [Machine];
+    story.start(machine);
+    const image = machine.image();
+    simulation.setPaused(true);
+    simulation.pass(5_000);
+    if (isRequestLost) simulation.network.dnsFaults.set(machine, () => []);
+    story.harm(machine, () => machine.replaceVolume(image));
+    story.until(() => machine.node?.waiting !== undefined);
+    expect(simulation.counts[isRequestLost ? "retired: rolled-back" : "retired: RolledBackError"]).toBe(1);
+    simulation.network.dnsFaults.clear();
+    for (const each of simulation.machines) story.start(each);
+    story.waits(machine, "paused");
+    expect(machine.node!.waiting!.message).toContain("its disk was rolled back: it acknowledged log entry");
+  });
+});
+
+test("a member that finds damage keeps voting until the others have a quorum without it", () => {
+  play({}, (story, simulation) => {
+    const [machine, down] = story.followers as [Machine, Machine];
+    const member = machine.member!;
+    simulation.restart(down, false, never);
+    simulation.judge.faulty.set(machine, member.id);
+    machine.latentDamage = member.id;
+    member.damage.note(new DatabaseDamagedError("a page is damaged"));
+    simulation.pass(10_000);
+    expect(machine.member).toBe(member);
+    expect(member.managed.waiting).toMatchObject([{ reason: "no-quorum" }]);
+    story.start(down);
+    story.settles();
+    expect(machine.member!.id).not.toBe(member.id);
+  });
+});
+
+test("shrinking moves leadership first, and removed members rejoin only when the size grows", () => {
+  play({}, (story, simulation, [, second, third]) => {
+    story.call(story.leader, (member) => member.transferLeader(third!.host.id!));
+    simulation.scale(1);
+    story.settles();
+    expect(story.steps).toEqual([
+      "size-changed",
+      "leader-moved m0",
+      "member-removed m2",
+      "member-removed m1",
+    ]);
+    story.start(second!);
+    story.waits(second!, "removed");
+    expect(filesOf(second!)).toContain("log");
+    simulation.scale(2);
+    story.settles();
+    expect(story.steps.slice(4)).toEqual([
+      "size-changed",
+      "learner-added m1",
+      "promoted m1",
+      "files-deleted m1",
+    ]);
+  });
+});
+
+test("shrinking waits if it would cost the quorum", () => {
+  play({}, (story, simulation, [first, second]) => {
+    story.call(story.leader, (member) => member.transferLeader(first!.host.id!));
+    simulation.restart(second!, false, never);
+    simulation.scale(2);
+    simulation.pass(10_000);
+    expect(simulation.judge.voters).toBe(3);
+    expect(first!.member!.managed.waiting[0]!.message).toContain("there would be no quorum without m2");
+    expect(story.call(first!, ({ managed }) => managed.scale(0))).toMatchObject({
+      refusal: "badClusterSize",
+    });
+  });
+});
+
+test("scaling down removes the highest ordinal, also if a lower one has not joined yet", () => {
+  play({ size: 2 }, (story, simulation, [, , third, fourth]) => {
+    simulation.network.isolate([third!]);
+    simulation.scale(4);
+    story.until(() => simulation.judge.isVoter(fourth!));
+    simulation.scale(3);
+    story.until(() => story.steps.includes("member-removed m3"));
+  });
+});
+
+test("a cluster becomes managed with its last member", () => {
+  play({ converts: true }, (_story, { judge }) => {
+    expect(judge.record).toMatchObject({ size: 3, steps: [{ kind: "adopted" }] });
+  });
+});
+
+test("a wiped member that finds only itself forms no cluster of one", () => {
+  play({ usesDns: true }, (story, simulation) => {
+    const [machine] = story.followers as [Machine];
+    machine.flag = 1;
+    simulation.network.dnsFaults.set(machine, () => [machine.url]);
+    story.wipe(machine);
+    simulation.pass(20_000);
+    expect(machine.node!.waiting!.message).toContain("a running cluster has a member with this name");
+  });
+});
+
+test("a flag below the number of voters removes nobody when the cluster becomes managed", () => {
+  play({ converts: true, flag: 1 }, (_story, { judge }) => {
+    expect([judge.record!.size, judge.voters]).toEqual([3, 3]);
+  });
+});
