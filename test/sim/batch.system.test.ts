@@ -91,6 +91,29 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     expect(`${name} ${totals.get(name) ?? 0}`).not.toBe(`${name} 0`);
 });
 
+test("30 seeds in managed mode keep every promise, repeatably, and what they should meet occurs", async () => {
+  const seeds = numbered(30, { seconds: 60, managed: true });
+  const results = await run(seeds.map((seed, at) => ({ ...seed, twice: at < 3 })));
+  expect(failures(results)).toEqual([]);
+  expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
+  expect(results.flatMap(({ counts }) => Object.keys(counts))).toEqual(
+    expect.arrayContaining([
+      "step: formed",
+      "step: restored",
+      "step: adopted",
+      "step: size-changed",
+      "step: leader-moved",
+      "step: files-deleted",
+      "repair: its volume is empty",
+      "repair: its data is damaged",
+      "repair: its disk was rolled back",
+      "fault: partition: while forming",
+      "fault: partition: during a join",
+      "deaths at a disk operation",
+    ]),
+  );
+});
+
 test("the same seeds have the same traces in another process", async () => {
   const results = await run(numbered(6, { seconds: 10, twice: true }));
   expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
@@ -115,6 +138,9 @@ const quick = [
   "cleanup-trusts-stale-state",
   "migration-ignores-watch-gap",
   "leases-run-during-migration",
+  "forming-with-majority",
+  "repair-reuses-id",
+  "two-repairs-at-once",
 ];
 
 test.each(quick)("the planted bug %s is caught", async (name) => {

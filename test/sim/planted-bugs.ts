@@ -621,7 +621,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "forming-with-majority",
     what: "a majority of empty volumes forms a cluster, although other members do not answer",
-    seed: 1,
+    seed: 96,
     managed: true,
     patches: [
       {
@@ -645,7 +645,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "repair-reuses-id",
     what: "a member that has lost its data comes back under its old id",
-    seed: 1,
+    seed: 3,
     managed: true,
     patches: [
       {
@@ -663,7 +663,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "two-repairs-at-once",
     what: "a repair starts while another member is still joining",
-    seed: 1,
+    seed: 6,
     managed: true,
     patches: [
       {

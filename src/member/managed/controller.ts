@@ -40,6 +40,12 @@ export interface ControllerParts extends ProbeParts {
   readonly requestTimeoutMs: number;
 }
 
+interface RecordAccess {
+  read(): ManagedRecord | undefined;
+  /** Called after each write of this controller. */
+  written(): void;
+}
+
 /** How often the members are probed while there is nothing to do. This finds rolled-back disks. */
 const idleProbeMs = 2_000;
 /** An applicant that has not asked for this long is forgotten. */
@@ -60,7 +66,7 @@ export class Controller {
   readonly term: Term;
   readonly #parts: ControllerParts;
   readonly #options: ManagedOptions;
-  readonly #record: () => ManagedRecord | undefined;
+  readonly #record: RecordAccess;
   readonly #probes: Probes;
   readonly #sinceMs: number;
   readonly #applicants = new Map<string, Applicant>();
@@ -73,7 +79,7 @@ export class Controller {
   #stopPermit: { readonly id: MemberId; readonly atMs: number } | undefined;
 
   /** The leader must have applied all entries of earlier terms. */
-  constructor(parts: ControllerParts, options: ManagedOptions, record: () => ManagedRecord | undefined) {
+  constructor(parts: ControllerParts, options: ManagedOptions, record: RecordAccess) {
     this.term = parts.raft.briefStatus().term;
     this.#parts = parts;
     this.#options = options;
@@ -91,7 +97,7 @@ export class Controller {
   /** Takes the steps that are due. A step that fails is decided again at the next call. */
   async check(): Promise<void> {
     const nowMs = this.#parts.clock.monotonicMs();
-    const record = this.#record();
+    const record = this.#record.read();
     const hasWork = record === undefined || record.isShrinking || record.joins.length > 0;
     this.#probes.noteCommit();
     if (this.#isChecking || (!hasWork && nowMs - this.#checkedAtMs < idleProbeMs)) return;
@@ -108,7 +114,7 @@ export class Controller {
 
   answer(from: MemberId, request: LeaderRequest): Promise<JoinAnswer | Verdict> {
     return this.#inTurn(async () => {
-      if (this.#record() === undefined) await this.#step();
+      if (this.#record.read() === undefined) await this.#step();
       if (request.kind === "join") return this.#join(request.request);
       const { record } = this.#facts();
       switch (request.kind) {
@@ -159,7 +165,7 @@ export class Controller {
     const { membership, leaderTransfer } = this.#parts;
     await this.#probes.refresh();
     if (!this.#leads()) return false;
-    if (this.#record() === undefined) return this.#becomeManaged();
+    if (this.#record.read() === undefined) return this.#becomeManaged();
     const facts = this.#facts();
     const action = nextAction(facts);
     this.#waiting = action?.kind === "wait" ? action.waiting : undefined;
@@ -170,7 +176,7 @@ export class Controller {
       case "change":
         await membership.changeAsLeader(
           action.change,
-          () => this.#leads() && this.#record() === facts.record,
+          () => this.#leads() && this.#record.read() === facts.record,
         );
         return true;
       case "hand-over":
@@ -228,7 +234,7 @@ export class Controller {
   }
 
   async #join(request: JoinRequest): Promise<JoinAnswer> {
-    if (this.#record() === undefined && this.#waiting !== undefined)
+    if (this.#record.read() === undefined && this.#waiting !== undefined)
       return { kind: "wait", waiting: this.#waiting };
     const answer = await this.#admit(request);
     this.#applicants.delete(request.name);
@@ -323,7 +329,7 @@ export class Controller {
   #facts(): AdmissionFacts {
     const { self, state, peers, clock, member } = this.#parts;
     const probes = this.#probes;
-    const record = this.#record();
+    const record = this.#record.read();
     if (record === undefined) throw refuse("notManaged");
     return {
       self,
@@ -357,6 +363,7 @@ export class Controller {
     const ifVersion = state.namedRecords.versionOf(managedKind, managedName);
     const value = state.namedRecords.changeOf(managedKind, managedName, next, { ifVersion, byMember: true });
     await this.#propose({ case: "record", value });
+    this.#record.written();
   }
 
   async #propose(operation: Command["operation"]): Promise<void> {

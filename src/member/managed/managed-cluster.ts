@@ -212,7 +212,10 @@ export class ManagedCluster {
       this.#controller = undefined;
     else if (this.#controller?.term !== term) {
       this.#reportedSequence ??= this.record?.steps.at(-1)?.sequence ?? 0;
-      this.#controller = new Controller(this.#parts, managed, () => this.record);
+      this.#controller = new Controller(this.#parts, managed, {
+        read: () => this.record,
+        written: () => this.#reportSteps(),
+      });
     }
   }
 

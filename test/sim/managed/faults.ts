@@ -32,7 +32,10 @@ export class ManagedFaults {
     const { clock, options } = this.#simulation;
     clock.after(this.#rng.below(2 * options.faultGapMs), () => {
       if (this.#isStopped) return;
-      if (options.faults.length > 0) this.#inject(this.#pick(options.faults), this.#pick(this.#present()));
+      // Few faults can hit a cluster of one or two, so it grows soon.
+      const isSmall = this.#simulation.replicas < 3 && options.faults.includes("scale");
+      const fault = isSmall && this.#rng.below(2) === 0 ? "scale" : this.#pick(options.faults);
+      if (options.faults.length > 0) this.#inject(fault, this.#pick(this.#present()));
       this.start();
     });
   }
@@ -63,7 +66,7 @@ export class ManagedFaults {
   }
 
   #pick<Item>(items: readonly Item[]): Item {
-    return items[this.#rng.below(items.length)]!;
+    return items[this.#rng.below(Math.max(1, items.length))]!;
   }
 
   #present(): Machine[] {
@@ -127,6 +130,12 @@ export class ManagedFaults {
         const atMs = simulation.clock.monotonicMs();
         this.#recentSizes.push({ size: Math.min(size, before), atMs });
         simulation.scale(size);
+        if (size > before && !network.isPartitioned && rng.below(2) === 0) {
+          // The new machines are empty and may be a majority, so they must not conclude that there is no cluster.
+          network.isolate(simulation.machines.slice(before));
+          simulation.clock.after(10_000 + rng.below(15_000), () => network.heal());
+          return "up, with the new machines cut off";
+        }
         return size === before ? "same" : size > before ? "up" : "down";
       }
       case "pause":

@@ -1,8 +1,10 @@
 /** Single cases of managed mode, with all checks of the simulator. Each story must end with a complete cluster. */
 import { expect, test } from "bun:test";
+import { create } from "@bufbuild/protobuf";
 import { hexId } from "../../../src/base/ids";
 import type { JoinAnswer, JoinRequest } from "../../../src/member/managed/protocol";
 import type { Member } from "../../../src/member/member";
+import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
 import { dataDirectory, logDirectory, type Machine } from "./machine";
 import { drawManagedOptions, type ManagedRunOptions } from "./options";
@@ -109,7 +111,6 @@ test("a damaged member gets a new id, and keeps its old files until it is a vote
     expect(machine.member!.id).not.toBe(before!);
     expect(machine.host.disk.list(`${dataDirectory}/set-aside-1`)).toEqual(["log", "state-1"]);
     story.settles();
-    simulation.pass(500);
     const kinds = ["repair-started", "member-removed", "learner-added", "promoted", "files-deleted"];
     expect(story.steps).toEqual(kinds.map((kind) => `${kind} ${machine.name}`));
     expect(reported).toEqual(kinds);
@@ -234,6 +235,24 @@ test.each([
     for (const each of simulation.machines) story.start(each);
     story.waits(machine, "paused");
     expect(machine.node!.waiting!.message).toContain("its disk was rolled back: it acknowledged log entry");
+  });
+});
+
+test("a rolled-back log that ends with replaced entries applies none of them", () => {
+  play({ usesDns: true }, (story, simulation) => {
+    const machine = story.leader;
+    simulation.network.isolate([machine]);
+    const put = { case: "put", value: create(PutRequestSchema, { key: Buffer.from("never") }) } as const;
+    for (let count = 0; count < 100; count++) simulation.ask(machine, (member) => member.write(put));
+    story.until(() => story.leader !== machine);
+    story.start(machine);
+    const image = machine.image();
+    simulation.network.heal();
+    simulation.pass(3_000);
+    simulation.network.dnsFaults.set(machine, () => []);
+    story.harm(machine, () => machine.replaceVolume(image));
+    story.waits(machine, "discovery");
+    expect(machine.node!.waiting!.message).toContain("but has one of term");
   });
 });
 
