@@ -178,7 +178,7 @@ export class ManagedCluster {
   /** In managed mode, a member that has lost entries ignores all messages, so it neither votes nor acknowledges. */
   filter(message: PeerMessage): PeerMessage | undefined {
     if (!this.isEnabled) return message;
-    if (message.kind === "heartbeat") this.#verify({ index: message.commit });
+    if (message.kind === "heartbeat") this.verify({ index: message.commit });
     if (this.#isRolledBack) return undefined;
     if (message.kind !== "heartbeat" || this.#parts.raft.briefStatus().lastTerm >= message.term)
       return message;
@@ -263,14 +263,15 @@ export class ManagedCluster {
     if (waiting === undefined) this.#trouble.resolve({ cause: "damaged", reason: damage });
   }
 
-  #verify(acknowledged: Acknowledged): void {
+  /** Checks that the log has what a leader remembers of this member. */
+  verify(acknowledged: Acknowledged): void {
     const loss = lossOf(this.#parts.raft, acknowledged);
     if (loss !== undefined) this.rolledBack(loss);
   }
 
   #probe(acknowledged: Acknowledged): Probe {
     const { managed, member, state } = this.#parts;
-    if (managed !== undefined) this.#verify(acknowledged);
+    if (managed !== undefined) this.verify(acknowledged);
     if (this.#isRolledBack) throw refuse("stopped");
     const isHealthy = member.damage.current === undefined && !member.isStuck;
     return { ...(managed && { size: managed.size }), isHealthy, appliedIndex: state.appliedIndex };

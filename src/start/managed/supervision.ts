@@ -24,12 +24,14 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
     warned = message;
   };
 
-  /** Its peers tell a removed member so, but all that it knows may have been replaced since. */
+  /** A member that was removed or rolled back may have no connection over which it could learn that. */
   async function lookForCluster(): Promise<void> {
     const { answers } = await survey(io, { timeoutMs: intervalMs, memberId: hexId(member.id) });
     const clusters = [...answers].flatMap(([url, { cluster }]) => (cluster ? [{ url, ...cluster }] : []));
     const own = hexId(member.clusterId);
     if (clusters.some(({ id, isRemoved }) => id === own && isRemoved)) ended.resolve(removed);
+    for (const { id, acknowledged } of clusters)
+      if (id === own && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
     const other = clusters.find(({ id }) => id !== own);
     if (other === undefined) return;
     warn("--peers leads to another cluster than the data belongs to; fix --peers or --data-dir", {

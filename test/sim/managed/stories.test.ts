@@ -238,6 +238,23 @@ test.each([
   });
 });
 
+test("a disk that is rolled back to before its first entry is detected, although no peer connects to it", () => {
+  play({ usesDns: true }, (story, simulation) => {
+    const [machine] = story.followers as [Machine];
+    story.wipe(machine);
+    story.until(() => machine.member !== undefined);
+    story.start(machine);
+    const image = machine.image();
+    expect(image.last!.lastIndex).toBe(0);
+    story.settles();
+    simulation.network.dnsFaults.set(machine, () => []);
+    story.harm(machine, () => machine.replaceVolume(image));
+    story.until(() => machine.member !== undefined);
+    simulation.network.dnsFaults.clear();
+    story.until(() => simulation.counts["retired: rolled-back"] === 1);
+  });
+});
+
 test("a rolled-back log that ends with replaced entries applies none of them", () => {
   play({ usesDns: true }, (story, simulation) => {
     const machine = story.leader;
