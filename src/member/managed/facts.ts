@@ -79,8 +79,8 @@ export function placesOf(facts: Pick<Facts, "record" | "members">): Place[] {
 export function surplusOf(facts: Pick<Facts, "record" | "members">): Place[] {
   const { isShrinking, departed, size } = facts.record;
   const places = isShrinking ? placesOf(facts) : [];
-  const staying = places.filter(({ name }) => !departed.includes(name)).slice(0, size);
-  return places.filter((place) => !staying.includes(place));
+  const staying = new Set(places.filter(({ name }) => !departed.includes(name)).slice(0, size));
+  return places.filter((place) => !staying.has(place));
 }
 
 export function votersOf({ members }: Pick<Facts, "members">): MemberRecord[] {
