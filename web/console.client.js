@@ -133,7 +133,7 @@ onRequestOf("#updates-poll", "htmx:after:request", ({ ctx }) => {
 document.addEventListener("htmx:sse:after:message", ({ detail }) => {
   updateReceived();
   const { event, data } = detail.message;
-  if (event === "boot" && data !== root.dataset.boot) restarted();
+  if (event === "boot" && isRestart(root.dataset.boot, data)) restarted();
   if (!event) setTimeout(() => (live.highlightsChanges = true), 50);
 });
 
@@ -152,6 +152,11 @@ onRequestOf("#updates-stream", "htmx:before:swap", ({ tasks }) => {
     for (const type of ["pointerleave", "focusout"]) list.addEventListener(type, pollNow, { once: true });
   }
 });
+
+/** A boot id begins with the member's id. Behind a load balancer, updates may come from another member than the page. */
+function isRestart(before, now) {
+  return now !== before && now.split("-")[0] === before.split("-")[0];
+}
 
 /** The new process may have another version, so reload, unless that would discard what the user has typed. */
 function restarted() {

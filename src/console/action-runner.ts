@@ -5,6 +5,7 @@ import type { Answer } from "../transport/http/answer";
 import { requestEvent } from "../transport/http/audit-event";
 import { Problem } from "../transport/http/problem";
 import { Form } from "./form";
+import type { Forwarder } from "./forwarder";
 import { loginPath } from "./login";
 import type { Action, Outcome, PageRequest, PostRequest } from "./page";
 import type { Permissions } from "./permissions";
@@ -46,6 +47,7 @@ export class ActionRunner {
     private readonly signIn: SignIn,
     private readonly permissions: Permissions,
     private readonly renderer: Renderer,
+    private readonly forwarder: Forwarder,
   ) {}
 
   async answer(visit: Visit): Promise<Answer> {
@@ -57,19 +59,20 @@ export class ActionRunner {
     const fields = action.streamed === true ? node.header("keelson-form") : undefined;
     if (fields !== undefined) {
       const form = await Form.read("application/x-www-form-urlencoded", Buffer.from(fields, "latin1"));
-      return this.#run(visit, found, { form, pieces: node.pieces() });
+      return this.#run(visit, found, { form, ...(node.pieces && { pieces: node.pieces() }) });
     }
     const bytesMax =
       action.permission === "open" ? openBodyBytesMax : (action.bodyBytesMax ?? bodyBytesMaxDefault);
     const readAndRun = async (): Promise<Answer> => {
-      const form = await Form.read(node.header("content-type"), await node.readBody(bytesMax));
-      return this.#run(visit, found, { form });
+      const body = await node.readBody(bytesMax);
+      const form = await Form.read(node.header("content-type"), body);
+      return (await this.forwarder.action(visit, form, body)) ?? this.#run(visit, found, { form });
     };
     const expectedBytes = Math.min(bytesMax, Number(node.header("content-length") ?? bytesMax));
     if (expectedBytes <= bodyBytesMaxDefault) return readAndRun();
     return this.#largeForms.pass(() => {
       // The body of a request that was closed while it waited would never end.
-      if (node.message.destroyed) throw refuse("canceled");
+      if (node.message?.destroyed === true) throw refuse("canceled");
       return readAndRun();
     });
   }
@@ -90,7 +93,7 @@ export class ActionRunner {
     return this.#finish(visit, request, action, await action.run(request));
   }
 
-  #finish(visit: Visit, request: PageRequest, action: Action, outcome: Outcome): Answer {
+  async #finish(visit: Visit, request: PageRequest, action: Action, outcome: Outcome): Promise<Answer> {
     const { renderer, options } = this;
     const isInPlace = isInPlaceSubmission(visit);
     if (outcome.kind === "page") {
@@ -100,16 +103,19 @@ export class ActionRunner {
     const open = isInPlace ? htmxRedirect : redirect;
     const to = localTarget(outcome.to);
     const { signIn, notice, command } = outcome;
-    const session = signIn === undefined ? visit.session : this.sessions.ofUser(request.origin, signIn);
+    const session = signIn === undefined ? visit.session : await this.sessions.ofUser(request.origin, signIn);
     const cookie = signIn === undefined ? outcome.cookies?.[0] : session.cookie;
     if (action.personal !== true)
       options.services.audit.record(visit.call, { ...requestEvent(visit.node), detail: notice?.text });
     // `clicks` records the session's changes as a shell script. Actions that return neither a notice nor a command,
     // such as opening a preview, are not recorded.
     if (action.personal !== true && (notice ?? command) !== undefined) {
-      request.clicks.add({ atMs: request.nowMs, text: notice?.text ?? visit.target.path, command });
-      renderer.clicks.forget(visit.session.id);
-      renderer.clicks.keep(session.id, request.clicks);
+      if (session !== visit.session) await renderer.clicks.move(visit.session.id, session.id);
+      renderer.clicks.add(session.id, {
+        atMs: request.nowMs,
+        text: notice?.text ?? visit.target.path,
+        command,
+      });
     }
     if (notice === undefined) return open(to, cookie);
     const id = renderer.notices.keep(notice, signIn ?? request.call.caller.user, options.wallMs());

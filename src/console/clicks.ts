@@ -1,5 +1,8 @@
-/** The changes that each session has made, as shell commands. They are only kept in memory. */
+/** The changes that each session has made, as shell commands. Each member keeps its own in memory. */
+import { Type } from "@sinclair/typebox";
+import { StoreError } from "../base/errors";
 import { remember } from "../service/auth/remember";
+import type { Relay } from "../service/relay";
 
 const sessionsMax = 64;
 const stepsMax = 500;
@@ -23,7 +26,7 @@ export interface Step {
   /** The message that the console showed after the action, such as "Role readers added". */
   readonly text: string;
   /** The equivalent shell command. Undefined if there is none, or if it is too long to keep. */
-  readonly command: string | undefined;
+  readonly command?: string | undefined;
 }
 
 /** The changes made in one console session, recorded so that they can be exported as a shell script. */
@@ -31,6 +34,8 @@ export class Clicks {
   steps: Step[] = [];
   /** Number of old steps that were dropped to stay within the limits. */
   dropped = 0;
+  /** The names of the members that did not say which changes were made through them. */
+  readonly unreachable: string[] = [];
 
   add(step: Step): void {
     const sizeOf = ({ command = "" }: Step): number => command.length;
@@ -42,9 +47,10 @@ export class Clicks {
     }
   }
 
-  clear(): void {
-    this.steps = [];
-    this.dropped = 0;
+  /** Says that changes may be missing. Undefined if all members have responded. */
+  get warning(): string | undefined {
+    if (this.unreachable.length === 0) return undefined;
+    return `Changes made through ${this.unreachable.join(", ")} are missing, if there were any: no response.`;
   }
 
   /**
@@ -55,28 +61,78 @@ export class Clicks {
     const stop = (why: string): string => `echo '${why}' >&2; exit 1`;
     const parts = [head];
     if (this.steps.some(({ command }) => command?.includes("curl "))) parts.push(curlFunction);
+    if (this.warning !== undefined) parts.push(comment(this.warning));
     if (this.dropped > 0) parts.push(stop(`The first ${this.dropped} steps were not kept.`));
     for (const { atMs, text, command } of this.steps) {
-      // Control characters are replaced: a newline in a key or name would end the shell comment.
-      const comment = `# ${new Date(atMs).toISOString().slice(0, 19)}Z ${text.replace(/\p{C}/gu, " ")}`;
-      parts.push(`${comment}\n${command ?? stop("This step has no command: do it in the console.")}`);
+      const title = comment(`${new Date(atMs).toISOString().slice(0, 19)}Z ${text}`);
+      parts.push(`${title}\n${command ?? stop("This step has no command: do it in the console.")}`);
     }
     return `${parts.join("\n\n")}\n`;
   }
 }
 
+/** Control characters are replaced: a newline in a key or name would end the shell comment. */
+function comment(text: string): string {
+  return `# ${text.replace(/\p{C}/gu, " ")}`;
+}
+
+const collectTimeoutMs = 1_000;
+const clicksMethod = {
+  name: "console-history",
+  request: Type.Object({ sessionId: Type.String(), clears: Type.Boolean() }),
+  response: Type.Object({
+    steps: Type.Array(
+      Type.Object({
+        atMs: Type.Number(),
+        text: Type.String(),
+        command: Type.Optional(Type.Union([Type.String(), Type.Undefined()])),
+      }),
+    ),
+    dropped: Type.Number(),
+  }),
+};
+
 export class ClicksBySession {
   readonly #kept = new Map<string, Clicks>();
 
-  of(sessionId: string): Clicks {
-    return this.#kept.get(sessionId) ?? new Clicks();
+  constructor(private readonly relay: Relay) {
+    relay.answer(clicksMethod, ({ sessionId, clears }) => this.#own(sessionId, clears));
   }
 
-  keep(sessionId: string, clicks: Clicks): void {
+  add(sessionId: string, step: Step): void {
+    const clicks = this.#kept.get(sessionId) ?? new Clicks();
+    clicks.add(step);
     remember(this.#kept, sessionsMax, sessionId, clicks);
   }
 
-  forget(sessionId: string): void {
-    this.#kept.delete(sessionId);
+  /** Merges the steps of all members by time. With `clears`, the members forget them. */
+  async collect(sessionId: string, clears = false): Promise<Clicks> {
+    const all = new Clicks();
+    const parts = [this.#own(sessionId, clears)];
+    const ask = this.relay.others().map(async (other) => {
+      try {
+        parts.push(await this.relay.ask(other, clicksMethod, { sessionId, clears }, collectTimeoutMs));
+      } catch (error) {
+        if (!(error instanceof StoreError)) throw error;
+        all.unreachable.push(other.name);
+      }
+    });
+    await Promise.all(ask);
+    for (const step of parts.flatMap(({ steps }) => steps).sort((a, b) => a.atMs - b.atMs)) all.add(step);
+    for (const { dropped } of parts) all.dropped += dropped;
+    return all;
+  }
+
+  /** Passes the steps of a session to the one that replaces it. */
+  async move(fromId: string, toId: string): Promise<void> {
+    const clicks = await this.collect(fromId, true);
+    clicks.unreachable.length = 0;
+    remember(this.#kept, sessionsMax, toId, clicks);
+  }
+
+  #own(sessionId: string, clears: boolean): Pick<Clicks, "steps" | "dropped"> {
+    const { steps, dropped } = this.#kept.get(sessionId) ?? new Clicks();
+    if (clears) this.#kept.delete(sessionId);
+    return { steps, dropped };
   }
 }

@@ -7,6 +7,7 @@ import { nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { InvariantError } from "../base/assert";
 import { StoreError } from "../base/errors";
+import { visitorOf } from "../transport/http/admin-access";
 import type { Answer } from "../transport/http/answer";
 import { deniesAccess, requestEvent } from "../transport/http/audit-event";
 import type { PathHandler } from "../transport/http/path-handler";
@@ -16,6 +17,7 @@ import { rawTarget } from "../transport/http/raw-target";
 import { ActionRunner } from "./action-runner";
 import { assetAnswer, assetsPath } from "./assets";
 import { sessionApiAnswer, sessionApiPath } from "./explorer/session-api";
+import { type Arrival, Forwarder } from "./forwarder";
 import { livePath } from "./live";
 import { LivePages } from "./live-pages";
 import type { Section } from "./page";
@@ -48,26 +50,35 @@ export class Console implements PathHandler {
   readonly #permissions: Permissions;
   readonly #renderer: Renderer;
   readonly #signIn: SignIn;
+  readonly #forwarder: Forwarder;
   readonly #actions: ActionRunner;
   readonly #live: LivePages;
   readonly #budget = { heldBytes: 0 };
   #requests = 0;
 
   constructor(options: ConsoleOptions) {
-    const { access, admission, services } = options;
+    const { access, admission, services, sharedSessions } = options;
     this.#options = options;
-    this.#sessions = new Sessions(access, services.status.clusterId, options.wallMs);
+    this.#sessions = new Sessions(access, services.status.clusterId, options.wallMs, sharedSessions);
     this.#permissions = new Permissions(admission, services.rights);
     this.#renderer = new Renderer(options, this.#sessions, this.#permissions);
-    this.#signIn = new SignIn(access, this.#sessions, services.audit, this.#renderer);
+    this.#signIn = new SignIn(access, this.#sessions, sharedSessions, services.audit, this.#renderer);
+    this.#forwarder = new Forwarder({
+      relay: services.relay,
+      access,
+      isSignedIn: (visit) => this.#renderer.isSignedIn(visit),
+      answer: (arrival) => this.#dispatch(this.#visitOf(arrival)),
+      cells: (target, call) => this.#live.cellsFor(target, call),
+    });
     this.#actions = new ActionRunner(
       options,
       this.#sessions,
       this.#signIn,
       this.#permissions,
       this.#renderer,
+      this.#forwarder,
     );
-    this.#live = new LivePages(options, this.#signIn, this.#permissions, this.#renderer);
+    this.#live = new LivePages(options, this.#signIn, this.#permissions, this.#renderer, this.#forwarder);
     if (!access.needsToken && !access.needsUser) options.log.info(unguardedText);
   }
 
@@ -99,27 +110,38 @@ export class Console implements PathHandler {
       if (asset !== undefined) return asset;
     }
     const cookies = cookiesOf(node.header("cookie"));
-    const given = cookies.get(themeCookie);
+    const origin = originOf(node);
+    await this.#sessions.settle(cookies, origin);
+    const session = this.#sessions.of(cookies, origin);
+    const identify = () => this.#options.access.settledCallerOf(visitorOf(node));
+    const visit = this.#visitOf({ node, origin, session, identify, theme: cookies.get(themeCookie) });
+    // Typing into a form counts as activity. Polling does not.
+    const renewed = !visit.isBackground || node.method === "POST" ? this.#sessions.touch(session) : undefined;
+    const answer = await this.#dispatch(visit);
+    if (visit.path !== livePath) this.#count(node, visit, answer);
+    const headers: Record<string, string> = { ...answer.headers, "x-request-id": visit.requestId };
+    const cookie = session.cookie ?? renewed;
+    if (cookie !== undefined) headers["set-cookie"] ??= cookie;
+    return { ...answer, headers };
+  }
+
+  #visitOf(arrival: Arrival): Visit {
+    const { node, theme } = arrival;
+    const target = rawTarget(node.target)!;
     const path = target.path === consolePath ? "/" : target.path.slice(consolePath.length);
-    const visit: Visit = {
-      node,
+    return {
+      ...arrival,
       target,
       path,
-      session: this.#sessions.of(cookies, originOf(node)),
-      theme: given === "light" || given === "dark" ? given : "system",
+      theme: theme === "light" || theme === "dark" ? theme : "system",
       requestId: `${this.#options.bootId}-ui${(++this.#requests).toString(36)}`,
       isBackground: path === livePath || node.header("hx-request") !== undefined,
       call: new PlainCall(nobody, undefined, node),
       isAuthenticated: false,
     };
-    const answer = await this.#dispatch(visit);
-    if (path !== livePath) this.#count(visit, answer);
-    const headers: Record<string, string> = { ...answer.headers, "x-request-id": visit.requestId };
-    if (visit.session.cookie !== undefined) headers["set-cookie"] ??= visit.session.cookie;
-    return { ...answer, headers };
   }
 
-  #count({ node, call: { caller } }: Visit, { body, status }: Answer): void {
+  #count(node: NodeRequest, { call: { caller } }: Visit, { body, status }: Answer): void {
     const { remote, userAgent, trace } = node;
     const answerBytes = typeof body === "function" ? 0 : (body?.length ?? 0);
     const request = { caller, remote, userAgent, trace, requestBytes: 0, answerBytes };
@@ -129,8 +151,6 @@ export class Console implements PathHandler {
   async #dispatch(visit: Visit): Promise<Answer> {
     const { node, path, target, session } = visit;
     if (target.path === consolePath) return redirect(`${consolePath}/`);
-    // Typing into a form counts as activity. Polling does not.
-    if (!visit.isBackground || node.method === "POST") this.#sessions.touch(session);
     if (path.startsWith(sessionApiPath))
       return sessionApiAnswer(this.#options.askRest, node, session, this.#sessions.callerOf(session));
     try {
@@ -158,6 +178,8 @@ export class Console implements PathHandler {
       throw new Problem("not-found", "There is no such page.", { fix: "Choose one from the menu." });
     const { route: page, parameters } = found;
     this.#permissions.check(visit.call, page, visit.node.target);
+    const forwarded = await this.#forwarder.page(visit);
+    if (forwarded !== undefined) return forwarded;
     const request = this.#renderer.request(visit, parameters);
     // Refresh the status of the other members. This does not wait for members that failed to answer last time.
     await status.refresh(statusBarOnly.has(page.section) ? stripAgeMsMax : undefined);

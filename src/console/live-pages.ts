@@ -4,6 +4,7 @@ import { ownCall } from "../api/plain-call";
 import type { Answer } from "../transport/http/answer";
 import { rawTarget } from "../transport/http/raw-target";
 import { Clicks } from "./clicks";
+import type { Forwarder } from "./forwarder";
 import { type Html, join, type LiveCell } from "./html";
 import { liveAnswer, LiveRooms } from "./live";
 import type { PageRequest } from "./page";
@@ -26,10 +27,14 @@ export class LivePages {
     private readonly signIn: SignIn,
     private readonly permissions: Permissions,
     private readonly renderer: Renderer,
+    forwarder: Forwarder,
   ) {
     this.#rooms = new LiveRooms({
       bootId: options.bootId,
-      render: (target, call) => this.#render(target, call),
+      render: (target, call) => {
+        const owner = forwarder.ownerOfPage(target);
+        return owner === undefined ? this.#render(target, call) : forwarder.cells(owner, target, call);
+      },
       keepAsking: () => options.services.status.keepAsking(),
     });
   }
@@ -47,6 +52,13 @@ export class LivePages {
       admitAgain: () => this.signIn.authenticate(visit).then(permitted),
       onClose: (listener) => visit.node.onClose(listener),
     });
+  }
+
+  /** Renders the `<Live>` elements for a viewer at another member. */
+  cellsFor(target: string, call: Call): Promise<readonly LiveCell[] | undefined> {
+    const shown = findLivePage(target);
+    if (shown !== undefined) this.permissions.check(call, shown.route, target);
+    return this.#render(target, call);
   }
 
   stop(): void {
@@ -78,7 +90,7 @@ export class LivePages {
       exchange: () => call,
       theme: "system",
       origin: "",
-      clicks: new Clicks(),
+      clicks: async () => new Clicks(),
       nowMs: this.options.wallMs(),
       partial: false,
       requestId: "",

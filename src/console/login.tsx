@@ -2,6 +2,7 @@
 /** The login page. It asks for the admin token or, while authentication is on, for a user and password. */
 import { ownCall } from "../api/plain-call";
 import type { Problem } from "../transport/http/problem";
+import { NoticeBox } from "./components/boxes";
 import { Button } from "./components/button";
 import { Field, Form, TextInput } from "./components/form";
 import type { Page, PageContent, PageRequest } from "./page";
@@ -17,6 +18,13 @@ export function loginPage(request: PageRequest, to: string, user = "", problem?:
     status: problem?.status ?? 200,
     body: (
       <Form request={request} action={loginPath} class="narrow sign-in">
+        {request.query.has("pending") && (
+          <NoticeBox tone="warn" title="Signed out on this member only">
+            <p>
+              Until the cluster accepts writes again, other members accept a copy of the session's cookie.
+            </p>
+          </NoticeBox>
+        )}
         <p class="muted">
           Cluster <code>{clusterId.slice(0, 8)}</code>, member {members.find(({ id }) => id === self)?.name}
         </p>

@@ -47,8 +47,8 @@ export interface PageRequest extends StoreAccess {
   readonly hasAdminToken: boolean;
   /** The user's permissions. Forbidden links and forms are removed from pages automatically. */
   readonly may: Rights;
-  /** The changes that this session has made. */
-  readonly clicks: Clicks;
+  /** The changes that this session has made through any member. With `clears`, they are forgotten. */
+  clicks(clears?: boolean): Promise<Clicks>;
   /** The CSRF token that every form must contain. The Form component adds it. */
   readonly formToken: string;
   /** Returns a signal that is canceled when the response is complete or the browser has disconnected. */

@@ -12,7 +12,7 @@ import { Notices } from "./notices";
 import type { Page, PageContent, PageRequest, Section } from "./page";
 import type { Permissions } from "./permissions";
 import { Query } from "./query";
-import { originOf, type Sessions } from "./session";
+import type { Sessions } from "./session";
 import { document, fragment } from "./shell";
 import type { ConsoleOptions, Visit } from "./visit";
 
@@ -28,17 +28,21 @@ interface DocumentOptions {
 
 export class Renderer {
   /** Actions add to these two, and pages show them. */
-  readonly clicks = new ClicksBySession();
-  readonly notices = new Notices();
+  readonly clicks: ClicksBySession;
+  readonly notices: Notices;
 
   constructor(
     private readonly options: ConsoleOptions,
     private readonly sessions: Sessions,
     private readonly permissions: Permissions,
-  ) {}
+  ) {
+    const { relay } = options.services;
+    this.clicks = new ClicksBySession(relay);
+    this.notices = new Notices(relay.ownPrefix);
+  }
 
   request(
-    { node, target, session, theme, requestId, call }: Visit,
+    { node, origin, target, session, theme, requestId, call }: Visit,
     path: Record<string, string>,
   ): PageRequest {
     return {
@@ -53,8 +57,8 @@ export class Renderer {
         return exchange;
       },
       theme,
-      origin: originOf(node),
-      clicks: this.clicks.of(session.id),
+      origin,
+      clicks: (clears) => this.clicks.collect(session.id, clears),
       nowMs: this.options.wallMs(),
       partial: node.header("hx-request-type") === "partial",
       requestId,
@@ -75,6 +79,10 @@ export class Renderer {
       may: services.rights.of(call),
       mayOpen: (href) => this.permissions.mayUse("link", href, call) === true,
     };
+  }
+
+  isSignedIn({ forwarded, session }: Visit): boolean {
+    return forwarded?.isSignedIn ?? this.sessions.callerOf(session) !== undefined;
   }
 
   page(visit: Visit, request: PageRequest, page: Page, content: PageContent | Answer): Answer {
@@ -118,7 +126,7 @@ export class Renderer {
           notice: showsCluster
             ? this.notices.find(request.query.text("done"), request.call.caller.user, request.nowMs)
             : undefined,
-          mayLogOut: this.sessions.callerOf(visit.session) !== undefined,
+          mayLogOut: this.isSignedIn(visit),
           warnings: showsCluster && request.may.root && warningPaths.has(visit.path) ? warnings() : [],
           view: showsCluster ? services.status.view(request.call) : undefined,
           bootId,

@@ -1,52 +1,109 @@
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import type { HttpLogins } from "../service/auth/http-logins";
 import { AdminAccess } from "../transport/http/admin-access";
-import { cookiesOf, type Session, Sessions } from "./session";
+import { cookiesOf, type Session, Sessions, type SessionSharing } from "./session";
 
 const origin = "https://m1:2379";
 
-function world() {
+function world(keys: string[]) {
   const now = { minutes: 0 };
   const logins = {
     enabled: true,
     root: { user: "root" },
-    stampOf: () => "hash",
+    stampOf: (): string | undefined => "hash",
     loginOf: (user: string) => ({ user }),
   };
-  const access = new AdminAccess("a-token-of-sixteen-characters", logins as unknown as HttpLogins);
-  const sessions = new Sessions(access, "0123456789abcdef", () => now.minutes * 60_000);
-  const userOf = ({ cookie }: Pick<Session, "cookie">, at = origin) =>
-    sessions.callerOf(sessions.of(cookiesOf(cookie), at))?.user;
-  return { now, logins, sessions, userOf };
+  const signedOut = new Set<string>();
+  const shared: SessionSharing = {
+    keys: () => keys,
+    catchUp: async () => {},
+    ensureKey: async () => {},
+    isSignedOut: ({ id }) => signedOut.has(id),
+    signOut: async ({ id }) => signedOut.add(id).has(id),
+  };
+  const member = (token = "a-token-of-sixteen-characters") => {
+    const access = new AdminAccess(token, logins as unknown as HttpLogins);
+    return new Sessions(access, "0123456789abcdef", () => now.minutes * 60_000, shared);
+  };
+  const sessions = member();
+  const userOf = ({ cookie }: Pick<Session, "cookie">, at = origin, of = sessions) =>
+    of.callerOf(of.of(cookiesOf(cookie), at))?.user;
+  return { now, logins, member, sessions, userOf };
 }
 
-test("a session ends after half an hour without a click, and after eight hours with them", () => {
-  const { now, sessions, userOf } = world();
-  const [idle, busy] = [sessions.ofToken(origin), sessions.ofUser(origin, "alice")];
-  for (; now.minutes < 480; now.minutes += 10) {
-    sessions.touch(busy);
-    expect([userOf(idle), userOf(busy)]).toEqual([now.minutes < 30 ? "root" : undefined, "alice"]);
-  }
-  expect(userOf(busy)).toBeUndefined();
+describe.each([
+  ["in memory", []],
+  ["signed", ["key"]],
+])("a login %s", (_name, keys) => {
+  test("ends after half an hour without a click, and after eight hours with them", async () => {
+    const { now, sessions, userOf } = world(keys);
+    const idle = await sessions.ofToken(origin);
+    let cookie = (await sessions.ofUser(origin, "alice")).cookie!;
+    for (; now.minutes < 480; now.minutes += 10) {
+      cookie = sessions.touch(sessions.of(cookiesOf(cookie), origin)) ?? cookie;
+      expect([userOf(idle), userOf({ cookie })]).toEqual([now.minutes < 30 ? "root" : undefined, "alice"]);
+    }
+    expect(userOf({ cookie })).toBeUndefined();
+  });
+
+  test("is worth nothing at another origin, under any name, or after signing out", async () => {
+    const { sessions, userOf } = world(keys);
+    const session = await sessions.ofUser(origin, "alice");
+    expect(session.cookie).toEndWith("; HttpOnly; SameSite=Strict; Secure");
+    const other = "http://m1:2379";
+    for (const { cookie } of [session, await sessions.ofUser(other, "bob"), sessions.of(new Map(), other)]) {
+      for (const value of [session.id, session.cookie!.split("=")[1]])
+        expect(userOf({ cookie: `${cookie!.split("=")[0]}=${value}` }, other)).toBeUndefined();
+    }
+    expect(userOf(session)).toBe("alice");
+    await sessions.end(session, origin);
+    expect(userOf(session)).toBeUndefined();
+  });
+
+  test.each(["another hash", undefined])("ends when the password becomes %p", async (stamp) => {
+    const { logins, sessions, userOf } = world(keys);
+    const session = await sessions.ofUser(origin, "alice");
+    logins.stampOf = () => stamp;
+    expect(userOf(session)).toBeUndefined();
+  });
+
+  test("is not prolonged by a clock that was far ahead", async () => {
+    const { now, sessions, userOf } = world(keys);
+    now.minutes = 10_000;
+    const session = await sessions.ofUser(origin, "alice");
+    now.minutes = 0;
+    expect(userOf(session)).toBeUndefined();
+  });
+
+  test("is valid on another member only if it is signed", async () => {
+    const { member, sessions, userOf } = world(keys);
+    const session = await sessions.ofUser(origin, "alice");
+    expect(userOf(session, origin, member())).toBe(keys.length > 0 ? "alice" : undefined);
+    expect(userOf(await sessions.ofToken(origin), origin, member("another-admin-token"))).toBeUndefined();
+  });
 });
 
-test("its cookie is worth nothing at another origin, under any name, or after signing out", () => {
-  const { sessions, userOf } = world();
-  const session = sessions.ofUser(origin, "alice");
-  expect(session.cookie).toEndWith("; HttpOnly; SameSite=Strict; Secure");
-  const other = "http://m1:2379";
-  for (const { cookie } of [session, sessions.ofUser(other, "bob"), sessions.of(new Map(), other)]) {
-    expect(userOf({ cookie: `${cookie!.split("=")[0]}=${session.id}` }, other)).toBeUndefined();
-  }
-  expect(userOf(session)).toBe("alice");
-  sessions.end(session, origin);
-  expect(userOf(session)).toBeUndefined();
+test("no part of a signed cookie can be changed", async () => {
+  const { sessions, userOf } = world(["key"]);
+  const [name, value] = (await sessions.ofUser(origin, "alice")).cookie!.split(/[=;]/);
+  const parts = value!.split(".");
+  const changes = [
+    [0, "a".repeat(24)],
+    [1, "1"],
+    [2, "1"],
+    [3, "cm9vdA"],
+    [3, ""],
+    [4, "a".repeat(43)],
+  ] as const;
+  expect(userOf({ cookie: `${name}=${parts.join(".")}` })).toBe("alice");
+  for (const [at, part] of changes)
+    expect(userOf({ cookie: `${name}=${parts.with(at, part).join(".")}` })).toBeUndefined();
 });
 
-test("a long session of the admin token does not outlast turning authentication on", () => {
-  const { logins, sessions, userOf } = world();
+test("a long session of the admin token does not outlast turning authentication on", async () => {
+  const { logins, sessions, userOf } = world([]);
   logins.enabled = false;
-  const session = sessions.ofToken(origin);
+  const session = await sessions.ofToken(origin);
   expect(userOf(session)).toBe("");
   logins.enabled = true;
   expect(userOf(session)).toBeUndefined();

@@ -5,22 +5,34 @@
  * With authentication off, a signature in the cookie proves that the admin token was entered. The server
  * stores nothing, so such a session is valid on every member with the same token.
  *
- * With authentication on, the member keeps logins in memory. The cookie is valid only for the console at the
+ * With authentication on, the login is signed with a replicated key (`signed-login.ts`), and valid on every member.
+ * Until the cluster has such a key, the member keeps logins in memory. Either cookie is valid only for the console at the
  * same origin, and signing out also invalidates copies of it.
  */
-import { createHmac, hash, randomBytes, timingSafeEqual } from "node:crypto";
+import { createHmac, hash, randomBytes } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { admin, type Caller } from "../api/caller";
 import { remember } from "../service/auth/remember";
+import { loginMs, type SharedSessions } from "../service/auth/shared-sessions";
 import type { AdminAccess } from "../transport/http/admin-access";
 import type { NodeRequest } from "../transport/http/node-request";
+import {
+  cookieValueOf,
+  isSignedWith,
+  parseLogin,
+  sameText,
+  type SignedLogin,
+  signLogin,
+  userBytesMax,
+} from "./signed-login";
 
 const idBytes = 18;
 const idPattern = /^[\w-]{24}$/;
 const sessionSeconds = 12 * 3_600;
 /** A login ends after this long without a click, and after `loginMs` in any case. */
 const idleMs = 30 * 60_000;
-const loginMs = 8 * 3_600_000;
+/** A signed login gets a new cookie at most this often. */
+const renewMs = 10_000;
 const loginsMax = 10_000;
 /** The limit of sessions per user, so that one user cannot evict those of others. */
 const loginsOfUserMax = 100;
@@ -33,6 +45,8 @@ export interface Session {
   readonly formToken: string;
   /** The Set-Cookie header that starts the session. Absent when the browser already has it. */
   readonly cookie?: string;
+  /** Present if the login is stored in the cookie. */
+  readonly signed?: SignedLogin;
 }
 
 interface Login {
@@ -49,11 +63,6 @@ interface Login {
 export function originOf(node: NodeRequest): string {
   const encrypted = (node.message.socket as Partial<TLSSocket>).encrypted === true;
   return `${encrypted ? "https" : "http"}://${node.header("host") ?? "127.0.0.1:2379"}`;
-}
-
-function sameText(one: string, other: string): boolean {
-  const [a, b] = [Buffer.from(one), Buffer.from(other)];
-  return a.length === b.length && timingSafeEqual(a, b);
 }
 
 function formTokenOf(id: string): string {
@@ -75,23 +84,37 @@ export function cookiesOf(header: string | undefined): ReadonlyMap<string, strin
   return cookies;
 }
 
+export type SessionSharing = Pick<
+  SharedSessions,
+  "keys" | "catchUp" | "ensureKey" | "isSignedOut" | "signOut"
+>;
+
 export class Sessions {
   readonly #access: AdminAccess;
   readonly #name: string;
   readonly #wallMs: () => number;
+  readonly #shared: SessionSharing;
   readonly #logins = new Map<string, Login>();
 
   /** The cookie's name contains the cluster id, because clusters on the same host receive each other's cookies. */
-  constructor(access: AdminAccess, clusterId: string, wallMs: () => number) {
+  constructor(access: AdminAccess, clusterId: string, wallMs: () => number, shared: SessionSharing) {
     this.#access = access;
+    this.#shared = shared;
     this.#name = `keelson-${clusterId.slice(0, 8)}`;
     this.#wallMs = wallMs;
+  }
+
+  /** Await this before {@link of}: another member may just have started or ended the session. */
+  async settle(cookies: ReadonlyMap<string, string>, origin: string): Promise<void> {
+    if (parseLogin(cookies.get(this.#loginName(origin)), origin) !== undefined) await this.#shared.catchUp();
   }
 
   /** The session of a request. Creates a new one if the request has none. */
   of(cookies: ReadonlyMap<string, string>, origin: string): Session {
     const loginId = cookies.get(this.#loginName(origin)) ?? "";
     if (this.#loginOf(loginId)?.origin === origin) return sessionOf(loginId);
+    const signed = parseLogin(loginId, origin);
+    if (signed !== undefined && this.#isValid(signed)) return { ...sessionOf(signed.id), signed };
     const [id = "", expires = "", signature = ""] = (cookies.get(this.#name) ?? "").split(".");
     if (!idPattern.test(id) || this.#logins.has(id)) return fresh(this.#name, origin);
     const isSigned = /^\d{1,12}$/.test(expires) && sameText(signature, this.#sign(id, expires));
@@ -99,23 +122,30 @@ export class Sessions {
   }
 
   /** Who has signed in. Undefined if nobody has, or the session has ended. */
-  callerOf({ id, provenUntilMs }: Session): Caller | undefined {
+  callerOf({ id, provenUntilMs, signed }: Session): Caller | undefined {
     const { logins, needsUser, needsToken } = this.#access;
     if (!needsUser) return needsToken && provenUntilMs > this.#wallMs() ? admin : undefined;
-    const login = this.#loginOf(id);
+    const login = signed !== undefined && this.#isValid(signed) ? signed : this.#loginOf(id);
     if (login === undefined) return undefined;
     return login.user === undefined ? logins!.root : logins!.loginOf(login.user);
   }
 
-  /** Resets the idle timeout. Call it for user actions, not for automatic page updates. */
-  touch({ id }: Session): void {
+  /**
+   * Resets the idle timeout. Call it for user actions, not for automatic page updates. Returns the Set-Cookie header, if
+   * the browser needs a new cookie for that.
+   */
+  touch({ id, signed }: Session): string | undefined {
+    const usedAtMs = Math.floor(this.#wallMs());
     const login = this.#loginOf(id);
-    if (login !== undefined) login.usedAtMs = this.#wallMs();
+    if (login !== undefined) login.usedAtMs = usedAtMs;
+    if (signed === undefined || Math.abs(usedAtMs - signed.usedAtMs) < renewMs || !this.#isValid(signed))
+      return undefined;
+    return this.#signed({ ...signed, usedAtMs }, this.#stampOf(signed.user))?.cookie;
   }
 
   /** Starts a session after the admin token was entered. It gets a new id, to prevent session fixation. */
-  ofToken(origin: string): Session {
-    if (this.#access.needsUser) return this.#begin(origin, undefined, undefined);
+  async ofToken(origin: string): Promise<Session> {
+    if (this.#access.needsUser) return this.#begin(origin, undefined, this.#stampOf(undefined));
     const { id } = fresh(this.#name, origin);
     const expires = String(Math.floor(this.#wallMs() / 1_000) + sessionSeconds);
     const cookie = cookieOf(this.#name, `${id}.${expires}.${this.#sign(id, expires)}`, origin);
@@ -123,33 +153,69 @@ export class Sessions {
   }
 
   /** Starts a session for a user whose password was verified. */
-  ofUser(origin: string, user: string, stamp = this.#access.logins?.stampOf(user)): Session {
+  ofUser(origin: string, user: string, stamp = this.#stampOf(user)): Promise<Session> {
     return this.#begin(origin, user, stamp);
   }
 
-  /** Ends a session. Returns the Set-Cookie header that deletes its cookie. */
-  end({ id }: Session, origin: string): string {
-    const name = this.#logins.delete(id) ? this.#loginName(origin) : this.#name;
-    return `${cookieOf(name, "", origin)}; Max-Age=0`;
+  /**
+   * Ends a session. `cookie` is the Set-Cookie header that deletes its cookie. `isPending` means that the other members
+   * do not know yet.
+   */
+  async end({ id, signed }: Session, origin: string): Promise<{ cookie: string; isPending: boolean }> {
+    const name = signed !== undefined || this.#logins.delete(id) ? this.#loginName(origin) : this.#name;
+    const isPending = signed !== undefined && !(await this.#shared.signOut(signed));
+    return { cookie: `${cookieOf(name, "", origin)}; Max-Age=0`, isPending };
   }
 
-  #begin(origin: string, user: string | undefined, stamp: string | undefined): Session {
-    const own = [...this.#logins].filter(([, login]) => login.user === user);
-    if (own.length >= loginsOfUserMax) this.#logins.delete(own[0]![0]);
+  async #begin(origin: string, user: string | undefined, stamp: string | undefined): Promise<Session> {
+    await this.#shared.ensureKey();
     const session = fresh(this.#loginName(origin), origin);
-    const nowMs = this.#wallMs();
-    remember(this.#logins, loginsMax, session.id, { origin, user, stamp, beganAtMs: nowMs, usedAtMs: nowMs });
+    const nowMs = Math.floor(this.#wallMs());
+    const login = { origin, user, beganAtMs: nowMs, usedAtMs: nowMs };
+    const signed = this.#signed({ ...login, id: session.id }, stamp);
+    if (signed !== undefined) return signed;
+    const own = [...this.#logins].filter(([, other]) => other.user === user);
+    if (own.length >= loginsOfUserMax) this.#logins.delete(own[0]![0]);
+    remember(this.#logins, loginsMax, session.id, { ...login, stamp });
     return session;
+  }
+
+  /** Undefined if such a cookie would not work, for example because there is no key yet. */
+  #signed(claims: Omit<SignedLogin, "signature">, stamp: string | undefined): Session | undefined {
+    const [key] = this.#shared.keys();
+    if (key === undefined || stamp === undefined || this.#shared.isSignedOut(claims)) return undefined;
+    if (Buffer.byteLength(claims.user ?? "") > userBytesMax) return undefined;
+    const signed = signLogin(claims, key, stamp);
+    const cookie = cookieOf(this.#loginName(claims.origin), cookieValueOf(signed), claims.origin);
+    return { ...sessionOf(claims.id), signed, cookie };
+  }
+
+  #isValid(login: SignedLogin): boolean {
+    const stamp = this.#stampOf(login.user);
+    if (stamp === undefined || !this.#isCurrent(login)) return false;
+    return (
+      this.#shared.keys().some((key) => isSignedWith(login, key, stamp)) && !this.#shared.isSignedOut(login)
+    );
+  }
+
+  /** Times in the future count too, so that a clock that was far ahead does not prolong a session. */
+  #isCurrent({ beganAtMs, usedAtMs }: Pick<Login, "beganAtMs" | "usedAtMs">): boolean {
+    const nowMs = this.#wallMs();
+    const isInTime = Math.abs(nowMs - usedAtMs) < idleMs && Math.abs(nowMs - beganAtMs) < loginMs;
+    return isInTime && this.#access.needsUser;
+  }
+
+  /** A fingerprint of the user's password, or of the admin token. Undefined if there is no such user or token. */
+  #stampOf(user: string | undefined): string | undefined {
+    const access = this.#access;
+    if (user !== undefined) return access.logins?.stampOf(user);
+    return access.needsToken ? access.signingKey("console login").toHex() : undefined;
   }
 
   #loginOf(id: string): Login | undefined {
     const login = this.#logins.get(id);
     if (login === undefined) return undefined;
-    const { logins, needsUser } = this.#access;
-    const nowMs = this.#wallMs();
-    const isInTime = nowMs - login.usedAtMs < idleMs && nowMs - login.beganAtMs < loginMs;
-    if (needsUser && isInTime && (login.user === undefined || logins!.stampOf(login.user) === login.stamp))
-      return login;
+    if (this.#isCurrent(login) && this.#stampOf(login.user) === login.stamp) return login;
     this.#logins.delete(id);
     return undefined;
   }

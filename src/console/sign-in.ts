@@ -3,21 +3,21 @@ import type { Audit } from "../api/audit";
 import { admin, nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { isRefusal } from "../base/errors";
-import { type AdminAccess, visitorOf } from "../transport/http/admin-access";
+import type { AdminAccess } from "../transport/http/admin-access";
 import type { Answer } from "../transport/http/answer";
-import type { NodeRequest } from "../transport/http/node-request";
 import { Problem } from "../transport/http/problem";
 import { loginPage, loginPath } from "./login";
 import type { PostRequest } from "./page";
 import { address } from "./query";
 import type { Renderer } from "./renderer";
-import { originOf, type Session, type Sessions } from "./session";
+import type { Session, Sessions, SessionSharing } from "./session";
 import { consolePath, localTarget, redirect, type Visit } from "./visit";
 
 export class SignIn {
   constructor(
     private readonly access: AdminAccess,
     private readonly sessions: Sessions,
+    private readonly shared: Pick<SessionSharing, "catchUp">,
     private readonly audit: Audit,
     private readonly renderer: Renderer,
   ) {}
@@ -32,7 +32,7 @@ export class SignIn {
     if (path === loginPath)
       return access.needsToken || access.needsUser ? undefined : redirect(`${consolePath}/`);
     try {
-      const caller = sessions.callerOf(session) ?? (await access.settledCallerOf(visitorOf(node)));
+      const caller = sessions.callerOf(session) ?? (await visit.identify());
       visit.call = new PlainCall(caller, undefined, node);
       visit.isAuthenticated = true;
       return undefined;
@@ -48,25 +48,30 @@ export class SignIn {
     const { form } = request;
     const to = localTarget(form.text("to"));
     const user = form.text("user") ?? "";
-    const result = await this.#attempt(user, form.text("token") ?? "", visit.node);
+    const result = await this.#attempt(user, form.text("token") ?? "", visit);
     if (!(result instanceof Problem)) return redirect(to, result.cookie);
     return this.renderer.document(visit, request, loginPage(request, to, user, result), {
       showsCluster: false,
     });
   }
 
-  logOut({ session, node }: Visit): Answer {
-    this.renderer.clicks.forget(session.id);
-    return redirect(consolePath + loginPath, this.sessions.end(session, originOf(node)));
+  async logOut({ session, origin }: Visit): Promise<Answer> {
+    const [{ cookie, isPending }] = await Promise.all([
+      this.sessions.end(session, origin),
+      this.renderer.clicks.collect(session.id, true),
+    ]);
+    return redirect(address(consolePath + loginPath, { pending: isPending }), cookie);
   }
 
   /** Starts a session, or returns the error for the login form. Without a user, `secret` is the admin token. */
-  async #attempt(user: string, secret: string, node: NodeRequest): Promise<Session | Problem> {
+  async #attempt(user: string, secret: string, visit: Visit): Promise<Session | Problem> {
     const { access, sessions } = this;
-    if (user === "" || !access.needsUser) return this.#withToken(secret.trim(), node);
+    if (user === "" || !access.needsUser) return this.#withToken(secret.trim(), visit);
+    // The password may just have been set through another member.
+    await this.shared.catchUp();
     try {
-      const stamp = await access.logins!.signIn(user, secret, node.remote);
-      return sessions.ofUser(originOf(node), user, stamp);
+      const stamp = await access.logins!.signIn(user, secret, visit.node.remote);
+      return await sessions.ofUser(visit.origin, user, stamp);
     } catch (error) {
       if (isRefusal(error, "authFailed", "noPasswordUser"))
         return new Problem("unauthorized", "User and password do not match.");
@@ -78,7 +83,7 @@ export class SignIn {
     }
   }
 
-  #withToken(token: string, node: NodeRequest): Session | Problem {
+  async #withToken(token: string, { node, origin }: Visit): Promise<Session | Problem> {
     const { access, sessions, audit } = this;
     const event = { kind: "login", action: "Console sign-in" } as const;
     if (!access.isToken(token)) {
@@ -90,6 +95,6 @@ export class SignIn {
       return error;
     }
     audit.record({ caller: access.needsUser ? access.logins!.root : admin, remote: node.remote }, event);
-    return sessions.ofToken(originOf(node));
+    return sessions.ofToken(origin);
   }
 }

@@ -1,16 +1,17 @@
 /** What the parts of the console share: their options, the request in progress, and redirects. */
 import type { Admission } from "../api/admission";
 import type { Call } from "../api/call";
+import type { Caller } from "../api/caller";
 import type { HttpObserver } from "../api/observer";
 import type { Logger } from "../base/log";
 import type { AdminAccess } from "../transport/http/admin-access";
 import type { Answer } from "../transport/http/answer";
-import type { NodeRequest } from "../transport/http/node-request";
+import type { PlainRequest } from "../transport/http/plain-request";
 import type { RawTarget } from "../transport/http/raw-target";
 import type { AskRest } from "./explorer/session-api";
 import { pageHeaders } from "./headers";
 import type { ConsoleServices, Theme } from "./page";
-import type { Session } from "./session";
+import type { Session, SessionSharing } from "./session";
 import type { SecurityWarning } from "./shell";
 
 export const consolePath = "/ui";
@@ -20,6 +21,7 @@ export interface ConsoleOptions {
   readonly admission: Admission;
   readonly access: AdminAccess;
   readonly askRest: AskRest;
+  readonly sharedSessions: SessionSharing;
   /** Returns the security problems of this member, such as ports that are open to other machines. */
   readonly warnings: () => readonly SecurityWarning[];
   readonly log: Logger;
@@ -32,9 +34,21 @@ export interface ConsoleOptions {
   readonly onFatal?: (error: Error) => void;
 }
 
+/** A request from a socket, or one that another member has forwarded. */
+export interface ConsoleRequest extends PlainRequest, Pick<Call, "userAgent" | "trace"> {
+  readonly remote: string;
+  readonly message?: { readonly destroyed: boolean };
+}
+
 /** A request and what is known about it. */
 export interface Visit {
-  readonly node: NodeRequest;
+  readonly node: ConsoleRequest;
+  /** The origin that the browser uses, such as http://127.0.0.1:2379. */
+  readonly origin: string;
+  /** Identifies a caller who has no session. Rejects with a `Problem`. */
+  readonly identify: () => Promise<Caller>;
+  /** Present if another member has authenticated and forwarded the request. */
+  readonly forwarded?: { readonly isSignedIn: boolean };
   readonly target: RawTarget;
   /** The path below /ui. */
   readonly path: string;

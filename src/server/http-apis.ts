@@ -42,6 +42,8 @@ import type { AuditLog } from "../service/audit/audit-log";
 import { AuditReader } from "../service/audit/audit-reader";
 import type { AuthService } from "../service/auth/auth";
 import { RightsService } from "../service/auth/rights";
+import { SharedSessions } from "../service/auth/shared-sessions";
+import { Relay } from "../service/relay";
 import { exposureOf } from "./exposure";
 import { MemberLogs } from "../service/status/recent-log";
 
@@ -105,6 +107,7 @@ export function createHttpApis(parts: HttpApiParts) {
     snapshots,
     backups: startBackups(member, options, log, parts.metrics),
     jobs,
+    relay: new Relay(member),
     restores,
     previews: new Previews({ member, kv: services.kv, jobs, snapshots, restores }),
   };
@@ -128,7 +131,10 @@ export function createHttpApis(parts: HttpApiParts) {
     waiting,
     explorerPage,
   );
+  const sharedSessions = new SharedSessions(member, wallMs);
+  if (options.managed !== undefined || options.hasPasswordListeners) void sharedSessions.ensureKeyInAdvance();
   const pages = new Console({
+    sharedSessions,
     askRest: (request, callerOf) => rest.api.ask(request, callerOf),
     warnings: () =>
       Object.entries({

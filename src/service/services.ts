@@ -14,6 +14,7 @@ import type { Activity } from "./status/activity/activity";
 import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
 import type { Previews } from "./restore/previews";
+import type { Relay } from "./relay";
 import type { Restores } from "./restore/restores";
 import type { StoredSnapshots } from "./snapshots/stored-snapshots";
 import type { MomentService } from "./safeguards/moments";
@@ -55,4 +56,5 @@ export interface ApiServices {
   readonly previews: Previews;
   readonly restores: Restores;
   readonly jobs: Jobs;
+  readonly relay: Relay;
 }

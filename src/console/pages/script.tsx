@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The changes that this session has made, as a shell script. */
-import { Empty } from "../components/boxes";
+import { Empty, NoticeBox } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
 import { Commands } from "../components/values";
@@ -11,8 +11,9 @@ export const script: Page = {
   path: "/script",
   section: "script",
   permission: "user",
-  render(request) {
-    const { clicks, query } = request;
+  async render(request) {
+    const { query } = request;
+    const clicks = await request.clicks();
     const title = "My clicks as a script";
     if (query.has("download")) {
       const headers = {
@@ -21,7 +22,7 @@ export const script: Page = {
       };
       return { status: 200, headers, body: clicks.script() };
     }
-    if (clicks.steps.length === 0) {
+    if (clicks.steps.length === 0 && clicks.warning === undefined) {
       const lead = (
         <p>
           Each change that you make in this console appears here as a command, for a runbook or another
@@ -44,7 +45,8 @@ export const script: Page = {
       ),
       body: (
         <div class="stack">
-          <p class="muted">{`${plural(clicks.steps.length, "change")} of this session, kept until you sign out or this member restarts.`}</p>
+          {clicks.warning !== undefined && <NoticeBox tone="warn" title={clicks.warning} />}
+          <p class="muted">{`${plural(clicks.steps.length, "change")} of this session, kept until you sign out or the member that made a change restarts.`}</p>
           <Commands title="" of={[{ tool: "bash", text: clicks.script() }]} />
         </div>
       ),
@@ -57,8 +59,8 @@ export const clearScript: Action = {
   section: "script",
   permission: "user",
   personal: true,
-  run({ clicks }) {
-    clicks.clear();
+  async run(request) {
+    await request.clicks(true);
     return { kind: "done", to: "/ui/script" };
   },
 };

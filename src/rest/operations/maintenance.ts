@@ -10,6 +10,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { int64Max } from "../../base/ids";
 import type { JobView } from "../../service/jobs";
+import type { OtherMember } from "../../service/relay";
 import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
 import { type Answer, json, jsonBody, jsonHeaders } from "../../transport/http/answer";
 import { operation, type Operation, type RestRequest } from "../operation";
@@ -94,9 +95,12 @@ const snapshotName = word(
   "bac7efc361f1457e-20260102T030405Z-r42",
 );
 
-function noJob(): Problem {
+function noJob(owner: OtherMember | undefined): Problem {
   return new Problem("not-found", "There is no such job on this member.", {
-    fix: "Jobs are asked for on the member that began them, while its process lives.",
+    fix:
+      owner === undefined
+        ? "Jobs are asked for on the member that began them, while its process lives."
+        : `The job was started on member ${owner.name}. Send the request there, not through a load balancer.`,
   });
 }
 
@@ -237,9 +241,9 @@ export const maintenanceOperations: readonly Operation[] = [
     answers: { 200: { description: "The job.", content: [{ kind: "json", schema: JobShape }] } },
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "How it goes", target: "/jobs/{id}", status: 200, ...startedJob }],
-    handle(request, { jobs }) {
+    handle(request, { jobs, relay }) {
       const job = jobs.get(request.path.id);
-      if (job === undefined) throw noJob();
+      if (job === undefined) throw noJob(relay.ownerOf(request.path.id));
       return json(200, jobJson(job));
     },
   }),
@@ -257,9 +261,9 @@ export const maintenanceOperations: readonly Operation[] = [
     answers: { 200: { description: "The job.", content: [{ kind: "json", schema: JobShape }] } },
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "Give it up", target: "/jobs/{id}", status: 200, ...startedJob }],
-    handle(request, { jobs }) {
+    handle(request, { jobs, relay }) {
       const job = jobs.cancel(request.path.id);
-      if (job === undefined) throw noJob();
+      if (job === undefined) throw noJob(relay.ownerOf(request.path.id));
       return json(200, jobJson(job));
     },
   }),

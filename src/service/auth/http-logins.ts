@@ -46,12 +46,13 @@ export class HttpLogins {
   }
 
   /**
-   * Returns the user's password hash as text, or undefined for an unknown user. Sessions compare it to detect a
-   * password change.
+   * Returns the user's password hash and the revision at which it was set, or undefined for an unknown user. Sessions
+   * compare it to detect a password change.
    */
   stampOf(user: string): string | undefined {
-    const hash = this.#member.state.auth.user(user)?.password;
-    return hash === undefined ? undefined : Buffer.from(hash).toString("latin1");
+    const { auth } = this.#member.state;
+    const hash = auth.user(user)?.password;
+    return hash && `${auth.passwordRevisionOf(user)} ${Buffer.from(hash).toString("latin1")}`;
   }
 
   /** The caller for a user whose password was verified. Undefined if the user does not exist. */

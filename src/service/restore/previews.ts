@@ -20,6 +20,7 @@ import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import type { KvService } from "../kv/kv";
+import { ownerPrefixOf } from "../relay";
 import type { SnapshotInfo } from "../snapshots/snapshot-info";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { boundsOf, copyBack, type CopyOrder } from "./copy-back";
@@ -110,7 +111,8 @@ export class Previews {
   open(label: string, fetch: Fetch, call: Call): Preview {
     const { member, jobs } = this.#parts;
     this.#evictOldest();
-    const id = hex16(member.randomId());
+    const prefix = ownerPrefixOf(member.id);
+    const id = prefix + hex16(member.randomId()).slice(prefix.length);
     const source = label.slice(0, sourceLengthMax).toWellFormed().replaceAll(/\p{C}/gu, "?");
     const begun = Promise.withResolvers<Held>();
     const job = jobs.start("open snapshot", call, async (context) =>

@@ -150,6 +150,8 @@ class Plans {
   readonly #kept = new Map<string, Kept>();
   readonly #starters = new Map<string, string>();
 
+  constructor(private readonly ownPrefix: string) {}
+
   /** Records which user started a job. That user may see its progress without the root role. */
   started(jobId: string, user: string): void {
     this.#starters.set(jobId, user);
@@ -161,7 +163,7 @@ class Plans {
   }
 
   keep(plan: StoredPlan, nowMs: number): string {
-    const id = randomBytes(18).toString("base64url");
+    const id = `${this.ownPrefix}-${randomBytes(18).toString("base64url")}`;
     this.#kept.set(id, { plan, untilMs: nowMs + keptMs });
     let held = [...this.#kept.values()].reduce((sum, kept) => sum + heldBytesOf(kept.plan), 0);
     for (const [other, kept] of this.#kept) {
@@ -192,6 +194,6 @@ const plansByServices = new WeakMap<ConsoleServices, Plans>();
 
 export function plansOf(services: ConsoleServices): Plans {
   let plans = plansByServices.get(services);
-  if (plans === undefined) plansByServices.set(services, (plans = new Plans()));
+  if (plans === undefined) plansByServices.set(services, (plans = new Plans(services.relay.ownPrefix)));
   return plans;
 }

@@ -1,0 +1,203 @@
+/**
+ * Forwards a request to the member that has the job, preview, plan or notice that it names. The first member
+ * authenticates the caller; the second checks the permissions and the form token, and writes the audit log.
+ */
+import { type Static, Type } from "@sinclair/typebox";
+import type { Call } from "../api/call";
+import { admin, type Caller, unauthenticated } from "../api/caller";
+import { PlainCall } from "../api/plain-call";
+import { refuse, StoreError } from "../base/errors";
+import type { OtherMember, Relay } from "../service/relay";
+import type { AdminAccess } from "../transport/http/admin-access";
+import type { Answer } from "../transport/http/answer";
+import { rawTarget } from "../transport/http/raw-target";
+import type { Form } from "./form";
+import type { LiveCell } from "./html";
+import { Query } from "./query";
+import type { Visit } from "./visit";
+
+const pageTimeoutMs = 10_000;
+const actionTimeoutMs = 30_000;
+const cellsTimeoutMs = 3_000;
+/** The headers that pages and actions read. Cookies and credentials stay with the first member. */
+const headerNames = [
+  "content-type",
+  "host",
+  "referer",
+  "user-agent",
+  "hx-request",
+  "hx-request-type",
+  "hx-source",
+];
+
+const Headers = Type.Record(Type.String(), Type.String());
+const CallerShape = Type.Object({ kind: Type.String(), user: Type.String() });
+
+const requestMethod = {
+  name: "console-request",
+  request: Type.Object({
+    method: Type.String(),
+    target: Type.String(),
+    headers: Headers,
+    /** In base64, as is the body of the response. */
+    body: Type.String(),
+    remote: Type.String(),
+    origin: Type.String(),
+    theme: Type.String(),
+    caller: CallerShape,
+    sessionId: Type.String(),
+    formToken: Type.String(),
+    isSignedIn: Type.Boolean(),
+  }),
+  response: Type.Object({ status: Type.Integer(), headers: Headers, body: Type.String() }),
+};
+type ForwardedRequest = Static<typeof requestMethod.request>;
+
+const cellsMethod = {
+  name: "console-cells",
+  request: Type.Object({ target: Type.String(), caller: CallerShape }),
+  response: Type.Object({
+    cells: Type.Optional(Type.Array(Type.Object({ id: Type.String(), text: Type.String() }))),
+  }),
+};
+
+/** What the console knows about a request before it is routed. */
+export type Arrival = Pick<Visit, "node" | "origin" | "identify" | "forwarded" | "session"> & {
+  readonly theme: string | undefined;
+};
+
+interface ForwarderParts {
+  readonly relay: Relay;
+  readonly access: AdminAccess;
+  readonly isSignedIn: (visit: Visit) => boolean;
+  /** These two serve what other members forward. */
+  readonly answer: (arrival: Arrival) => Promise<Answer>;
+  readonly cells: (target: string, call: Call) => Promise<readonly LiveCell[] | undefined>;
+}
+
+export class Forwarder {
+  readonly #parts: ForwarderParts;
+
+  constructor(parts: ForwarderParts) {
+    this.#parts = parts;
+    parts.relay.answer(requestMethod, (request) => this.#serve(request));
+    parts.relay.answer(cellsMethod, async ({ target, caller }) => {
+      const cells = await parts.cells(target, new PlainCall(this.#callerOf(caller)));
+      return cells === undefined ? {} : { cells: [...cells] };
+    });
+  }
+
+  /** The other member that has the job or preview of the page at this URL. */
+  ownerOfPage(url: string): OtherMember | undefined {
+    const { path = "", query = "" } = rawTarget(url) ?? {};
+    return this.#parts.relay.ownerOf(itemIn(path) ?? new Query(query).text("job"));
+  }
+
+  /** Resolves with undefined if this member must render the page itself. */
+  async page(visit: Visit): Promise<Answer | undefined> {
+    if (!mayForward(visit)) return undefined;
+    const owner = this.ownerOfPage(visit.node.target);
+    if (owner !== undefined) return this.#forward(owner, visit, new Uint8Array(0), pageTimeoutMs);
+    if (itemIn(visit.target.path) !== undefined) return undefined;
+    const actor = this.#parts.relay.ownerOf(new Query(visit.target.query).text("done"));
+    try {
+      return actor && (await this.#forward(actor, visit, new Uint8Array(0), pageTimeoutMs));
+    } catch (error) {
+      // Only the notice is lost, and the page says so.
+      if (error instanceof StoreError) return undefined;
+      throw error;
+    }
+  }
+
+  /** Resolves with undefined if this member must run the action itself. */
+  async action(visit: Visit, form: Form, body: Uint8Array): Promise<Answer | undefined> {
+    const item = visit.path === "/keys/write" ? form.text("plan") : itemIn(visit.target.path);
+    const owner = mayForward(visit) ? this.#parts.relay.ownerOf(item) : undefined;
+    return owner && this.#forward(owner, visit, body, actionTimeoutMs);
+  }
+
+  async cells(
+    owner: OtherMember,
+    target: string,
+    { caller }: Call,
+  ): Promise<readonly LiveCell[] | undefined> {
+    const request = { target, caller: { kind: caller.kind, user: caller.user } };
+    return (await this.#parts.relay.ask(owner, cellsMethod, request, cellsTimeoutMs)).cells;
+  }
+
+  async #forward(owner: OtherMember, visit: Visit, body: Uint8Array, timeoutMs: number): Promise<Answer> {
+    const { node, origin, theme, session, call } = visit;
+    const headers: Record<string, string> = {};
+    for (const name of headerNames) {
+      const value = node.header(name);
+      if (value !== undefined) headers[name] = value;
+    }
+    const request: ForwardedRequest = {
+      method: node.method,
+      target: node.target,
+      headers,
+      body: body.toBase64(),
+      remote: node.remote,
+      origin,
+      theme,
+      caller: { kind: call.caller.kind, user: call.caller.user },
+      sessionId: session.id,
+      formToken: session.formToken,
+      isSignedIn: this.#parts.isSignedIn(visit),
+    };
+    const response = await this.#parts.relay.ask(owner, requestMethod, request, timeoutMs);
+    return { ...response, body: Uint8Array.fromBase64(response.body) };
+  }
+
+  async #serve(request: ForwardedRequest): Promise<Static<typeof requestMethod.response>> {
+    const { method, target, remote, origin, theme, formToken, isSignedIn } = request;
+    const sent = Uint8Array.fromBase64(request.body);
+    const given: Record<string, string> = { ...request.headers, "content-length": String(sent.length) };
+    const closing: (() => void)[] = [];
+    try {
+      const {
+        status,
+        headers,
+        body = "",
+      } = await this.#parts.answer({
+        node: {
+          method,
+          target,
+          remote,
+          userAgent: given["user-agent"],
+          header: (name) => given[name],
+          readBody: () => sent,
+          onClose: (listener) => void closing.push(listener),
+        },
+        origin,
+        theme,
+        session: { id: request.sessionId, formToken, provenUntilMs: 0 },
+        identify: async () => this.#callerOf(request.caller),
+        forwarded: { isSignedIn },
+      });
+      // No page of a job or preview is streamed. For a notice, the first member then renders the page itself.
+      if (typeof body === "function") throw refuse("responseTooLarge");
+      return { status, headers, body: Buffer.from(body).toBase64() };
+    } finally {
+      for (const listener of closing) listener();
+    }
+  }
+
+  #callerOf({ kind, user }: Static<typeof CallerShape>): Caller {
+    const { logins, needsUser } = this.#parts.access;
+    if (kind === "admin") return needsUser ? logins!.root : admin;
+    if (kind !== "user") return unauthenticated(kind === "certificate" ? user : undefined);
+    const caller = logins?.loginOf(user);
+    if (caller === undefined) throw refuse("invalidAuthToken");
+    return caller;
+  }
+}
+
+function mayForward({ isAuthenticated, forwarded }: Visit): boolean {
+  return isAuthenticated && forwarded === undefined;
+}
+
+/** The id of the job or preview in a path. */
+function itemIn(path: string): string | undefined {
+  return /^\/ui\/(?:jobs|restore)\/([\da-f]{16}[\w-]*)/.exec(path)?.[1];
+}

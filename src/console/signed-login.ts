@@ -1,0 +1,43 @@
+/** A login that is stored in its cookie and signed, so that every member with the key can verify it. */
+import { createHmac, timingSafeEqual } from "node:crypto";
+import type { SessionIdentity } from "../service/auth/shared-sessions";
+
+export interface SignedLogin extends SessionIdentity {
+  readonly origin: string;
+  readonly usedAtMs: number;
+  readonly signature: string;
+}
+
+type Claims = Omit<SignedLogin, "signature">;
+
+const cookiePattern = /^([\w-]{24})\.(\d{1,15})\.(\d{1,15})\.([\w-]*)\.([\w-]{43})$/;
+/** Browsers drop cookies above 4 KiB. */
+export const userBytesMax = 2_048;
+
+export function sameText(one: string, other: string): boolean {
+  const [a, b] = [Buffer.from(one), Buffer.from(other)];
+  return a.length === b.length && timingSafeEqual(a, b);
+}
+
+/** `stamp` stands for the password or admin token. It is signed but not sent, so a change invalidates the cookie. */
+export function signLogin(claims: Claims, key: string, stamp: string): SignedLogin {
+  const { id, origin, user = null, beganAtMs, usedAtMs } = claims;
+  const text = JSON.stringify([id, origin, user, beganAtMs, usedAtMs, stamp]);
+  return { ...claims, signature: createHmac("sha256", key).update(text).digest("base64url") };
+}
+
+export function isSignedWith(login: SignedLogin, key: string, stamp: string): boolean {
+  return sameText(login.signature, signLogin(login, key, stamp).signature);
+}
+
+export function cookieValueOf({ id, user = "", beganAtMs, usedAtMs, signature }: SignedLogin): string {
+  return [id, beganAtMs, usedAtMs, Buffer.from(user).toString("base64url"), signature].join(".");
+}
+
+/** Parses a cookie without verifying it. */
+export function parseLogin(value: string | undefined, origin: string): SignedLogin | undefined {
+  const [, id, began, used, name = "", signature = ""] = cookiePattern.exec(value ?? "") ?? [];
+  if (id === undefined) return undefined;
+  const user = name === "" ? undefined : Buffer.from(name, "base64url").toString();
+  return { id, origin, user, beganAtMs: Number(began), usedAtMs: Number(used), signature };
+}
