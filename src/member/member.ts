@@ -19,6 +19,7 @@ import { assembleCore, type AuthListener, type Core } from "./assembly/core";
 import { assembleHealth } from "./assembly/health";
 import { assembleLeases } from "./assembly/leases";
 import { assembleManaged, refuseRolledBack } from "./assembly/managed";
+import { assemblePriority } from "./assembly/priority";
 import { assembleRequests } from "./assembly/requests";
 import { type MemberParts, startParts, stopParts } from "./assembly/run";
 import { assembleSpace } from "./assembly/space";
@@ -32,6 +33,7 @@ import type { Housekeeping } from "./housekeeping/housekeeping";
 import type { LeaseTimeToLive } from "./leases/lease-renewals";
 import type { Lessor } from "./leases/lessor";
 import type { ManagedCluster } from "./managed/managed-cluster";
+import type { LeaderPriority } from "./membership/leader-priority";
 import type { AddedMember, NewMember } from "./membership/membership";
 import { publish, publishOnStart } from "./membership/publication";
 import type { MemberCounters, MemberEvents, MemberOptions } from "./options";
@@ -73,6 +75,7 @@ export class Member {
   readonly damage: DamageWatch;
   readonly stalls: StallDetector;
   readonly managed: ManagedCluster;
+  readonly priority: LeaderPriority;
   readonly #core: Core;
   readonly #parts: MemberParts;
   #stopped: Promise<void> | undefined;
@@ -106,9 +109,12 @@ export class Member {
     this.transfers = storage.transfers;
     this.restore = storage.restore;
     this.managed = assembleManaged(this, core, { ...requests, ...cluster }).managed;
+    const others = { ...requests, ...cluster, ...space, ...health, managed: this.managed };
+    this.priority = assemblePriority(this, core, others).priority;
     this.#parts = {
       hub: this.hub,
       managed: this.managed,
+      priority: this.priority,
       ...requests,
       ...time,
       ...cluster,
@@ -239,12 +245,12 @@ export class Member {
   }
 
   /**
-   * Transfers leadership to `to`. Resolves when this member sees that `to` leads. Refusals: `notLeader` if this
+   * Transfers leadership to `to` for an operator. Resolves when this member sees that `to` leads. Refusals: `notLeader` if this
    * member does not lead, `badLeaderTransferee` if `to` is no voter, and etcd's timeout error if the transfer
    * took too long.
    */
   transferLeader(to: MemberId): Promise<void> {
-    return this.#parts.leaderTransfer.transferTo(to);
+    return this.priority.moveForOperator(to);
   }
 
   /**

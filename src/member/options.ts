@@ -37,6 +37,10 @@ export interface MemberOptions {
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
   readonly preVote: boolean;
+  /** Leadership moves to the fit voter with the highest priority. Absent means 0. */
+  readonly leaderPriority?: number;
+  /** How long a member must be fit before that. Tests shorten it. */
+  readonly priorityStableMs?: number;
   readonly requestBytesMax: number;
   /** The space quota of the state database. Negative for none. */
   readonly quotaBytes: number;

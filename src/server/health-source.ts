@@ -2,6 +2,7 @@
 import { refuse } from "../base/errors";
 import { Member } from "../member/member";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
+import { confirmInSync } from "../service/status/in-sync";
 import type { HealthSource, Versions } from "../transport/http/health-source";
 import { etcdClusterVersion, etcdLevel } from "../base/version";
 
@@ -32,6 +33,8 @@ export function healthSource(member: Member): HealthSource {
       await member.linearizable();
       readKey();
     },
+    inSync: (timeoutMs) => confirmInSync(member, timeoutMs),
+    requiresInSync: member.managed.isEnabled,
     // Until the cluster has agreed on a version, etcd reports "not_decided", which breaks some clients. Keelson instead
     // reports the version that it is going to propose.
     versions: () => versionsOf(member, etcdClusterVersion),

@@ -56,6 +56,7 @@ export function startMember(
       heartbeatIntervalMs: options.heartbeatIntervalMs,
       electionTimeoutMs: options.electionTimeoutMs,
       preVote: options.preVote,
+      leaderPriority: options.leaderPriority,
       requestBytesMax: options.requestBytesMax,
       quotaBytes: options.quotaBytes ?? -1,
       quotaCompactionKeepMs: options.quotaCompactionKeepMs,

@@ -18,6 +18,7 @@ import type { VirtualClock } from "./clock";
 import { beginSnapshot, SimulatedDatabases } from "./databases";
 import { SimulatedDisk } from "./disk";
 import type { Links } from "./links";
+import { answerMoveLeader, priorityAt } from "./priorities";
 import { watchBackendOf } from "../../src/service/watch/watch-backend";
 
 /** The services that clients call in one life. */
@@ -141,8 +142,9 @@ export class SimulatedHost {
     assert(this.state === "down", "a host runs one process at a time");
     this.state = "starting";
     const life = ++this.life;
-    const { member: options, joining } = this.options;
+    const { member: own, joining } = this.options;
     const known = this.newestLevel;
+    const options = { ...own, leaderPriority: priorityAt(known, own) };
     this.wasUpgraded ||= known === newestLevel;
     const events: MemberEvents = {
       log: (level, message, fields) => {
@@ -201,6 +203,7 @@ export class SimulatedHost {
       cluster: new ClusterService(member),
       maintenance: new MaintenanceService(member),
     };
+    answerMoveLeader(member);
     this.#surroundings.started(this, member);
     // A server does the same. If this fails, the member itself reports why.
     member.ready().catch(() => {});

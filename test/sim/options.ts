@@ -128,6 +128,8 @@ export interface SimulationOptions {
   readonly backups: boolean;
   /** Whether the run begins with a live migration into the cluster. */
   readonly migration: boolean;
+  /** The leader priorities of the hosts, in turn. Empty if all are 0. */
+  readonly priorities: readonly number[];
   readonly workload: WorkloadOptions;
 }
 
@@ -233,6 +235,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
       !recordsHistory(seed) &&
       (faults.upgrade === undefined || olderLevelOf({ seed }) === recordsLevel) &&
       new SeededRng(seed).fork(9325).below(2) === 0,
+    priorities: drawPriorities(seed),
     workload: {
       operationsPerSecond: 320 + rng.below(60),
       clients: pick([16, 32, 64, 128]),
@@ -247,6 +250,11 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
       leaseTtlSecondsMax: pick([2, 5, 10]),
     },
   };
+}
+
+function drawPriorities(seed: number): number[] {
+  const rng = new SeededRng(seed).fork(421);
+  return rng.below(8) === 0 ? Array.from({ length: 5 }, () => [0, 0, 1, 5, 10][rng.below(5)]!) : [];
 }
 
 /** Whether the run records its whole history, for level 2 of the linearizability check. */

@@ -33,6 +33,7 @@ import {
   olderLevelOf,
   recordsHistory,
 } from "./options";
+import { leadsWithHighestPriority, priorityOptions, settleMs } from "./priorities";
 import { Recorder } from "./recorder";
 import { Referee } from "./referee";
 import { SimulatedRestores } from "./restores";
@@ -243,6 +244,7 @@ export class Simulation {
         member: {
           ...memberDefaults,
           ...(this.#hashChecks === undefined ? {} : frequentHashChecks),
+          ...priorityOptions(run, this.hosts.length),
           ...options,
           clientUrls: [`http://${options.name}:2379`],
           initialClusterState: joining === undefined ? "new" : "existing",
@@ -888,6 +890,7 @@ export class Simulation {
     const left = this.leases.leftOver();
     claim(left.length === 0, () => `P15: leases ${left} are not revoked though nobody renews them`);
     this.#backups?.finish(() => this.#mustWrite(this.#belonging()[0]!));
+    if (this.options.priorities.length > 0) this.#settleLeadership();
     this.#mustCome("all members are at the same entry", () => this.#converged());
     this.#mustCome("watchers have seen everything", () => this.watchers.caughtUp);
     this.#mustCome("nobody waits", () =>
@@ -903,6 +906,17 @@ export class Simulation {
     const { problems, counts } = checkByRevision(this.#recorder.history(this.truth));
     this.#judged = counts;
     claim(problems.length === 0, () => `P2 (whole history): ${problems.slice(0, 3).join("\n")}`);
+  }
+
+  #settleLeadership(): void {
+    const members = () => this.#belonging().map(({ member }) => member);
+    const isSettled = () => leadsWithHighestPriority(members());
+    claim(
+      this.#pass(settleMs, isSettled),
+      () => `the leader lacks the highest priority; ${this.#situation()}`,
+    );
+    const hasMoved = this.#pass(3_000, () => !isSettled());
+    claim(!hasMoved, () => `leadership has left the highest priority; ${this.#situation()}`);
   }
 
   #judged: Readonly<Record<string, number>> = {};

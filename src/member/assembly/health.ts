@@ -40,6 +40,7 @@ export function assembleHealth(
   const replication = new ReplicationCheck({
     ...core,
     calls,
+    resigned: () => leaderTransfer.stepDowns++,
     isDiskIdle: () => !space.isShort && !member.isStuck && loop.unpersistedSinceMs === undefined,
   });
   const stalls = new StallDetector();

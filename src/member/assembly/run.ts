@@ -9,6 +9,7 @@ import type { Core } from "./core";
 import type { HealthParts } from "./health";
 import type { LeaseParts } from "./leases";
 import type { ManagedParts } from "./managed";
+import type { PriorityParts } from "./priority";
 import type { RequestParts } from "./requests";
 import type { SpaceParts } from "./space";
 import type { StorageParts } from "./storage";
@@ -23,7 +24,8 @@ export interface MemberParts
     SpaceParts,
     StorageParts,
     HealthParts,
-    ManagedParts {
+    ManagedParts,
+    PriorityParts {
   readonly hub: WatchHub;
 }
 
@@ -115,6 +117,7 @@ function startTimers({ options, timers, clock, raft, loop, view, fatal }: Core, 
     parts.featureLevel.check();
     parts.checkStalls();
     parts.damage.check();
+    parts.priority.check();
   });
 }
 

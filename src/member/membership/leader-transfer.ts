@@ -1,7 +1,7 @@
-/** Transfers leadership, either for an operator (MoveLeader) or before this member stops. */
+/** Transfers leadership, for an operator (MoveLeader), by priority, or because this member steps down. */
 import type { Raft } from "../../consensus/raft";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import { type MemberId, noMember } from "../../base/ids";
+import { type LogIndex, type MemberId, noMember } from "../../base/ids";
 import type { Clock, Peers } from "../../ports";
 
 interface LeaderTransferParts {
@@ -29,6 +29,10 @@ const electionTimeouts = 1.5;
 
 /** Starts leadership transfers and waits for them to finish. Proposals are delayed during a transfer. */
 export class LeaderTransfer {
+  /** How often this member has tried to give up leadership by itself. */
+  stepDowns = 0;
+  /** Ranks the voters that could take over. `match` is the end of their log. */
+  preferenceOf: (id: MemberId, match: LogIndex) => number = () => 0;
   readonly #parts: LeaderTransferParts;
   #pending: PendingTransfer[] = [];
 
@@ -54,12 +58,13 @@ export class LeaderTransfer {
   }
 
   /**
-   * Transfers leadership to the most up-to-date voter for which `mayLead` returns true. Resolves with true
+   * Transfers leadership to the best voter for which `mayLead` returns true. Resolves with true
    * if this member no longer leads.
    */
   async stepDown(mayLead: (id: MemberId) => boolean = () => true): Promise<boolean> {
     const { raft } = this.#parts;
     if (raft.status().role !== "leader") return true;
+    this.stepDowns++;
     const transferee = this.#transferee(mayLead);
     if (transferee === undefined) return false;
     try {
@@ -70,16 +75,15 @@ export class LeaderTransfer {
     return raft.status().role !== "leader";
   }
 
-  /** The reachable voter whose log is closest to the leader's. */
+  /** The reachable voter with the highest preference, and among these the one whose log is closest to the leader's. */
   #transferee(mayLead: (id: MemberId) => boolean): MemberId | undefined {
     const { raft, peers } = this.#parts;
     return raft
       .status()
       .progress.filter(({ id, learner }) => !learner && peers.activeSinceMs(id) !== undefined && mayLead(id))
-      .reduce<{ id: MemberId; match: number } | undefined>(
-        (best, { id, match }) => (best === undefined || match > best.match ? { id, match } : best),
-        undefined,
-      )?.id;
+      .toSorted(
+        (a, b) => this.preferenceOf(b.id, b.match) - this.preferenceOf(a.id, a.match) || b.match - a.match,
+      )[0]?.id;
   }
 
   /** Must be called at every tick, and when the role, the term or the leader changes. */

@@ -18,6 +18,7 @@ interface ReplicationCheckParts {
   readonly electionTimeoutMs: number;
   /** True if this member has disk space and has written all entries that it received. */
   readonly isDiskIdle: () => boolean;
+  readonly resigned?: () => void;
   readonly wake: () => void;
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
 }
@@ -105,6 +106,7 @@ export class ReplicationCheck {
     );
     this.#resignedAtMs.push(nowMs);
     raft.resign();
+    this.#parts.resigned?.();
     wake();
   }
 

@@ -31,12 +31,12 @@ export function textReply(
   return { status, body: `${text}\n`, headers: { ...plainText, ...headers } };
 }
 
-type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner";
+type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "in_sync";
 type Check = () => Promise<void>;
 
 export const checksOf = {
   livez: ["serializable_read"],
-  readyz: ["data_corruption", "serializable_read", "linearizable_read", "non_learner"],
+  readyz: ["data_corruption", "serializable_read", "linearizable_read", "non_learner", "in_sync"],
 } as const satisfies Record<string, readonly CheckName[]>;
 
 export type CheckType = keyof typeof checksOf;
@@ -80,6 +80,8 @@ export class HealthChecks {
       non_learner: async () => {
         if (source.isLearner()) throw new Error("not supported for learner");
       },
+      // The check gives its own reason when the time is up, so it gets a little longer.
+      in_sync: () => within(1.1 * timeoutMs, source.inSync?.(timeoutMs) ?? source.linearizableRead()),
     };
   }
 
@@ -100,7 +102,10 @@ export class HealthChecks {
   async run(type: CheckType, only: string | undefined, query: URLSearchParams): Promise<Reply> {
     const names: readonly CheckName[] = checksOf[type];
     const excluded = new Set(query.getAll("exclude").filter((name) => name !== ""));
-    const chosen = names.filter((name) => (only === undefined ? !excluded.has(name) : name === only));
+    const isDefault = (name: CheckName) => name !== "in_sync" || this.source.requiresInSync === true;
+    const chosen = names.filter((name) =>
+      only === undefined ? isDefault(name) && !excluded.has(name) : name === only,
+    );
     if (only === undefined) {
       for (const name of excluded) {
         if (!names.includes(name as CheckName) && name !== writeCheck)

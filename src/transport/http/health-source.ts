@@ -30,5 +30,9 @@ export interface HealthSource {
   serializableRead(): Promise<void>;
   /** Makes a linearizable read of one key. Rejects with the reason if that fails. */
   linearizableRead(): Promise<void>;
+  /** Resolves if this member is a voter that has caught up with the leader. Rejects with the reason. */
+  inSync?(timeoutMs: number): Promise<void>;
+  /** Whether /readyz includes {@link inSync}, as in managed mode. Otherwise it is only available by name. */
+  readonly requiresInSync?: boolean;
   versions(): Versions;
 }

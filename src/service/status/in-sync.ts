@@ -1,0 +1,35 @@
+/** The readiness check `in_sync`: whether the cluster can rely on this member when the next one stops. */
+import { noMember } from "../../base/ids";
+import type { Member } from "../../member/member";
+
+const pollMs = 10;
+const notVoter = "this member is not a voter";
+
+/**
+ * Resolves when this member is a voter, and has applied and synced what the leader has committed. Waits through an
+ * election, so that one does not make all members unready. Rejects with the reason.
+ */
+export async function confirmInSync(member: Member, timeoutMs: number): Promise<void> {
+  const endMs = member.monotonicMs() + timeoutMs;
+  for (let startedAtMs = member.monotonicMs(); startedAtMs < endMs; startedAtMs = member.monotonicMs()) {
+    if (member.isLearner) throw new Error(notVoter);
+    if (member.isStuck) throw new Error("this member cannot apply entries, because its disk is full");
+    await member.linearizable().catch((cause: unknown) => {
+      throw member.stopping ? cause : new Error(lagOf(member), { cause });
+    });
+    const { appliedIndex } = member.state;
+    while (member.briefStatus().persisted < appliedIndex && member.monotonicMs() < endMs)
+      await member.pause(pollMs);
+    // After a long wait the leader is further ahead again, so only a quick confirmation counts.
+    const isQuick = member.monotonicMs() - startedAtMs < member.options.electionTimeoutMs;
+    const { persisted, configuration } = member.briefStatus();
+    if (!configuration.voters.includes(member.id)) throw new Error(notVoter);
+    if (isQuick && persisted >= appliedIndex) return;
+  }
+  throw new Error(lagOf(member));
+}
+
+function lagOf(member: Member): string {
+  if (member.leader === noMember) return "there is no leader";
+  return `not caught up with the leader: applied index ${member.state.appliedIndex}, synced index ${member.briefStatus().persisted}`;
+}

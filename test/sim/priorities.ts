@@ -1,0 +1,34 @@
+/** Leader priorities in the simulator: the options of each host, and whether leadership has settled. */
+import { hardeningLevel } from "../../src/base/feature-level";
+import type { Member, MemberOptions } from "../../src/member/member";
+import { moveLeaderMethod } from "../../src/member/membership/leader-priority";
+import type { SimulationOptions } from "./options";
+
+/** Shorter than in production, so that transfers happen between the faults. */
+const priorityStableMs = 500;
+
+/** After healing: the longest abstention and back-off, one after the other, for two transfers and a slow clock. */
+export const settleMs = 300 * priorityStableMs;
+
+export function priorityOptions({ priorities }: SimulationOptions, position: number): Partial<MemberOptions> {
+  if (priorities.length === 0) return {};
+  return { leaderPriority: priorities[position % priorities.length]!, priorityStableMs };
+}
+
+/** Older releases have no priority, but their server transfers leadership when another member asks for it. */
+export function answerMoveLeader(member: Member): void {
+  member.calls.answer(moveLeaderMethod, async (_from, body) => {
+    await member.transferLeader(BigInt(`0x${Buffer.from(body).toString()}`));
+    return new Uint8Array(0);
+  });
+}
+
+export function priorityAt(level: number, { leaderPriority = 0 }: MemberOptions): number {
+  return level < hardeningLevel ? 0 : leaderPriority;
+}
+
+export function leadsWithHighestPriority(members: readonly (Member | undefined)[]): boolean {
+  const voters = members.filter((member) => member !== undefined && !member.isLearner);
+  const highest = Math.max(...voters.map((voter) => voter!.options.leaderPriority ?? 0));
+  return voters.some((voter) => voter!.isLeader && (voter!.options.leaderPriority ?? 0) === highest);
+}
