@@ -381,6 +381,10 @@ export function createMetrics(options: MetricsOptions = {}) {
         "direction",
         "member",
       ),
+      priorityTransfers: c.counter(
+        "keelson_leader_priority_transfers_total",
+        "Leadership transfers to a member with a higher priority that this member has caused.",
+      ),
       /** Label "equal" or "different". */
       dataComparisons: c.counters(
         "keelson_data_comparisons_total",

@@ -16,6 +16,7 @@ import { KeyBrowser } from "../service/browse/key-browser";
 import type { Measures } from "../service/status/member-status";
 import { Overview } from "../service/status/overview";
 import { ManagedService } from "../service/managed/managed";
+import { StopCheck } from "../service/status/stop-check";
 import { MomentService } from "../service/safeguards/moments";
 import { ProtectionService } from "../service/safeguards/protection";
 import { RollbackService } from "../service/safeguards/rollbacks";
@@ -35,6 +36,7 @@ import { RestApi } from "../rest/rest";
 import type { Gateway } from "../transport/gateway/gateway";
 import type { Admission } from "../api/admission";
 import { healthSource } from "./health-source";
+import { reportPriorityTransfers } from "./priority-transfers";
 import { consoleMeter, type MeterParts, restMeter } from "./request-meter";
 import { startBackups } from "./start-backups";
 import type { Services } from "./services";
@@ -104,6 +106,7 @@ export function createHttpApis(parts: HttpApiParts) {
     status,
     activity: new Activity(member, activity),
     overview: new Overview(member),
+    stopCheck: new StopCheck(member),
     snapshots,
     backups: startBackups(member, options, log, parts.metrics),
     jobs,
@@ -111,6 +114,7 @@ export function createHttpApis(parts: HttpApiParts) {
     restores,
     previews: new Previews({ member, kv: services.kv, jobs, snapshots, restores }),
   };
+  reportPriorityTransfers(member, parts.audit, parts.metrics);
   const access = new AdminAccess(adminToken, logins);
   const rate = new RateLimit({ requestsPerSecond: options.restRequestsPerSecond });
   const waiting = new WaitingAnswers();

@@ -13,6 +13,7 @@ import type { ManagedService } from "./managed/managed";
 import type { Activity } from "./status/activity/activity";
 import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
+import type { StopCheck } from "./status/stop-check";
 import type { Previews } from "./restore/previews";
 import type { Relay } from "./relay";
 import type { Restores } from "./restore/restores";
@@ -51,6 +52,7 @@ export interface ApiServices {
   readonly status: ClusterStatus;
   readonly activity: Activity;
   readonly overview: Overview;
+  readonly stopCheck: StopCheck;
   readonly snapshots: StoredSnapshots;
   readonly backups: Omit<Backups, "local" | "stop">;
   readonly previews: Previews;

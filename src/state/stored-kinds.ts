@@ -3,6 +3,7 @@
  * is missing here cannot be read or written.
  */
 import { authStateKind, passwordRevisionKind, roleKind, userKind } from "./auth/auth-table";
+import { sessionKeyKind, signOutsKind } from "./auth/session-records";
 import { backupProgressKind, backupScheduleKind } from "./backup-records";
 import { clusterVersionKind, featureLevelKind } from "./cluster-table";
 import { Catalog } from "./database/kinds";
@@ -42,6 +43,8 @@ export const storedKinds = new Catalog([
   roleKind,
   rollbackKind,
   rollbackVersionKind,
+  sessionKeyKind,
+  signOutsKind,
   userKind,
   writerBlockKind,
 ]);

@@ -2,26 +2,50 @@
 import { printableJson } from "../../base/printable-json";
 import { isFreezeAlarm } from "../../base/migration-freeze";
 import type { OverviewJson } from "../../rest/operations/overview";
+import { BadValue, custom } from "../../config/flag-types";
 import { command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
+import { flag } from "../framework/flag";
 import { exitCodes, formOf, inspectConventions } from "./conventions";
 import { canWrite, Remote, remoteFlags, type Survey } from "./remote";
 import { printPainted, type Style } from "../framework/output";
 import { type Column, hanging, type Screen, screenFor, table } from "../framework/screen";
+import { askSafeToStop, stopExitCodes } from "./safe-to-stop";
 import { bytes, count, counted, milliseconds, rate, safe, span } from "./screen";
 
 export type Member = OverviewJson["members"][number];
 
 const linesMax = 10;
 
+/** An unset shell variable must not turn the question into an ordinary status that exits with 0. */
+const memberName = custom("name", (name) => {
+  if (name === "") throw new BadValue("needs the name or id of a member");
+  return name;
+});
+
 export const statusCommand = command({
   conventions: inspectConventions(exitCodes.down),
-  details: "Exit code: 0 healthy, 1 needs attention, 2 cannot write or cannot be reached, 128 wrong usage.",
-  examples: ["%", "% --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root", "% -w json"],
-  flags: remoteFlags,
+  details:
+    "Exit code: 0 healthy, 1 needs attention, 2 cannot write or cannot be reached, 128 wrong usage.\n" +
+    "With --safe-to-stop: 0 safe, 1 not safe, 2 unknown.",
+  examples: [
+    "%",
+    "% --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root",
+    "% -w json",
+    "% --safe-to-stop m2",
+  ],
+  flags: {
+    ...remoteFlags,
+    "safe-to-stop": flag(memberName, "only check whether the cluster stays available without this member"),
+  },
   async run({ flags, say }) {
     const form = formOf(flags);
     const remote = await Remote.of(flags);
+    if (flags.safeToStop !== undefined) {
+      const found = await askSafeToStop(remote, flags.safeToStop);
+      printPainted(`${form === "json" ? printableJson(found) : safe(found.message)}\n`);
+      return stopExitCodes[found.answer];
+    }
     const survey = await remote.survey().catch((error: Failure) => {
       // Every failure to get the status exits with code 2 ("down"), even a permission error. Code 1 ("attention") is
       // only for a cluster that is known to accept writes.

@@ -42,6 +42,7 @@ export const member: Page = {
     const view = services.status.view(request.call);
     const shown = memberOf(view, request.path["id"]);
     const follower = followerOf(view, shown.id);
+    const stop = isSilent(shown) || shown.name === "" ? undefined : await services.stopCheck.of(shown.id);
     const isAskable = request.may.root && isFresh(shown);
     const lines = isAskable ? await services.logs.of(BigInt(`0x${shown.id}`), request.call) : undefined;
     // An empty form token means that this is a live update, which runs every second.
@@ -63,6 +64,7 @@ export const member: Page = {
               <Tag>{roleOf(shown, view)}</Tag>
               {shown.id === view.self && <span class="muted">serves this page</span>}
             </p>
+            {stop !== undefined && <p class={stop.answer === "safe" ? "muted" : undefined}>{stop.message}</p>}
             {isSilent(shown) && <Silence member={shown} nowMs={nowMs} />}
             {shown.name === "" && (
               <p class="muted">

@@ -13,6 +13,7 @@ import { getOverview } from "./overview";
 import { momentOperations } from "./moments";
 import { protectionOperations } from "./protection";
 import { rollbackOperations } from "./rollbacks";
+import { getSafeToStop } from "./safe-to-stop";
 import { spaceOperations } from "./space";
 import { watcherOperations } from "./watchers";
 import { restoreOperations } from "./restore";
@@ -28,6 +29,7 @@ export const operations: readonly Operation[] = [
   ...leaseOperations,
   ...lockOperations,
   ...clusterOperations,
+  getSafeToStop,
   ...managedOperations,
   getOverview,
   getActivity,

@@ -35,7 +35,7 @@ const MemberShape = named("Member", {
   leader: Type.Boolean(),
 });
 const MemberList = named("MemberList", { members: Type.Array(MemberShape) });
-const Quorum = named("Quorum", {
+export const Quorum = named("Quorum", {
   voters: Type.Array(Type.String()),
   quorum: Type.Integer(),
   reachable: Type.Array(Type.String()),
@@ -94,7 +94,7 @@ async function previewed({ overview }: ApiServices, change: PlannedChange): Prom
   return json(200, { dryRun: true, ...(await overview.preview(change)) });
 }
 
-const firstMember = { given: { id: { operation: "listMembers", at: ["members", 0, "id"] } } } as const;
+export const firstMember = { given: { id: { operation: "listMembers", at: ["members", 0, "id"] } } } as const;
 const membershipProblems = ["bad-parameter", "member-not-found", "conflict"] as const;
 
 export const clusterOperations: readonly Operation[] = [

@@ -72,7 +72,7 @@ export interface ClusterView {
   readonly events: readonly ClusterEvent[];
 }
 
-const statusMethod = "console-status";
+export const statusMethod = "console-status";
 const seriesMethods = { hour: "console-series", day: "console-day" } as const;
 const machineMethod = "console-machine";
 const settingsMethod = "console-settings";

@@ -242,6 +242,7 @@ export class OwnStatus {
         snapshotsInstalled: this.#member.transfers.receiver.succeeded,
         snapshotsTaken: this.#measures.snapshotsTaken(),
         quotaCompactions: this.#member.healer.done.compactions,
+        priorityTransfer: this.#member.priority.latest,
         stallMs,
       },
       wallMs,

@@ -6,6 +6,7 @@ import { messageOf, type RefusalName, refusals, refuse } from "../../base/errors
 import { hex16, hexId, type MemberId, noMember } from "../../base/ids";
 import { HashAnswerShape, hashMethod } from "../../member/consistency";
 import type { Member } from "../../member/member";
+import { moveLeaderMethod } from "../../member/membership/leader-priority";
 import { refusalByLeader } from "../../member/membership/membership";
 import type { MembershipChange } from "../../member/membership/membership-rules";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
@@ -14,7 +15,6 @@ import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import { answerOf } from "./other-member";
 
 const pingMethod = "ping";
-const moveLeaderMethod = "move-leader";
 const pingTimeoutMs = 1_000;
 const hashTimeoutMs = 60_000;
 

@@ -33,6 +33,8 @@ export interface Observed {
   readonly snapshotsTaken: number;
   /** Number of compactions that this member triggered to stay below its quota. */
   readonly quotaCompactions: number;
+  /** The latest leader transfer by priority that this member has caused. Each one is a new object. */
+  readonly priorityTransfer?: { readonly name: string; readonly reason: string } | undefined;
   /** The longest event loop stall during the last second, in milliseconds. */
   readonly stallMs: number;
 }
@@ -110,6 +112,9 @@ export class RecentEvents {
     } else if (now.leader !== before.leader || now.term !== before.term) {
       tell("muted", `${nameOf(now.leader)} leads in term ${now.term}`, marks.election);
     }
+    const transfer = now.priorityTransfer;
+    if (transfer !== undefined && transfer !== before.priorityTransfer)
+      tell("muted", `Leadership transferred to ${transfer.name}: ${transfer.reason}`);
     for (const { id } of now.members) {
       if (before.reached.has(id) && !now.reached.has(id)) {
         this.#lost.add(id);

@@ -1,0 +1,93 @@
+/** Answers "is it safe to stop this member?". Nothing is cached: a quorum and each voter are asked for each answer. */
+import { refuse, StoreError } from "../../base/errors";
+import { hex16, hexId, type MemberId, noMember } from "../../base/ids";
+import type { Member } from "../../member/member";
+import { PeerCallError } from "../../member/requests/peer-calls";
+import { decodeJson } from "../../member/requests/peer-json";
+import { statusMethod } from "./cluster-status";
+import { MemberStatusShape } from "./member-status";
+import { judgeStop, type StopVerdict, unknownVerdict, type VoterReport } from "./stop-verdict";
+
+const answerTimeoutMs = 1_500;
+/** Under load a healthy voter is some milliseconds behind, so it is asked again for this long. */
+const catchUpMs = 500;
+const retryMs = 50;
+
+export interface StopReport extends StopVerdict {
+  readonly clusterId: string;
+  readonly id: string;
+  readonly name: string;
+}
+
+export class StopCheck {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /** `wanted` is a member's name or its hexadecimal id. Refusal: `memberNotFound`. */
+  async of(wanted: string): Promise<StopReport> {
+    const member = this.#member;
+    const isCurrent = await this.#confirm();
+    const members = member.state.members();
+    const byId = members.filter(({ ID }) => hex16(ID) === wanted || hexId(ID) === wanted);
+    const [found, namesake] = byId.length > 0 ? byId : members.filter(({ name }) => name === wanted);
+    if (found === undefined) throw refuse("memberNotFound");
+    const stopped = { id: hex16(found.ID), name: found.name || hex16(found.ID) };
+    const known = { clusterId: hex16(member.clusterId), ...stopped };
+    if (namesake !== undefined)
+      return { ...known, ...unknownVerdict(wanted, "several members have this name; use the id") };
+    if (!isCurrent)
+      return { ...known, ...unknownVerdict(stopped.name, "the member that was asked cannot reach a quorum") };
+
+    const confirmed = { term: member.term, index: member.state.appliedIndex };
+    const voters = members.filter(({ isLearner }) => !isLearner);
+    const endMs = member.monotonicMs() + catchUpMs;
+    for (;;) {
+      const reporting = voters.map(async ({ ID, name }) => ({
+        id: hex16(ID),
+        name: name || hex16(ID),
+        report: ID === found.ID ? undefined : await this.#ask(ID),
+      }));
+      const { isTransient, ...verdict } = judgeStop(stopped, await Promise.all(reporting), confirmed);
+      if (this.#votersNow() !== voters.map(({ ID }) => ID).join())
+        return { ...known, ...unknownVerdict(stopped.name, "the membership has just changed; ask again") };
+      if (!isTransient || member.monotonicMs() >= endMs) return { ...known, ...verdict };
+      await member.pause(retryMs);
+    }
+  }
+
+  #votersNow(): string {
+    return this.#member.state
+      .members()
+      .flatMap(({ ID, isLearner }) => (isLearner ? [] : [ID]))
+      .join();
+  }
+
+  async #confirm(): Promise<boolean> {
+    const member = this.#member;
+    if (member.leader === noMember) return false;
+    const confirmed = member.linearizable().then(() => true);
+    return (await unlessExpected(Promise.race([confirmed, member.pause(answerTimeoutMs)]))) === true;
+  }
+
+  async #ask(id: MemberId): Promise<VoterReport | undefined> {
+    const member = this.#member;
+    if (member.newestLevelOf(id) === undefined) return undefined;
+    const answer = await unlessExpected(
+      member.calls.call(id, statusMethod, new Uint8Array(0), answerTimeoutMs),
+    );
+    return answer && decodeJson(MemberStatusShape, answer);
+  }
+}
+
+/** Resolves with undefined after a timeout or another expected error. */
+async function unlessExpected<Value>(work: Promise<Value>): Promise<Value | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    if (error instanceof StoreError || error instanceof PeerCallError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,109 @@
+/** Decides from the members' reports whether one of them can be stopped. */
+import { plural } from "../../base/format";
+import { diskReserveBytes } from "../../base/limits";
+import { isFreezeAlarm } from "../../base/migration-freeze";
+import type { MemberStatus } from "./member-status";
+import { type QuorumView, quorumView } from "./overview";
+
+export const stopAnswers = ["safe", "unsafe", "unknown"] as const;
+
+export interface StopVerdict {
+  readonly answer: (typeof stopAnswers)[number];
+  /** One line that contains the answer and its reasons. */
+  readonly message: string;
+  /** The quorum while the member is stopped. Only healthy voters count as reachable. Absent without a leader. */
+  readonly after?: QuorumView;
+}
+
+export type VoterReport = Pick<
+  MemberStatus,
+  | "leader"
+  | "term"
+  | "applied"
+  | "persisted"
+  | "roundTripsMs"
+  | "alarms"
+  | "isDamaged"
+  | "isDiskFull"
+  | "diskFreeBytes"
+  | "stall"
+>;
+
+export interface ReportingVoter {
+  /** As 16 hexadecimal digits. */
+  readonly id: string;
+  readonly name: string;
+  /** Undefined if the voter has not responded. */
+  readonly report: VoterReport | undefined;
+}
+
+/** What a quorum has confirmed just before the voters were asked. */
+export interface Confirmed {
+  readonly term: number;
+  readonly index: number;
+}
+
+interface Obstacle {
+  readonly text: string;
+  readonly isUnknown?: boolean;
+  /** Whether asking again in a moment may give another result. */
+  readonly isTransient?: boolean;
+}
+
+function obstacleOf(
+  { id, report }: ReportingVoter,
+  others: readonly ReportingVoter[],
+  confirmed: Confirmed,
+): Obstacle | undefined {
+  if (report === undefined) return { text: "is unreachable" };
+  const alarm = report.alarms.find((one) => one.member === id && !isFreezeAlarm(one));
+  if (report.isDamaged === true) return { text: "has a damaged database" };
+  if (alarm !== undefined) return { text: `has raised the alarm ${alarm.type.toUpperCase()}` };
+  // Older releases report only their free space.
+  const isShort =
+    report.isDiskFull ??
+    (report.diskFreeBytes === undefined ? undefined : report.diskFreeBytes < diskReserveBytes);
+  if (isShort === true) return { text: "is short of disk space" };
+  if (isShort === undefined)
+    return { text: "has not reported its free disk space", isUnknown: true, isTransient: true };
+  if (report.stall !== undefined) return { text: `has stalled writes (${report.stall.cause})` };
+  if (report.leader === undefined || report.term !== confirmed.term)
+    return { text: "does not follow the current leader", isTransient: true };
+  const lag = confirmed.index - Math.min(report.applied, report.persisted);
+  if (lag > 0) return { text: `is behind by ${plural(lag, "entry", "entries")}`, isTransient: true };
+  // If the leader stops, the others need each other for the election.
+  const cut = others.find(
+    (other) => other.id !== id && other.report !== undefined && !(other.id in report.roundTripsMs),
+  );
+  return cut && { text: `has no connection to ${cut.name}`, isTransient: true };
+}
+
+export function unknownVerdict(name: string, reason: string): StopVerdict {
+  return { answer: "unknown", message: `Unknown whether it is safe to stop ${name}: ${reason}.` };
+}
+
+/** Stopping is safe if all other voters are healthy, and are a quorum. The stopped member may be a learner. */
+export function judgeStop(
+  stopped: Pick<ReportingVoter, "id" | "name">,
+  voters: readonly ReportingVoter[],
+  confirmed: Confirmed,
+): StopVerdict & { readonly isTransient: boolean } {
+  const others = voters.filter(({ id }) => id !== stopped.id);
+  const judged = others.map((voter) => ({ ...voter, obstacle: obstacleOf(voter, others, confirmed) }));
+  const healthy = judged.filter(({ obstacle }) => obstacle === undefined).map(({ id }) => id);
+  const after = quorumView(
+    voters.map(({ id }) => id),
+    healthy,
+  );
+  const obstacles = judged.flatMap(({ name, obstacle }) =>
+    obstacle ? [{ ...obstacle, text: `${name} ${obstacle.text}` }] : [],
+  );
+  const remaining = `${healthy.length} of ${plural(voters.length, "voter")} would remain healthy, ${after.quorum} needed`;
+  const reasons = [...obstacles.map(({ text }) => text), remaining].join("; ");
+  const areEnough = others.length >= after.quorum;
+  const isTransient = areEnough && obstacles.length > 0 && obstacles.every((one) => one.isTransient === true);
+  if (!areEnough || obstacles.some(({ isUnknown }) => isUnknown !== true))
+    return { answer: "unsafe", message: `Not safe to stop ${stopped.name}: ${reasons}.`, after, isTransient };
+  if (obstacles.length > 0) return { ...unknownVerdict(stopped.name, reasons), after, isTransient };
+  return { answer: "safe", message: `Safe to stop ${stopped.name}: ${reasons}.`, after, isTransient };
+}
