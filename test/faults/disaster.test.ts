@@ -91,6 +91,7 @@ test("three members return from a bucket after each of two disasters", async () 
     size: 3,
     flags: [
       `--s3-endpoint=${s3.endpoint}`,
+      "--audit-log=stderr",
       "--backup-schedule=1h",
       `--backup-to=${destination}`,
       "--backup-log-interval=1s",
@@ -136,6 +137,10 @@ test("three members return from a bucket after each of two disasters", async () 
         steps: [{ kind: "restored", reason }],
       });
     }
+
+    await until("the step is audited", () =>
+      cluster.members.some(({ server }) => server!.log().includes("Managed/restored")),
+    );
 
     // Beside a living cluster, an empty member is repaired.
     await cluster.wipe(others[0]!);
