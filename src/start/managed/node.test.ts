@@ -272,6 +272,32 @@ test("all founders restore the same point, and none starts empty", () => {
   expect(built).toEqual([built[0]!, built[0]!, built[0]!]);
 });
 
+test("a point is not used if its source changes while it is chosen, and progress is shown", () => {
+  const site = new Site();
+  site.listed = () => ["a"];
+  let source = "/old";
+  const built: string[] = [];
+  const restore = (): RestoreHook => ({
+    get source() {
+      return source;
+    },
+    async choose(progress) {
+      const point = `newest in ${source}`;
+      source = "/new";
+      progress("verifying: 50 %");
+      return point;
+    },
+    async build(point) {
+      built.push(point);
+      throw new Error("stop here");
+    },
+  });
+  const { logged } = site.start("a", { size: 1, restore });
+  site.clock.run(3_000);
+  expect(built).toEqual(["newest in /new"]);
+  expect(logged).toContain("managed mode: verifying: 50 %");
+});
+
 test("bad options, a newer managed.json and malformed requests are refused", () => {
   const site = new Site();
   expect(() => site.start("a", { size: 16 })).toThrow("--cluster-size must be between 1 and 15");
