@@ -30,6 +30,7 @@ export interface Problem {
   readonly type?: unknown;
   readonly detail?: unknown;
   readonly fix?: unknown;
+  readonly outcome?: unknown;
 }
 
 /** No complete response arrived. The request may still take effect. */

@@ -52,6 +52,7 @@ const usageExitCodes: Record<CommandName, number> = {
   migrate: 2,
   health: 2,
   certs: 2,
+  apply: 2,
   bench: 2,
   scale: 2,
   managed: 2,

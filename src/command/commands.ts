@@ -44,6 +44,10 @@ export const commands = {
     summary: "show, pause or resume automatic repair and scaling",
     load: async () => (await import("./managed/managed")).managedCommand,
   },
+  apply: {
+    summary: "make users, roles and backups match a YAML file",
+    load: async () => (await import("./apply/apply")).applyCommand,
+  },
   snapshot: {
     summary: "save, check and restore snapshots",
     load: async () => (await import("./snapshot/snapshot")).snapshotCommand,

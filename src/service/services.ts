@@ -21,6 +21,7 @@ import type { StoredSnapshots } from "./snapshots/stored-snapshots";
 import type { MomentService } from "./safeguards/moments";
 import type { ProtectionService } from "./safeguards/protection";
 import type { RollbackService } from "./safeguards/rollbacks";
+import type { SetupService } from "./setup/setup-service";
 import type { SpaceService } from "./browse/space";
 import type { WatcherService } from "./watch/watchers";
 import type { WatchService } from "./watch/watch";
@@ -57,6 +58,7 @@ export interface ApiServices {
   readonly backups: Omit<Backups, "local" | "stop">;
   readonly previews: Previews;
   readonly restores: Restores;
+  readonly setup: SetupService;
   readonly jobs: Jobs;
   readonly relay: Relay;
 }

@@ -33,6 +33,7 @@ import type { NamedRecords } from "./database/named-records";
 import type { StoredValue } from "./database/settings-table";
 import { dueRestore } from "./restore/restores";
 import type { ApplyResult } from "./results";
+import { applySetup } from "./setup";
 import { type Slice, spend, type Steps } from "./slices";
 import type { TimeMarks } from "./history/time-marks";
 import { resolvePut } from "./txn/txn";
@@ -154,6 +155,8 @@ function applyOperation(
       return applyMigrationStep(context, operation.value);
     case "record":
       return changeRecord(context, operation.value);
+    case "setup":
+      return applySetup(context, operation.value);
     case "nameMoment": {
       const refusal = context.moments.name(operation.value, command.user, Number(command.proposedAtMs));
       return orRefused(

@@ -18,8 +18,10 @@ import { restoreKind } from "./restore/restores";
 import { momentKind, momentUsageKind, momentVersionKind } from "./safeguards/moments";
 import { protectedKind } from "./safeguards/protected-prefixes";
 import { rollbackKind, rollbackVersionKind } from "./safeguards/rollbacks";
+import { appliedFilesKind } from "./setup";
 
 export const storedKinds = new Catalog([
+  appliedFilesKind,
   authStateKind,
   backupProgressKind,
   backupScheduleKind,

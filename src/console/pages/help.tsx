@@ -24,6 +24,7 @@ import restText from "../../../web/docs/rest.md" with { type: "text" };
 import safeguardsText from "../../../web/docs/safeguards.md" with { type: "text" };
 import spaceText from "../../../web/docs/space.md" with { type: "text" };
 import serviceText from "../../../web/docs/service.md" with { type: "text" };
+import applyText from "../../../web/docs/apply.md" with { type: "text" };
 import backupsText from "../../../web/docs/backups.md" with { type: "text" };
 import snapshotsText from "../../../web/docs/snapshots.md" with { type: "text" };
 import terminalText from "../../../web/docs/terminal.md" with { type: "text" };
@@ -49,6 +50,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     { text: markdown(accessText), about: "Users and roles, the audit log, the admin token, proxies." },
   ],
   ["tls", { text: markdown(tlsText), about: "TLS for clients and between members, renewal, refusals." }],
+  ["apply", { text: markdown(applyText), about: "Users, roles and backups from a YAML file." }],
   [
     "clusters",
     { text: markdown(clustersText), about: "From one member to three, a dead one, a lost majority." },

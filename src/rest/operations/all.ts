@@ -1,6 +1,7 @@
 /** The table of all operations. */
 import type { Operation } from "../operation";
 import { getActivity } from "./activity";
+import { applySetup } from "./apply";
 import { backupOperations } from "./backups";
 import { clusterOperations } from "./cluster";
 import { historyOperations } from "./history";
@@ -39,6 +40,7 @@ export const operations: readonly Operation[] = [
   ...rollbackOperations,
   ...spaceOperations,
   ...watcherOperations,
+  applySetup,
   ...backupOperations,
   ...restoreOperations,
 ];

@@ -9,7 +9,6 @@ import { type DestinationHealth, healthByDestination } from "../../backup/health
 import {
   backupProgressKind,
   backupScheduleKind,
-  type Progress,
   scheduleName,
   storedProgress,
   type StoredSchedule,
@@ -28,6 +27,7 @@ import { RecordService } from "../records";
 import { previewFolderOf } from "../restore/previews";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
 import { originOf } from "./origin";
+import { scheduleWrites } from "./schedule-writes";
 import type { Scheduler, SchedulerParts } from "./scheduler";
 
 export const verifyJobKind = "verify backups";
@@ -144,6 +144,13 @@ export class Backups {
     call: Call,
   ): Promise<BackupSchedule> {
     const schedule = checkSchedule(input);
+    await this.probe(schedule);
+    await this.#store({ schedule }, call, ifVersion);
+    return schedule;
+  }
+
+  /** Tests each destination that is not in the stored schedule. @throws {BadSchedule} */
+  async probe(schedule: BackupSchedule): Promise<void> {
     const known = (await this.schedule())?.to ?? [];
     const destinations = await this.#loadDestinations();
     try {
@@ -151,8 +158,6 @@ export class Backups {
     } catch (error) {
       throw error instanceof BackupError ? new BadSchedule("to", error.message) : error;
     }
-    await this.#store({ schedule }, call, ifVersion);
-    return schedule;
   }
 
   /** Removes the schedule. Existing backups are kept. */
@@ -321,30 +326,11 @@ export class Backups {
     call: Pick<Call, "caller">,
     ifVersion?: number,
   ): Promise<void> {
-    const stored: StoredSchedule = { ...this.#stored, ...change, setAtMs: this.parts.member.logTimeMs() };
-    const known = this.#stored?.schedule?.to ?? [];
-    for (const to of stored.schedule?.to ?? []) if (!known.includes(to)) await this.#restart(to, call);
-    await this.#records.put(backupScheduleKind, scheduleName, stored, call, ifVersion);
-  }
-
-  /**
-   * A destination that returns to the schedule continues its series. But nothing has checked it meanwhile, and its
-   * folder may be on another file system now. So it starts with a backup, like a new one.
-   */
-  async #restart(destination: string, call: Pick<Call, "caller">): Promise<void> {
     const { member } = this.parts;
-    const record = member.state.namedRecords.get(backupProgressKind, destination);
-    const before = record?.value;
-    if (before?.claims === undefined) return;
-    const { series, beganAtIndex, claims, directories } = before;
-    const after = {
-      series,
-      beganAtMs: member.logTimeMs(),
-      beganAtIndex,
-      claims,
-      directories,
-    } satisfies Progress;
-    await this.#records.put(backupProgressKind, destination, after, call, record?.version);
+    const { stored, restarts } = scheduleWrites(member.state.namedRecords, change, member.logTimeMs());
+    for (const { name, value, version } of restarts)
+      await this.#records.put(backupProgressKind, name, value, call, version);
+    await this.#records.put(backupScheduleKind, scheduleName, stored, call, ifVersion);
   }
 
   async #using<Result>(work: (destinations: Destinations) => Promise<Result>): Promise<Result> {

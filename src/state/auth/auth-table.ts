@@ -13,14 +13,14 @@ import {
   UserSchema,
 } from "../../proto/gen/etcd/auth_pb";
 import type { AuthRoleGrantPermissionRequest } from "../../proto/gen/etcd/rpc_pb";
-import type { AuthChange } from "../../proto/gen/keelson/command_pb";
+import type { AuthChange, SetupChange } from "../../proto/gen/keelson/command_pb";
 import { type KeyRange, keyRange } from "../mvcc/key-range";
 import { bigintCodec, type Codec, fieldsOf, protobufCodec } from "../database/codecs";
 import { declareMap, declareValue } from "../database/kinds";
 import type { SettingsTable, StoredMap, StoredValue } from "../database/settings-table";
 import { PermittedRanges } from "./permitted-ranges";
 
-const rootName = "root";
+export const rootName = "root";
 
 type AuthState = Pick<AuthContents, "enabled" | "revision">;
 
@@ -263,6 +263,45 @@ export class AuthTable {
     return undefined;
   }
 
+  /** The reason why {@link applySetup} must not be called with these changes, if any. */
+  refusalOfSetup({
+    ifAuthRevision,
+    users,
+    deletedUsers,
+    deletedRoles,
+    authEnabled,
+  }: SetupChange): RefusalName | undefined {
+    if (ifAuthRevision !== this.revision) return "recordChanged";
+    if (deletedUsers.includes(rootName) || deletedRoles.includes(rootName)) return "invalidAuthMgmt";
+    if (!(authEnabled ?? this.enabled)) return undefined;
+    const root = users.findLast(({ name }) => textOf(name) === rootName) ?? this.#users.get(rootName);
+    if (root === undefined) return "rootUserNotExist";
+    return root.roles.includes(rootName) ? undefined : "rootRoleNotExist";
+  }
+
+  /** Replaces and deletes users and roles in one auth revision. If there are none, the revision stays. */
+  applySetup({ users, roles, deletedUsers, deletedRoles, authEnabled = this.enabled }: SetupChange): void {
+    for (const role of roles) this.#storeRole(role);
+    for (const user of users) {
+      const name = textOf(user.name);
+      const before = this.#users.get(name)?.password;
+      if (before === undefined || compareBytes(before, user.password) !== 0)
+        this.#passwordRevisions.set(name, this.revision + 1n);
+      this.#storeUser(user);
+    }
+    for (const name of deletedUsers) {
+      this.#users.delete(name);
+      this.#storedUsers.remove(name);
+      this.#passwordRevisions.remove(name);
+    }
+    for (const name of deletedRoles) this.#deleteRole(name);
+    if (authEnabled && !this.enabled) this.#enable();
+    const isDisabling = this.enabled && !authEnabled;
+    this.enabled = authEnabled;
+    if (isDisabling || users.length + roles.length + deletedUsers.length + deletedRoles.length > 0)
+      this.#changed();
+  }
+
   #change(change: AuthChange["change"]): RefusalName | undefined {
     switch (change.case) {
       case "enable":
@@ -321,11 +360,8 @@ export class AuthTable {
       case "roleDelete": {
         const { role } = change.value;
         if (this.enabled && role === rootName) return "invalidAuthMgmt";
-        if (!this.#roles.delete(role)) return "roleNotFound";
-        this.#storedRoles.remove(role);
-        for (const user of this.#users.values()) {
-          if (user.roles.includes(role)) this.#storeUser(without(user, role));
-        }
+        if (!this.#roles.has(role)) return "roleNotFound";
+        this.#deleteRole(role);
         return this.#changed();
       }
       case "roleGrantPermission":
@@ -365,10 +401,7 @@ export class AuthTable {
     if (role === undefined) return "roleNotFound";
     const others = role.keyPermission.filter((permission) => !isOf(permission, key, rangeEnd));
     const added = create(PermissionSchema, { key, rangeEnd, permType });
-    const keyPermission = [...others, added].sort(
-      (a, b) => compareBytes(a.key, b.key) || compareBytes(a.rangeEnd, b.rangeEnd),
-    );
-    return this.#saveRole({ ...role, keyPermission });
+    return this.#saveRole({ ...role, keyPermission: inRangeOrder([...others, added]) });
   }
 
   #saveUser(user: User): undefined {
@@ -383,10 +416,22 @@ export class AuthTable {
   }
 
   #saveRole(role: Role): undefined {
+    this.#storeRole(role);
+    return this.#changed();
+  }
+
+  #storeRole(role: Role): void {
     const name = textOf(role.name);
     this.#roles.set(name, role);
     this.#storedRoles.set(name, role);
-    return this.#changed();
+  }
+
+  #deleteRole(name: string): void {
+    this.#roles.delete(name);
+    this.#storedRoles.remove(name);
+    for (const user of this.#users.values()) {
+      if (user.roles.includes(name)) this.#storeUser(without(user, name));
+    }
   }
 
   #changed(): undefined {
@@ -428,6 +473,11 @@ function textOf(name: Uint8Array): string {
   return Buffer.from(name).toString();
 }
 
-function inByteOrder(names: Iterable<string>): string[] {
+/** The order in which a role stores its permissions. */
+export function inRangeOrder(permissions: readonly Permission[]): Permission[] {
+  return permissions.toSorted((a, b) => compareBytes(a.key, b.key) || compareBytes(a.rangeEnd, b.rangeEnd));
+}
+
+export function inByteOrder(names: Iterable<string>): string[] {
   return [...names].sort((a, b) => compareBytes(Buffer.from(a), Buffer.from(b)));
 }

@@ -71,6 +71,8 @@ export function refusalOfOperation(
       return auth.refusalOfRoot(caller);
     case "record":
       return operation.value.byMember ? undefined : auth.refusalOfRoot(caller);
+    case "setup":
+      return isStrict && isExempt ? undefined : auth.refusalOfRoot(caller);
     case "leaseGrant":
       return isExempt || caller.user !== "" ? undefined : "userEmpty";
     case "compaction":

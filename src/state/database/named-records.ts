@@ -135,6 +135,22 @@ export class NamedRecords {
     return 0;
   }
 
+  /** The first refusal that {@link apply} would return for these changes, each of which is for another record. */
+  refusalOfAll(changes: readonly RecordChange[]): RefusalName | undefined {
+    const counts = new Map<string, number>();
+    for (const change of changes) {
+      const { kind, name, value, ifVersion } = change;
+      const rows = this.#byKind.get(kind);
+      const version = rows?.get(name)?.version ?? 0;
+      if (ifVersion !== undefined && ifVersion !== BigInt(version)) return "recordChanged";
+      if (value !== undefined && isTooLarge(change)) return "recordTooLarge";
+      const count = (counts.get(kind) ?? rows?.size ?? 0) + Number(value !== undefined) - Number(version > 0);
+      if (count > recordLimits.perKind) return "tooManyRecords";
+      counts.set(kind, count);
+    }
+    return undefined;
+  }
+
   /** The error if storing this record would exceed `recordLimits`; otherwise undefined. */
   refusalOf<Value>(kind: RecordKind<Value>, name: string, value: Value): RefusalName | undefined {
     return this.#refusalOf(kind.id, name, kind.codec.encode(value));

@@ -7,6 +7,8 @@
 
 import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
+import type { Role, User } from "../etcd/auth_pb";
+import { file_etcd_auth } from "../etcd/auth_pb";
 import type {
   AlarmRequest,
   AuthDisableRequest,
@@ -39,8 +41,8 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_command: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24ihgkKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKAcSFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRIRCglieV9tZW1iZXIYDCABKAgSJwoDcHV0GBAgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3RIABI4CgxkZWxldGVfcmFuZ2UYESABKAsyIC5ldGNkc2VydmVycGIuRGVsZXRlUmFuZ2VSZXF1ZXN0SAASJwoDdHhuGBIgASgLMhguZXRjZHNlcnZlcnBiLlR4blJlcXVlc3RIABI1Cgpjb21wYWN0aW9uGBMgASgLMh8uZXRjZHNlcnZlcnBiLkNvbXBhY3Rpb25SZXF1ZXN0SAASNgoLbGVhc2VfZ3JhbnQYFCABKAsyHy5ldGNkc2VydmVycGIuTGVhc2VHcmFudFJlcXVlc3RIABIsCgxsZWFzZV9yZXZva2UYFSABKAsyFC5rZWVsc29uLkxlYXNlUmV2b2tlSAASQAoQbGVhc2VfY2hlY2twb2ludBgWIAEoCzIkLmV0Y2RzZXJ2ZXJwYi5MZWFzZUNoZWNrcG9pbnRSZXF1ZXN0SAASKwoFYWxhcm0YFyABKAsyGi5ldGNkc2VydmVycGIuQWxhcm1SZXF1ZXN0SAASMAoOcHVibGlzaF9tZW1iZXIYGCABKAsyFi5rZWVsc29uLlB1Ymxpc2hNZW1iZXJIABIyCg9jbHVzdGVyX3ZlcnNpb24YGSABKAsyFy5rZWVsc29uLkNsdXN0ZXJWZXJzaW9uSAASLgoNdXBkYXRlX21lbWJlchgaIAEoCzIVLmtlZWxzb24uVXBkYXRlTWVtYmVySAASIwoEYXV0aBgbIAEoCzITLmtlZWxzb24uQXV0aENoYW5nZUgAEicKBnJlY29yZBgcIAEoCzIVLmtlZWxzb24uUmVjb3JkQ2hhbmdlSAASKgoLbmFtZV9tb21lbnQYHSABKAsyEy5rZWVsc29uLk5hbWVNb21lbnRIABI1ChFwdXRfd2l0aF9yb2xsYmFjaxgeIAEoCzIYLmtlZWxzb24uUHV0V2l0aFJvbGxiYWNrSAASLAoMZW5kX3JvbGxiYWNrGB8gASgLMhQua2VlbHNvbi5FbmRSb2xsYmFja0gAEigKB3Jlc3RvcmUYIiABKAsyFS5rZWVsc29uLlJlc3RvcmVTdG9yZUgAEikKB21vdmVfaW4YKiABKAsyFi5rZWVsc29uLk1vdmVJblJlcXVlc3RIAEILCglvcGVyYXRpb24iGgoMUmVzdG9yZVN0b3JlEgoKAmlkGAEgASgJIkUKCVJlcXVlc3RJZBIRCgltZW1iZXJfaWQYASABKAYSEwoLaW5jYXJuYXRpb24YAiABKAQSEAoIc2VxdWVuY2UYAyABKAQiMgoLTGVhc2VSZXZva2USCgoCaWQYASABKAMSFwoPZXhwaXJlZF9pbl90ZXJtGAIgASgEIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAki+AUKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSABCCAoGY2hhbmdlIisKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24iTgoKTmFtZU1vbWVudBIMCgRuYW1lGAEgASgJEhAKCHJldmlzaW9uGAIgASgDEg4KBnByZWZpeBgDIAEoDBIQCgh1bnRpbF9tcxgEIAEoAyJ7Cg9QdXRXaXRoUm9sbGJhY2sSJQoDcHV0GAEgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3QSHAoPaWZfbW9kX3JldmlzaW9uGAIgASgDSACIAQESDwoHc2Vjb25kcxgDIAEoDUISChBfaWZfbW9kX3JldmlzaW9uIkAKC0VuZFJvbGxiYWNrEhAKCHJldmlzaW9uGAEgASgDEgwKBGtlZXAYAiABKAgSEQoJYnlfbWVtYmVyGAMgASgIIjgKDkNsdXN0ZXJWZXJzaW9uEg8KB3ZlcnNpb24YASABKAkSFQoNZmVhdHVyZV9sZXZlbBgCIAEoDSLNBQoKS2VwdFJlc3VsdBImCgNwdXQYASABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuUHV0SAASNwoMZGVsZXRlX3JhbmdlGAIgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkRlbGV0ZVJhbmdlSAASJgoDdHhuGAMgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlR4bkgAEjUKC2xlYXNlX2dyYW50GAQgASgLMh4ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlR3JhbnRIABI3CgxsZWFzZV9yZXZva2UYBSABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VSZXZva2VIABIyCglvdmVyc2l6ZWQYBiABKAsyHS5rZWVsc29uLktlcHRSZXN1bHQuT3ZlcnNpemVkSAAaTAoDUHV0EhAKCHJldmlzaW9uGAEgASgDEg8KB3ZlcnNpb24YAiABKAMSFQoIcHJldmlvdXMYAyABKAxIAIgBAUILCglfcHJldmlvdXMaQgoLRGVsZXRlUmFuZ2USEAoIcmV2aXNpb24YASABKAMSDwoHZGVsZXRlZBgCIAEoAxIQCghwcmV2aW91cxgDIAMoDBpECgNUeG4SEAoIcmV2aXNpb24YASABKAMSKwoIcmVzcG9uc2UYAiABKAsyGS5ldGNkc2VydmVycGIuVHhuUmVzcG9uc2UaPwoKTGVhc2VHcmFudBIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxITCgt0dGxfc2Vjb25kcxgDIAEoAxo8CgtMZWFzZVJldm9rZRIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxIPCgdkZWxldGVkGAMgASgDGjEKCU92ZXJzaXplZBIQCghyZXZpc2lvbhgBIAEoAxISCgprZXB0X2J5dGVzGAIgASgDQggKBnJlc3VsdGIGcHJvdG8z",
-    [file_etcd_rpc, file_keelson_move],
+    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24irQkKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKAcSFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRIRCglieV9tZW1iZXIYDCABKAgSJwoDcHV0GBAgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3RIABI4CgxkZWxldGVfcmFuZ2UYESABKAsyIC5ldGNkc2VydmVycGIuRGVsZXRlUmFuZ2VSZXF1ZXN0SAASJwoDdHhuGBIgASgLMhguZXRjZHNlcnZlcnBiLlR4blJlcXVlc3RIABI1Cgpjb21wYWN0aW9uGBMgASgLMh8uZXRjZHNlcnZlcnBiLkNvbXBhY3Rpb25SZXF1ZXN0SAASNgoLbGVhc2VfZ3JhbnQYFCABKAsyHy5ldGNkc2VydmVycGIuTGVhc2VHcmFudFJlcXVlc3RIABIsCgxsZWFzZV9yZXZva2UYFSABKAsyFC5rZWVsc29uLkxlYXNlUmV2b2tlSAASQAoQbGVhc2VfY2hlY2twb2ludBgWIAEoCzIkLmV0Y2RzZXJ2ZXJwYi5MZWFzZUNoZWNrcG9pbnRSZXF1ZXN0SAASKwoFYWxhcm0YFyABKAsyGi5ldGNkc2VydmVycGIuQWxhcm1SZXF1ZXN0SAASMAoOcHVibGlzaF9tZW1iZXIYGCABKAsyFi5rZWVsc29uLlB1Ymxpc2hNZW1iZXJIABIyCg9jbHVzdGVyX3ZlcnNpb24YGSABKAsyFy5rZWVsc29uLkNsdXN0ZXJWZXJzaW9uSAASLgoNdXBkYXRlX21lbWJlchgaIAEoCzIVLmtlZWxzb24uVXBkYXRlTWVtYmVySAASIwoEYXV0aBgbIAEoCzITLmtlZWxzb24uQXV0aENoYW5nZUgAEicKBnJlY29yZBgcIAEoCzIVLmtlZWxzb24uUmVjb3JkQ2hhbmdlSAASKgoLbmFtZV9tb21lbnQYHSABKAsyEy5rZWVsc29uLk5hbWVNb21lbnRIABI1ChFwdXRfd2l0aF9yb2xsYmFjaxgeIAEoCzIYLmtlZWxzb24uUHV0V2l0aFJvbGxiYWNrSAASLAoMZW5kX3JvbGxiYWNrGB8gASgLMhQua2VlbHNvbi5FbmRSb2xsYmFja0gAEigKB3Jlc3RvcmUYIiABKAsyFS5rZWVsc29uLlJlc3RvcmVTdG9yZUgAEiUKBXNldHVwGCMgASgLMhQua2VlbHNvbi5TZXR1cENoYW5nZUgAEikKB21vdmVfaW4YKiABKAsyFi5rZWVsc29uLk1vdmVJblJlcXVlc3RIAEILCglvcGVyYXRpb24iGgoMUmVzdG9yZVN0b3JlEgoKAmlkGAEgASgJIkUKCVJlcXVlc3RJZBIRCgltZW1iZXJfaWQYASABKAYSEwoLaW5jYXJuYXRpb24YAiABKAQSEAoIc2VxdWVuY2UYAyABKAQiMgoLTGVhc2VSZXZva2USCgoCaWQYASABKAMSFwoPZXhwaXJlZF9pbl90ZXJtGAIgASgEIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAki+AUKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSABCCAoGY2hhbmdlIisKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24i4wEKC1NldHVwQ2hhbmdlEhgKEGlmX2F1dGhfcmV2aXNpb24YASABKAQSGwoFdXNlcnMYAiADKAsyDC5hdXRocGIuVXNlchIbCgVyb2xlcxgDIAMoCzIMLmF1dGhwYi5Sb2xlEhUKDWRlbGV0ZWRfdXNlcnMYBCADKAkSFQoNZGVsZXRlZF9yb2xlcxgFIAMoCRIZCgxhdXRoX2VuYWJsZWQYBiABKAhIAIgBARImCgdyZWNvcmRzGAcgAygLMhUua2VlbHNvbi5SZWNvcmRDaGFuZ2VCDwoNX2F1dGhfZW5hYmxlZCJOCgpOYW1lTW9tZW50EgwKBG5hbWUYASABKAkSEAoIcmV2aXNpb24YAiABKAMSDgoGcHJlZml4GAMgASgMEhAKCHVudGlsX21zGAQgASgDInsKD1B1dFdpdGhSb2xsYmFjaxIlCgNwdXQYASABKAsyGC5ldGNkc2VydmVycGIuUHV0UmVxdWVzdBIcCg9pZl9tb2RfcmV2aXNpb24YAiABKANIAIgBARIPCgdzZWNvbmRzGAMgASgNQhIKEF9pZl9tb2RfcmV2aXNpb24iQAoLRW5kUm9sbGJhY2sSEAoIcmV2aXNpb24YASABKAMSDAoEa2VlcBgCIAEoCBIRCglieV9tZW1iZXIYAyABKAgiOAoOQ2x1c3RlclZlcnNpb24SDwoHdmVyc2lvbhgBIAEoCRIVCg1mZWF0dXJlX2xldmVsGAIgASgNIs0FCgpLZXB0UmVzdWx0EiYKA3B1dBgBIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5QdXRIABI3CgxkZWxldGVfcmFuZ2UYAiABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuRGVsZXRlUmFuZ2VIABImCgN0eG4YAyABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuVHhuSAASNQoLbGVhc2VfZ3JhbnQYBCABKAsyHi5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VHcmFudEgAEjcKDGxlYXNlX3Jldm9rZRgFIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZVJldm9rZUgAEjIKCW92ZXJzaXplZBgGIAEoCzIdLmtlZWxzb24uS2VwdFJlc3VsdC5PdmVyc2l6ZWRIABpMCgNQdXQSEAoIcmV2aXNpb24YASABKAMSDwoHdmVyc2lvbhgCIAEoAxIVCghwcmV2aW91cxgDIAEoDEgAiAEBQgsKCV9wcmV2aW91cxpCCgtEZWxldGVSYW5nZRIQCghyZXZpc2lvbhgBIAEoAxIPCgdkZWxldGVkGAIgASgDEhAKCHByZXZpb3VzGAMgAygMGkQKA1R4bhIQCghyZXZpc2lvbhgBIAEoAxIrCghyZXNwb25zZRgCIAEoCzIZLmV0Y2RzZXJ2ZXJwYi5UeG5SZXNwb25zZRo/CgpMZWFzZUdyYW50EhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEhMKC3R0bF9zZWNvbmRzGAMgASgDGjwKC0xlYXNlUmV2b2tlEhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEg8KB2RlbGV0ZWQYAyABKAMaMQoJT3ZlcnNpemVkEhAKCHJldmlzaW9uGAEgASgDEhIKCmtlcHRfYnl0ZXMYAiABKANCCAoGcmVzdWx0YgZwcm90bzM",
+    [file_etcd_auth, file_etcd_rpc, file_keelson_move],
   );
 
 /**
@@ -249,6 +251,13 @@ export type Command = Message<"keelson.Command"> & {
          */
         value: RestoreStore;
         case: "restore";
+      }
+    | {
+        /**
+         * @generated from field: keelson.SetupChange setup = 35;
+         */
+        value: SetupChange;
+        case: "setup";
       }
     | {
         /**
@@ -564,6 +573,60 @@ export const RecordChangeSchema: GenMessage<RecordChange> =
   messageDesc(file_keelson_command, 8);
 
 /**
+ * The changes of one "keelson apply". All of them take effect, or none. From feature level 5 on.
+ *
+ * @generated from message keelson.SetupChange
+ */
+export type SetupChange = Message<"keelson.SetupChange"> & {
+  /**
+   * The auth revision from which the changes were computed. The command is refused at any other.
+   *
+   * @generated from field: uint64 if_auth_revision = 1;
+   */
+  ifAuthRevision: bigint;
+
+  /**
+   * New and changed users and roles, complete.
+   *
+   * @generated from field: repeated authpb.User users = 2;
+   */
+  users: User[];
+
+  /**
+   * @generated from field: repeated authpb.Role roles = 3;
+   */
+  roles: Role[];
+
+  /**
+   * @generated from field: repeated string deleted_users = 4;
+   */
+  deletedUsers: string[];
+
+  /**
+   * @generated from field: repeated string deleted_roles = 5;
+   */
+  deletedRoles: string[];
+
+  /**
+   * Absent to leave authentication as it is.
+   *
+   * @generated from field: optional bool auth_enabled = 6;
+   */
+  authEnabled?: boolean | undefined;
+
+  /**
+   * @generated from field: repeated keelson.RecordChange records = 7;
+   */
+  records: RecordChange[];
+};
+
+/**
+ * Describes the message keelson.SetupChange.
+ * Use `create(SetupChangeSchema)` to create a new message.
+ */
+export const SetupChangeSchema: GenMessage<SetupChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
+
+/**
  * Names a revision, and keeps its keys under prefix readable until until_ms, even after compaction.
  *
  * @generated from message keelson.NameMoment
@@ -596,7 +659,7 @@ export type NameMoment = Message<"keelson.NameMoment"> & {
  * Describes the message keelson.NameMoment.
  * Use `create(NameMomentSchema)` to create a new message.
  */
-export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
+export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 10);
 
 /**
  * A put that is rolled back after some time, unless it is confirmed.
@@ -628,7 +691,7 @@ export type PutWithRollback = Message<"keelson.PutWithRollback"> & {
  */
 export const PutWithRollbackSchema: GenMessage<PutWithRollback> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 10);
+  messageDesc(file_keelson_command, 11);
 
 /**
  * Confirms the PutWithRollback of this revision, or rolls it back.
@@ -658,7 +721,7 @@ export type EndRollback = Message<"keelson.EndRollback"> & {
  * Describes the message keelson.EndRollback.
  * Use `create(EndRollbackSchema)` to create a new message.
  */
-export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 11);
+export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 12);
 
 /**
  * @generated from message keelson.ClusterVersion
@@ -683,7 +746,7 @@ export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
  */
 export const ClusterVersionSchema: GenMessage<ClusterVersion> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 12);
+  messageDesc(file_keelson_command, 13);
 
 /**
  * The result of a write with an idempotency key, stored to answer the same request again. Records are encoded
@@ -747,7 +810,7 @@ export type KeptResult = Message<"keelson.KeptResult"> & {
  * Describes the message keelson.KeptResult.
  * Use `create(KeptResultSchema)` to create a new message.
  */
-export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 13);
+export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 14);
 
 /**
  * @generated from message keelson.KeptResult.Put
@@ -775,7 +838,7 @@ export type KeptResult_Put = Message<"keelson.KeptResult.Put"> & {
  */
 export const KeptResult_PutSchema: GenMessage<KeptResult_Put> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13, 0);
+  messageDesc(file_keelson_command, 14, 0);
 
 /**
  * @generated from message keelson.KeptResult.DeleteRange
@@ -803,7 +866,7 @@ export type KeptResult_DeleteRange = Message<"keelson.KeptResult.DeleteRange"> &
  */
 export const KeptResult_DeleteRangeSchema: GenMessage<KeptResult_DeleteRange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13, 1);
+  messageDesc(file_keelson_command, 14, 1);
 
 /**
  * @generated from message keelson.KeptResult.Txn
@@ -826,7 +889,7 @@ export type KeptResult_Txn = Message<"keelson.KeptResult.Txn"> & {
  */
 export const KeptResult_TxnSchema: GenMessage<KeptResult_Txn> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13, 2);
+  messageDesc(file_keelson_command, 14, 2);
 
 /**
  * @generated from message keelson.KeptResult.LeaseGrant
@@ -854,7 +917,7 @@ export type KeptResult_LeaseGrant = Message<"keelson.KeptResult.LeaseGrant"> & {
  */
 export const KeptResult_LeaseGrantSchema: GenMessage<KeptResult_LeaseGrant> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13, 3);
+  messageDesc(file_keelson_command, 14, 3);
 
 /**
  * @generated from message keelson.KeptResult.LeaseRevoke
@@ -882,7 +945,7 @@ export type KeptResult_LeaseRevoke = Message<"keelson.KeptResult.LeaseRevoke"> &
  */
 export const KeptResult_LeaseRevokeSchema: GenMessage<KeptResult_LeaseRevoke> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13, 4);
+  messageDesc(file_keelson_command, 14, 4);
 
 /**
  * A command below feature level 5 was applied, but its response was too large to store.
@@ -909,4 +972,4 @@ export type KeptResult_Oversized = Message<"keelson.KeptResult.Oversized"> & {
  */
 export const KeptResult_OversizedSchema: GenMessage<KeptResult_Oversized> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13, 5);
+  messageDesc(file_keelson_command, 14, 5);

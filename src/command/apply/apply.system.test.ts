@@ -1,0 +1,91 @@
+/** Runs `keelson apply` and `--apply-file` with real servers, and with the file of the manual. */
+import { expect, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { manualBlock } from "../../../test/tools/manual";
+import { keelsonCommand, scratchDir, startKeelson } from "../../../test/tools/server";
+import { until } from "../../../test/tools/until";
+
+const env = { WEB_PASSWORD: "s3cret-web" };
+
+function newSetup(): string {
+  const directory = scratchDir("apply");
+  writeFileSync(join(directory, "setup.yaml"), manualBlock("apply file"));
+  writeFileSync(join(directory, "root.password"), "s3cret-one\r\n");
+  return directory;
+}
+
+async function keelson(cwd: string, words: readonly string[], input = "") {
+  const child = Bun.spawn([...keelsonCommand(), ...words], {
+    cwd,
+    env: { ...process.env, ...env },
+    stdin: Buffer.from(input),
+    stderr: "pipe",
+  });
+  const [out, error, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
+  expect(out + error).not.toContain("s3cret");
+  return { out, error, code };
+}
+
+/** The HTTP status of a write. */
+async function put(url: string, login?: string): Promise<number> {
+  const headers = login === undefined ? {} : { authorization: `Basic ${btoa(login)}` };
+  return (await fetch(`${url}/api/v1/kv/web/a`, { method: "PUT", body: "1", headers })).status;
+}
+
+test("the command secures a server, can be repeated, and changes its own password", async () => {
+  const directory = newSetup();
+  const auditFile = join(directory, "audit.log");
+  const server = await startKeelson({ flags: ["--bcrypt-cost=4", `--audit-log=${auditFile}`] });
+  const url = `http://127.0.0.1:${server.port}`;
+  const apply = (more: readonly string[], input?: string) =>
+    keelson(directory, ["apply", `--endpoints=${url}`, ...more], input);
+  try {
+    const [dryRun, real] = manualBlock("apply commands")
+      .split("\n")
+      .map((line) => line.split(" ").slice(2));
+    expect((await apply(dryRun!)).out).toEndWith("Dry run: 6 changes not applied.\n");
+    expect(await apply(real!)).toEqual({ code: 0, out: manualBlock("apply output"), error: "" });
+    expect(await apply(["-f", "setup.yaml"])).toMatchObject({ code: 0, out: "No changes.\n" });
+    expect([await put(url), await put(url, "web:s3cret-web")]).toEqual([401, 201]);
+
+    writeFileSync(join(directory, "root.password"), "s3cret-two");
+    expect(await apply(["-f", "setup.yaml"])).toMatchObject({
+      code: 1,
+      error: expect.stringContaining("Pass --user"),
+    });
+    const asRoot = ["-f", "setup.yaml", "--user=root:s3cret-one", "-w", "json"];
+    const password = { action: "update", kind: "user", name: "root", details: [{ field: "password" }] };
+    expect(JSON.parse((await apply(asRoot)).out)).toEqual({
+      dryRun: false,
+      changes: [password],
+      unlisted: [],
+    });
+    expect(JSON.parse((await apply(asRoot)).out).changes).toEqual([]);
+
+    const fromInput = ["-f", "-", "--user=root:s3cret-two"];
+    expect((await apply(fromInput, "users: []")).out).toContain('kept without --prune: user "web"');
+    const unusable = await apply(
+      [...fromInput, "--prune"],
+      `users: []\nbackup: {schedule: 1h, to: [${auditFile}/below]}`,
+    );
+    expect(unusable).toMatchObject({ code: 1, error: expect.stringContaining("backup.to: ") });
+    expect(await apply(fromInput, "\nuser: []")).toMatchObject({
+      code: 2,
+      error: expect.stringContaining("stdin:2: "),
+    });
+    const backups = join(directory, "backups");
+    expect(
+      (await apply([...fromInput, "--prune"], `users: []\nbackup: {schedule: 1h, to: [${backups}]}`)).out,
+    ).toContain('- user "web"');
+    await until(
+      "the first backup",
+      async () => (await Array.fromAsync(new Bun.Glob("**/*.json").scan(backups))).length > 0,
+    );
+  } finally {
+    await server.stop();
+  }
+  const logs = readFileSync(auditFile, "utf8") + readFileSync(server.logFile, "utf8");
+  expect(logs).toMatch(/"user":"root".*"action":"Apply","detail":"delete user/);
+  expect(logs).not.toContain("s3cret");
+});

@@ -1,0 +1,102 @@
+/** Sends a setup to the first member that can apply it. */
+import type { Login } from "../../client/grpc-client";
+import { RestClient, type RestResponse, RestUnreachable } from "../../client/rest-client";
+import { inPlace } from "../../config/bad-usage";
+import type { ApplyJson } from "../../rest/operations/apply";
+import type { Setup } from "../../service/setup/setup";
+import { basicAuthorization, type ConnectionFlags, readConnection, variableOf } from "../connection-flags";
+import { Failure } from "../framework/failure";
+import { timerDuration } from "../inspect/remote";
+import { safe } from "../inspect/screen";
+import { readTokenFile } from "../token-file";
+
+const timeoutBaseMs = 30_000;
+/** The member compares and hashes the passwords one after another. */
+const timeoutPerUserMs = 1_000;
+const usersWithoutNoticeMax = 20;
+const unknownOutcome = "The changes may have been applied; run the command again to be sure.";
+
+interface ApplyRequest {
+  readonly setup: Setup;
+  readonly dryRun: boolean;
+  readonly prune: boolean;
+}
+
+interface SendFlags extends ConnectionFlags {
+  readonly tokenFile: string | undefined;
+  readonly commandTimeout: number | undefined;
+}
+
+export async function sendSetup(
+  request: ApplyRequest,
+  flags: SendFlags,
+  environment: Readonly<Record<string, string | undefined>>,
+  say: (line: string) => void,
+): Promise<ApplyJson> {
+  const { users = [] } = request.setup;
+  const { endpoints, tls, login } = await readConnection(flags, environment, say);
+  const variable = variableOf("command-timeout", environment);
+  const timeoutMs =
+    flags.commandTimeout ??
+    (variable
+      ? inPlace(variable.shownAs, () => timerDuration.parse(variable.text))
+      : timeoutBaseMs + timeoutPerUserMs * users.length);
+  const token = flags.tokenFile === undefined ? undefined : readTokenFile(flags.tokenFile, "--token-file");
+  const fallback = token === undefined ? loginFromFile(request.setup, login) : undefined;
+  const post = (endpoint: string, authorization: string | undefined) =>
+    new RestClient(endpoint, { authorization, tls, timeoutMs, redirect: "manual" }).request<ApplyJson>(
+      "POST",
+      "/apply",
+      request,
+    );
+  if (users.length > usersWithoutNoticeMax) say(`checking the passwords of ${users.length} users`);
+
+  const failures: string[] = [];
+  for (const endpoint of endpoints) {
+    try {
+      let response = await post(
+        endpoint,
+        token === undefined ? basicAuthorization(login) : `Bearer ${token}`,
+      );
+      if (response.status === 401 && fallback !== undefined) {
+        say(safe(`logging in as ${fallback.name} with the password from the file`));
+        response = await post(endpoint, basicAuthorization(fallback));
+      }
+      if (Array.isArray(response.body?.changes)) {
+        for (const failure of failures) say(failure);
+        return response.body;
+      }
+      failures.push(safe(`${endpoint}: ${refusalOf(response, request)}`));
+      // Other members would refuse it too, and each wrong password counts towards the login throttle.
+      if (response.status < 500 && response.status !== 404) break;
+    } catch (error) {
+      if (!(error instanceof RestUnreachable)) throw error;
+      const reason = error.wasAborted ? "no answer within --command-timeout" : error.reason;
+      const wasNotSent = request.dryRun || /^(?:ECONNREFUSED|ENOTFOUND|ENOENT)$/.test(codeOf(error.cause));
+      failures.push(`${endpoint}: ${reason}${wasNotSent ? "" : `. ${unknownOutcome}`}`);
+    }
+  }
+  throw new Failure(1, failures.join("; "));
+}
+
+/** A run that enables authentication or changes its own user's password would otherwise lock the same command out. */
+function loginFromFile({ users = [] }: Setup, given: Login | undefined): Login | undefined {
+  const name = given?.name ?? "root";
+  const password = users.find((user) => user.name === name)?.password;
+  return password === undefined || password === given?.password ? undefined : { name, password };
+}
+
+function codeOf(error: unknown): string {
+  return String((error as NodeJS.ErrnoException | undefined)?.code);
+}
+
+function refusalOf({ status, text, problem }: RestResponse<unknown>, { dryRun }: ApplyRequest): string {
+  const { detail, fix, outcome } = problem ?? {};
+  if (text.startsWith("Client sent an HTTP request to an HTTPS"))
+    return "the server requires TLS; pass --certs-dir or --cacert";
+  if (status === 404 || typeof detail !== "string")
+    return `HTTP ${status}: this endpoint does not serve the REST API of Keelson 0.3.0 or later`;
+  if (status === 401) return `${detail} Pass --user with the current password, or --token-file.`;
+  if (outcome === "unknown" && !dryRun) return `${detail} ${unknownOutcome}`;
+  return status === 400 || typeof fix !== "string" ? detail : `${detail} ${fix}`;
+}

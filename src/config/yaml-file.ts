@@ -1,0 +1,141 @@
+/** Parses a YAML or JSON file that a person wrote. All values stay text, and errors name the line. */
+import {
+  type Document,
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  LineCounter,
+  type Pair,
+  parseAllDocuments,
+  Scalar,
+  type YAMLError,
+  type YAMLMap,
+} from "yaml";
+import { BadText, readSavedText } from "../base/saved-text";
+import { BadUsage } from "./bad-usage";
+
+export class YamlFile {
+  /** Undefined if the file is empty. */
+  readonly document: Document | undefined;
+  readonly #path: string;
+  readonly #lines = new LineCounter();
+
+  /** Throws {@link BadUsage}. `path` is only used in messages. */
+  constructor(bytes: Uint8Array, path: string) {
+    this.#path = path;
+    let text: string;
+    try {
+      text = readSavedText(bytes);
+    } catch (error) {
+      if (error instanceof BadText) throw new BadUsage(`${path}: ${error.message}`, { cause: error });
+      throw error;
+    }
+    this.#refuseForeignLines(text);
+    this.document = this.#parse(withPlainBlanks(text));
+  }
+
+  refuse(line: number, problem: string): never {
+    throw new BadUsage(`${this.#path}:${line}: ${problem}`);
+  }
+
+  /** Rejects lines such as Markdown fences and `//` comments. YAML would read them as keys or fail confusingly. */
+  #refuseForeignLines(text: string): void {
+    const isJson = /^\s*\{/.test(text);
+    text.split("\n").forEach((line, at) => {
+      if (/^\s*```/.test(line)) this.refuse(at + 1, "a fence of Markdown stands here; take it out");
+      if (/^\s*\/[/*]/.test(line)) this.refuse(at + 1, "comments begin with #");
+      // In YAML, it is unclear whether a leading no-break space is meant as indentation, so refuse it. In JSON,
+      // indentation does not matter.
+      if (!isJson && /^ *\u00a0[ \u00a0]*[^\s#]/.test(line)) {
+        const fix = "write ordinary ones, or none";
+        this.refuse(at + 1, `a no-break space (U+00A0) stands at the start of the line; ${fix}`);
+      }
+    });
+  }
+
+  lineOf(node: unknown): number {
+    const range = (node as { range?: readonly number[] | null } | null)?.range;
+    return this.#lines.linePos(range?.[0] ?? 0).line;
+  }
+
+  /**
+   * Parses the file, with all values as text. Undefined when it is empty. Only one YAML document is allowed.
+   */
+  #parse(text: string): Document | undefined {
+    const documents = parseAllDocuments(text, {
+      schema: "failsafe",
+      uniqueKeys: false,
+      prettyErrors: false,
+      lineCounter: this.#lines,
+    });
+    const [first, second] = [...documents].filter((one) => !isNothing(one.contents) || one.errors.length > 0);
+    const error = first?.errors[0];
+    if (error !== undefined) this.refuse(this.#lines.linePos(error.pos[0]).line, inWords(error));
+    if (second !== undefined) {
+      this.refuse(this.lineOf(second.contents), "a second document begins here; a configuration is one");
+    }
+    return first;
+  }
+}
+
+/**
+ * Cleans up characters that come from editors and web pages. Invisible characters are deleted, and Unicode line breaks
+ * become "\n". No-break spaces become plain spaces around keys and at the end of a line, but not inside values.
+ */
+function withPlainBlanks(text: string): string {
+  return text
+    .replaceAll(/[\u200b\u2060\ufeff]/g, "")
+    .replaceAll(/[\u0085\u2028\u2029]/g, "\n")
+    .replaceAll(/^[ \u00a0]*(?:- *)?[\w.-]*[ \u00a0]*(?::[ \u00a0]+)?|[ \u00a0]+$/gm, (blanks) =>
+      blanks.replaceAll("\u00a0", " "),
+    );
+}
+
+export const resolved = (node: unknown, document: Document): unknown =>
+  isAlias(node) ? node.resolve(document) : node;
+
+/**
+ * Yields the key-value pairs of a YAML map. Pairs inherited through the merge key `<<` come first, so that the map's
+ * own pairs can override them.
+ */
+export function* pairsOf(map: YAMLMap, document: Document, seen = new Set<YAMLMap>()): Iterable<Pair> {
+  // Prevents endless recursion when a block merges itself through an alias.
+  if (seen.has(map)) return;
+  seen.add(map);
+  const isMerge = ({ key }: Pair): boolean =>
+    isScalar(key) && key.value === "<<" && key.type === Scalar.PLAIN;
+  for (const pair of map.items.filter(isMerge)) {
+    const source = resolved(pair.value, document);
+    const sources = isSeq(source) ? source.items.map((one) => resolved(one, document)) : [source];
+    for (const one of sources) if (isMap(one)) yield* pairsOf(one, document, seen);
+  }
+  yield* map.items.filter((pair) => !isMerge(pair));
+}
+
+/** Whether YAML reads this value as null. */
+export function isNothing(node: unknown): boolean {
+  if (node === null || node === undefined) return true;
+  return isScalar(node) && node.type === Scalar.PLAIN && /^(?:~|null|Null|NULL|)$/.test(String(node.value));
+}
+
+/** Whether a word processor has replaced the quotes around a value. YAML would keep them as part of it. */
+export function hasTypographicQuotes(text: string): boolean {
+  return /^[“”„‟«»‘’‚‹›].*[“”„‟«»‘’‚‹›]$/su.test(text);
+}
+
+/** Rewords the YAML library's error messages that use parser jargon. */
+function inWords({ code, message }: YAMLError): string {
+  switch (code) {
+    case "TAB_AS_INDENT":
+      return "a tab stands at the start of the line; YAML indents with blanks alone";
+    case "BAD_INDENT":
+      return "the line is not indented like those beside it";
+    case "MISSING_CHAR":
+    case "MULTILINE_IMPLICIT_KEY":
+    case "BLOCK_AS_IMPLICIT_KEY":
+      return "this is not of the form `name: value`, with a blank behind the colon, or a quote or bracket is not closed";
+    default:
+      return message;
+  }
+}

@@ -1,0 +1,64 @@
+/** The operation behind `keelson apply`. */
+import { type Static, Type } from "@sinclair/typebox";
+import { BadSchedule } from "../../backup/schedule";
+import { BadSetup, Field, jsonSource } from "../../service/setup/field";
+import { ChangeShape, ObjectShape } from "../../service/setup/section";
+import { readSetup, SetupShape } from "../../service/setup/setup";
+import { json } from "../../transport/http/answer";
+import { Problem } from "../../transport/http/problem";
+import { operation } from "../operation";
+import { named } from "../schemas";
+
+const RequestShape = named("ApplyRequest", {
+  setup: SetupShape,
+  dryRun: Type.Optional(Type.Boolean({ description: "Only report the changes." })),
+  prune: Type.Optional(
+    Type.Boolean({ description: "Delete what the given sections do not list, except root." }),
+  ),
+});
+const ResultShape = named("ApplyResult", {
+  dryRun: Type.Boolean(),
+  changes: Type.Array(ChangeShape),
+  unlisted: Type.Array(ObjectShape, { description: "What prune would delete." }),
+});
+export type ApplyJson = Static<typeof ResultShape>;
+
+export const applySetup = operation({
+  id: "applySetup",
+  method: "POST",
+  path: "/apply",
+  tag: "maintenance",
+  summary: "Apply a declarative setup",
+  description:
+    "Makes users, roles, protected prefixes, the backup schedule and authentication match the setup. " +
+    "All changes take effect together, or none does. Repeating the request changes nothing.",
+  rules: { permission: "root", learner: "refuse" },
+  write: "local",
+  body: { kind: "json", schema: RequestShape },
+  answers: { 200: { description: "The changes.", content: [{ kind: "json", schema: ResultShape }] } },
+  problems: ["conflict"],
+  examples: [
+    {
+      summary: "Preview a role",
+      target: "/apply",
+      body: {
+        setup: { roles: [{ name: "web", permissions: [{ prefix: "web/", access: "read" }] }] },
+        dryRun: true,
+      },
+      status: 200,
+    },
+  ],
+  async handle(request, { setup, backups }) {
+    const { dryRun = false, prune = false } = request.body;
+    try {
+      const wanted = readSetup(new Field(jsonSource, request.body.setup, "setup"), undefined);
+      return json(200, {
+        dryRun,
+        ...(await setup.apply(wanted, { dryRun, prune, probe: backups.probe.bind(backups) }, request.call())),
+      });
+    } catch (error) {
+      if (error instanceof BadSchedule) throw new Problem("bad-body", `backup.${error.message}.`);
+      throw error instanceof BadSetup ? new Problem("bad-body", `${error.message}.`) : error;
+    }
+  },
+});

@@ -1,0 +1,79 @@
+/** The section `backup`: the backup schedule, with the values of the `--backup-*` flags. */
+import { type Static, Type } from "@sinclair/typebox";
+import type { BackupSchedule } from "../../../backup/options";
+import { BadSchedule, checkSchedule } from "../../../backup/schedule";
+import {
+  backupProgressKind,
+  backupScheduleKind,
+  scheduleName,
+  storedSchedule,
+} from "../../../state/backup-records";
+import { scheduleWrites } from "../../backups/schedule-writes";
+import { closedObject, type Detail, section } from "../section";
+
+const BackupShape = closedObject("SetupBackup", {
+  schedule: Type.String({ description: 'A duration, a cron expression in UTC, or "off".' }),
+  to: Type.Optional(Type.Array(Type.String())),
+  keep: Type.Optional(Type.String()),
+  logInterval: Type.Optional(Type.String()),
+  maxAge: Type.Optional(Type.String()),
+});
+type Wanted = Static<typeof BackupShape>;
+
+const fieldNames = ["schedule", "to", "keep", "logInterval", "maxAge"] as const;
+/** Only bounds the reading. `checkSchedule` has the real limit. */
+const destinationsReadMax = 100;
+
+/** Undefined if backups are off. @throws {BadSchedule} */
+export function scheduleOf({ schedule, to = [], ...others }: Wanted): BackupSchedule | undefined {
+  return schedule === "off" ? undefined : checkSchedule({ when: schedule, to, ...others });
+}
+
+function wantedOf(schedule: BackupSchedule | undefined): Wanted {
+  if (schedule === undefined) return { schedule: "off" };
+  const { when, to, keep, logInterval, maxAge } = schedule;
+  return { schedule: when, to: [...to], keep, logInterval, maxAge };
+}
+
+export const backup = section({
+  shape: BackupShape,
+  read(field) {
+    const given = field.fields(fieldNames);
+    const schedule =
+      given.schedule?.text() ??
+      field.refuse('missing field "schedule"; set it to a duration such as 1h, a cron expression, or off');
+    const destinations = given.to?.isList ? given.to.list(destinationsReadMax) : given.to ? [given.to] : [];
+    const [keep = "", logInterval = "", maxAge = ""] = [given.keep, given.logInterval, given.maxAge].map(
+      (one) => one?.text(),
+    );
+    try {
+      return wantedOf(
+        scheduleOf({ schedule, to: destinations.map((one) => one.text()), keep, logInterval, maxAge }),
+      );
+    } catch (error) {
+      if (!(error instanceof BadSchedule)) throw error;
+      const name = error.field === "when" ? "schedule" : error.field;
+      return given[name]?.refuse(error.problem) ?? field.refuse(`missing field "${name}"; ${error.problem}`);
+    }
+  },
+  plan(wanted, plan) {
+    const records = plan.member.state.namedRecords;
+    const present = wantedOf(storedSchedule(records)?.schedule);
+    const details = fieldNames.flatMap((field): Detail[] => {
+      const [before, after] = [present[field], wanted[field]].map((value) =>
+        Array.isArray(value) ? value.join(", ") : value,
+      );
+      return before === after
+        ? []
+        : [{ field, ...(before !== undefined && { before }), ...(after !== undefined && { after }) }];
+    });
+    if (!plan.put({ kind: "backup" }, true, details)) return;
+    const { stored, restarts } = scheduleWrites(
+      records,
+      { schedule: scheduleOf(wanted) },
+      plan.member.logTimeMs(),
+    );
+    for (const { name, value } of restarts) plan.record(backupProgressKind, name, value);
+    plan.record(backupScheduleKind, scheduleName, stored);
+  },
+});

@@ -1,0 +1,115 @@
+/** The section `users`: each user with a password and all roles. */
+import { create } from "@bufbuild/protobuf";
+import { type Static, Type } from "@sinclair/typebox";
+import { emptyBytes } from "../../../base/bytes";
+import { nearestName } from "../../../config/nearest";
+import { RoleSchema, type User, UserSchema } from "../../../proto/gen/etcd/auth_pb";
+import { inByteOrder, rootName } from "../../../state/auth/auth-table";
+import { passwordBytesMax } from "../../auth/passwords";
+import type { Field } from "../field";
+import { closedObject, type Detail, type Plan, type ReadContext, section, setDetails } from "../section";
+
+/** Each password costs a bcrypt comparison at every apply. */
+const usersMax = 1_000;
+const rolesOfUserMax = 100;
+
+const UserShape = closedObject("SetupUser", {
+  name: Type.String(),
+  password: Type.Optional(Type.String()),
+  noPassword: Type.Optional(
+    Type.Boolean({ description: "The user is identified only by a client certificate." }),
+  ),
+  roles: Type.Optional(Type.Array(Type.String(), { description: "Roles of this setup, and root." })),
+});
+type Wanted = Static<typeof UserShape>;
+
+export const users = section({
+  shape: Type.Array(UserShape),
+  read: (list, context) =>
+    list.distinct(
+      usersMax,
+      (field) => readUser(field, context),
+      ({ name }) => name,
+    ),
+  async plan(wanted, plan) {
+    planRootRole(wanted, plan);
+    for (const user of wanted) await planUser(user, plan);
+    const kept = new Set([rootName, ...wanted.map(({ name }) => name)]);
+    for (const name of plan.member.state.auth.userNames())
+      if (!kept.has(name) && plan.prune({ kind: "user", name })) plan.command.deletedUsers.push(name);
+  },
+});
+
+function readUser(field: Field, { passwords, defined }: ReadContext): Wanted {
+  const sources =
+    passwords === undefined ? (["password"] as const) : (["passwordFile", "passwordEnv"] as const);
+  const given = field.fields(["name", ...sources, "noPassword", "roles"], {
+    password: 'passwords are not stored in this file; use "passwordFile" or "passwordEnv"',
+  });
+  const name = given.name?.name() ?? field.refuse('missing field "name"');
+  const readRole = (item: Field): string => {
+    const role = item.name();
+    if (role === rootName || defined.roles.has(role)) return role;
+    const nearest = nearestName(role, [rootName, ...defined.roles]);
+    return item.refuse(
+      `role "${role}" is not defined; add it to "roles"${nearest === undefined ? "" : `, or did you mean "${nearest}"?`}`,
+    );
+  };
+  const listed = given.roles?.distinct(rolesOfUserMax, readRole, (role) => role) ?? [];
+  const roles = inByteOrder(new Set(name === rootName ? [rootName, ...listed] : listed));
+  defined.users.add(name);
+
+  const noPassword = given.noPassword?.boolean() === true;
+  const [source, other] = sources.flatMap((one) => given[one] ?? []);
+  if (other !== undefined || noPassword === (source !== undefined))
+    field.refuse(
+      `user "${name}" needs exactly one of ${sources.map((one) => `"${one}"`).join(", ")} and "noPassword: true"`,
+    );
+  if (source === undefined) return { name, noPassword, roles };
+  const password =
+    passwords === undefined
+      ? source.text()
+      : source === given.passwordFile
+        ? passwords.fromFile(source)
+        : passwords.fromVariable(source);
+  if (password === "") source.refuse('the password is empty; set one, or use "noPassword: true"');
+  if (Buffer.byteLength(password) > passwordBytesMax)
+    source.refuse(
+      `the password is longer than ${passwordBytesMax} bytes, the limit of bcrypt; use a shorter one`,
+    );
+  return { name, password, roles };
+}
+
+/** The role root works without being stored, but etcdctl fails to show a user whose role does not exist. */
+function planRootRole(wanted: readonly Wanted[], plan: Plan): void {
+  const isPlanned = plan.changes.some(({ kind, name }) => kind === "role" && name === rootName);
+  if (isPlanned || plan.member.state.auth.permissionsOf(rootName) !== undefined) return;
+  if (!wanted.some(({ roles }) => roles?.includes(rootName))) return;
+  plan.put({ kind: "role", name: rootName }, false, []);
+  plan.command.roles.push(create(RoleSchema, { name: Buffer.from(rootName) }));
+}
+
+async function planUser({ name, password, roles = [] }: Wanted, plan: Plan): Promise<void> {
+  const before = plan.member.state.auth.user(name);
+  const noPassword = password === undefined;
+  const hadNoPassword = before?.options?.noPassword === true;
+  const keepsPassword = before !== undefined && (await hasPassword(before, password, plan));
+  const details: Detail[] = setDetails("role", before?.roles ?? [], roles);
+  if (noPassword !== hadNoPassword)
+    details.unshift({ field: "noPassword", [noPassword ? "after" : "before"]: "true" });
+  if (before !== undefined && !keepsPassword && !noPassword) details.unshift({ field: "password" });
+  if (!plan.put({ kind: "user", name }, before !== undefined, details)) return;
+  const hash = keepsPassword
+    ? before.password
+    : noPassword
+      ? emptyBytes
+      : Buffer.from(await plan.passwords.hash(name, password));
+  plan.command.users.push(
+    create(UserSchema, { name: Buffer.from(name), password: hash, roles, options: { noPassword } }),
+  );
+}
+
+async function hasPassword(user: User, password: string | undefined, { passwords }: Plan): Promise<boolean> {
+  if (user.options?.noPassword === true) return password === undefined;
+  return password !== undefined && passwords.matches(password, user.password);
+}

@@ -1,0 +1,142 @@
+/** Reads a setup from a YAML file, and its passwords from the files and variables that it names. */
+import { closeSync, openSync, readSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import { type Document, isMap, isScalar, isSeq } from "yaml";
+import { BadText, readSavedText } from "../../base/saved-text";
+import { BadUsage } from "../../config/bad-usage";
+import { hasTypographicQuotes, isNothing, pairsOf, resolved, YamlFile } from "../../config/yaml-file";
+import { BadSetup, Field, type Source } from "./field";
+import type { PasswordSources } from "./section";
+import { readSetup, type Setup } from "./setup";
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export const setupBytesMax = 1024 ** 2;
+const passwordFileBytesMax = 4_096;
+
+/** Throws {@link BadUsage} with the line and the fix. */
+export function openSetupFile(path: string, environment: Environment): Setup {
+  const bytes = readSmallFile(path, setupBytesMax, (problem) => {
+    throw new BadUsage(problem);
+  });
+  return parseSetupFile(bytes, { name: path, directory: dirname(path), environment });
+}
+
+interface Origin {
+  /** The file's name in messages. */
+  readonly name: string;
+  /** Where relative paths of password files start. */
+  readonly directory: string;
+  readonly environment: Environment;
+}
+
+/** Throws {@link BadUsage} with the line and the fix. */
+export function parseSetupFile(bytes: Uint8Array, origin: Origin): Setup {
+  const file = new YamlFile(bytes, origin.name);
+  const { document } = file;
+  if (document === undefined)
+    throw new BadUsage(`${origin.name} is empty; expected sections such as "users" and "roles"`);
+  try {
+    return readSetup(
+      new Field(yamlSource(file, document, origin.name), document.contents),
+      passwordSources(origin),
+    );
+  } catch (error) {
+    throw error instanceof BadSetup ? new BadUsage(error.message) : error;
+  }
+}
+
+function yamlSource(file: YamlFile, document: Document, name: string): Source {
+  const text = (given: unknown): string | undefined => {
+    const node = resolved(given, document);
+    if (!isScalar(node)) return undefined;
+    // YAML adds a trailing newline to a block scalar.
+    const value = node.type?.startsWith("BLOCK")
+      ? String(node.value).replace(/\n+$/, "")
+      : String(node.value);
+    if (node.type === "PLAIN" && hasTypographicQuotes(value))
+      file.refuse(file.lineOf(node), 'typographic quotes are not YAML quotes; replace them with "');
+    return value;
+  };
+  return {
+    entries(given) {
+      const node = resolved(given, document);
+      if (!isMap(node)) return undefined;
+      const all = [...pairsOf(node, document)].map((pair) => ({
+        name: text(pair.key) ?? "",
+        key: pair.key,
+        value: pair.value,
+        isOwn: node.items.includes(pair),
+      }));
+      // A field that is inherited through `<<` may be overridden, which is not a duplicate.
+      return all.filter(
+        (one, index) => one.isOwn || all.findLastIndex((other) => other.name === one.name) === index,
+      );
+    },
+    items(given) {
+      const node = resolved(given, document);
+      return isSeq(node) ? node.items : undefined;
+    },
+    text,
+    isNull: (node) => isNothing(resolved(node, document)),
+    placeOf: (node) => `${name}:${file.lineOf(node)}`,
+  };
+}
+
+function passwordSources({ directory, environment }: Origin): PasswordSources {
+  const onlyLine = (text: string, field: Field, source: string): string => {
+    const password = text.replace(/[\r\n]+$/, "");
+    return /[\r\n]/.test(password)
+      ? field.refuse(`${source} has several lines; it must contain only the password`)
+      : password;
+  };
+  return {
+    fromFile(field) {
+      const path = resolve(directory, field.text());
+      const bytes = readSmallFile(path, passwordFileBytesMax, (problem) => field.refuse(problem));
+      try {
+        return onlyLine(readSavedText(bytes), field, path);
+      } catch (error) {
+        if (error instanceof BadText) field.refuse(`${path} is not a text file; save the password as UTF-8`);
+        throw error;
+      }
+    },
+    fromVariable(field) {
+      const name = field.text();
+      // The value is not shown, because a template may have replaced the variable with the password.
+      if (!/^[A-Za-z_]\w*$/.test(name))
+        field.refuse('expected the name of an environment variable, without "$"');
+      const value = Object.hasOwn(environment, name) ? environment[name] : undefined;
+      return onlyLine(
+        value ?? field.refuse(`environment variable ${name} is not set; export it`),
+        field,
+        name,
+      );
+    },
+  };
+}
+
+/** Also reads pipes and devices, whose size is not known in advance. */
+function readSmallFile(path: string, bytesMax: number, refuse: (problem: string) => never): Uint8Array {
+  const buffer = Buffer.alloc(bytesMax + 1);
+  let length = 0;
+  try {
+    const descriptor = openSync(path, "r");
+    try {
+      for (let read = 1; read > 0 && length < buffer.length; length += read)
+        read = readSync(descriptor, buffer, length, buffer.length - length, null);
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    refuse(
+      code === "ENOENT"
+        ? `${path} not found; create it, or correct the path`
+        : `cannot read ${path} (${code})`,
+    );
+  }
+  return length > bytesMax
+    ? refuse(`${path} is larger than ${bytesMax} bytes; check the path`)
+    : buffer.subarray(0, length);
+}

@@ -1,0 +1,284 @@
+/** Applies setups to simulated members. Only bcrypt runs in real time. */
+import { describe, expect, test } from "bun:test";
+import { Cluster, type Node } from "../../../test/sim/cluster";
+import type { AuditEvent } from "../../api/audit";
+import { type Caller, nobody, thisMember } from "../../api/caller";
+import { PlainCall } from "../../api/plain-call";
+import { BadSchedule } from "../../backup/schedule";
+import { hardeningLevel } from "../../base/feature-level";
+import { silentLogger } from "../../base/log";
+import type { Member } from "../../member/member";
+import { storedSchedule } from "../../state/backup-records";
+import { recordLimits } from "../../state/database/named-records";
+import { protectedKind } from "../../state/safeguards/protected-prefixes";
+import { passwordLogin } from "../auth/password-login";
+import { isPassword } from "../auth/passwords";
+import { changeText } from "./diff";
+import { Field, jsonSource } from "./field";
+import { readSetup, type Setup } from "./setup";
+import { SetupService } from "./setup-service";
+import { StartupApply } from "./startup";
+
+const setupWith = (rootPassword: string, more: Setup = {}): Setup => ({
+  authentication: true,
+  roles: [{ name: "web", permissions: [{ prefix: "web/", access: "read" }] }],
+  users: [
+    { name: "root", password: rootPassword },
+    { name: "web", password: "web's", roles: ["web"] },
+  ],
+  protectedPrefixes: ["web/"],
+  backup: { schedule: "1h", to: ["/backups"] },
+  ...more,
+});
+const validated = (setup: Setup): Setup => readSetup(new Field(jsonSource, setup), undefined);
+
+class Scene {
+  readonly audited: AuditEvent[] = [];
+
+  constructor(readonly cluster = new Cluster(3).start()) {}
+
+  get member(): Member {
+    return this.cluster.running()[0]!;
+  }
+
+  /** Lets virtual time pass. Resolves with "pending" if `promise` has not settled after `withinMs`. */
+  async settle<Value>(promise: Promise<Value>, withinMs = Infinity): Promise<Value | "pending"> {
+    const settled = Promise.allSettled([promise]);
+    for (let passedMs = 0; Bun.peek.status(promise) === "pending"; passedMs += 20) {
+      if (passedMs >= withinMs) return "pending";
+      this.cluster.clock.run(20);
+      await (withinMs === Infinity ? Bun.sleep(1) : new Promise((resolve) => setImmediate(resolve)));
+    }
+    await settled;
+    this.cluster.clock.run(300);
+    return promise;
+  }
+
+  service(member: Member): SetupService {
+    return new SetupService({
+      member,
+      audit: { record: (_, event) => this.audited.push(event) },
+      bcryptCost: 4,
+    });
+  }
+
+  async apply(setup: Setup, { caller = thisMember, ...options }: ApplyOptions = {}): Promise<string[]> {
+    const all = { dryRun: false, prune: false, probe: async () => {}, ...options };
+    const outcome = await this.settle(
+      this.service(this.member).apply(validated(setup), all, new PlainCall(caller)),
+    );
+    return outcome === "pending" ? expect.unreachable() : outcome.changes.map(changeText);
+  }
+
+  /** Resolves with whether authentication was on when the member was allowed to serve clients. */
+  async start(member: Member, setup: Setup): Promise<boolean> {
+    const parts = {
+      member,
+      service: this.service(member),
+      log: silentLogger,
+      path: "f",
+      setup: validated(setup),
+    };
+    await new StartupApply(parts).allowsClients(() => {});
+    return member.state.auth.enabled;
+  }
+
+  async restart(node: Node, setup: Setup): Promise<void> {
+    this.cluster.crash(node);
+    const member = this.cluster.open(node);
+    await this.settle(member.ready().then(() => this.start(member, setup)));
+  }
+
+  hasRootPassword(password: string): Promise<boolean> {
+    return isPassword(password, this.member.state.auth.user("root")!.password);
+  }
+
+  /** Changes with every write to users, roles or records. */
+  get versions(): string {
+    const { auth, namedRecords } = this.member.state;
+    return `${auth.enabled} ${auth.revision} ${namedRecords.version}`;
+  }
+}
+
+interface ApplyOptions {
+  readonly caller?: Caller;
+  readonly dryRun?: boolean;
+  readonly prune?: boolean;
+  readonly probe?: () => Promise<void>;
+}
+
+describe("apply", () => {
+  test("a dry run shows what the real one does and audits, and a second run writes nothing", async () => {
+    const scene = new Scene();
+    const before = scene.versions;
+    const planned = await scene.apply(setupWith("one"), { dryRun: true });
+    expect(scene.versions).toBe(before);
+    expect(await scene.apply(setupWith("one"), { caller: nobody })).toEqual(planned);
+    expect(scene.audited.map(({ detail }) => detail)).toEqual(planned);
+    expect(planned).toContain('create role "web" (+ permission: read prefix "web/")');
+    for (const { state } of scene.cluster.running()) {
+      expect(state.auth.enabled).toBe(true);
+      expect(
+        (["read", "write"] as const).map((access) => state.auth.permits("web", Buffer.from("web/a"), access)),
+      ).toEqual([true, false]);
+      expect(state.namedRecords.count(protectedKind)).toBe(1);
+      expect(storedSchedule(state.namedRecords)?.schedule?.to).toEqual(["/backups"]);
+    }
+    const { appliedIndex } = scene.member.state;
+    expect(await scene.apply(setupWith("one"), { prune: true })).toEqual([]);
+    expect(scene.member.state.appliedIndex).toBe(appliedIndex);
+  });
+
+  test("it needs root, may change the caller's password, and ends only the logins with a changed one", async () => {
+    const scene = new Scene();
+    await scene.apply(setupWith("one"));
+    const [root, web] = ["root", "web"].map((name) => passwordLogin(scene.member.state, name)) as [
+      Caller,
+      Caller,
+    ];
+    const denied = await scene.apply(setupWith("two"), { caller: web, dryRun: true }).catch(String);
+    expect(denied).toContain("permission denied");
+    const roles: Setup["roles"] = [{ name: "web", permissions: [{ prefix: "web/", access: "readwrite" }] }];
+    expect(await scene.apply(setupWith("two", { roles }), { caller: root })).toEqual([
+      'update role "web" (- permission: read prefix "web/"; + permission: readwrite prefix "web/")',
+      'update user "root" (~ password)',
+    ]);
+    expect([root.hasBadToken, web.hasBadToken, await scene.hasRootPassword("two")]).toEqual([
+      true,
+      false,
+      true,
+    ]);
+  });
+
+  test("it deletes only with prune, only in the given sections, and never root", async () => {
+    const scene = new Scene();
+    await scene.apply(setupWith("one"));
+    expect(await scene.apply({ users: [], roles: [], protectedPrefixes: [] })).toEqual([]);
+    expect(await scene.apply({ roles: [] }, { prune: true })).toEqual(['delete role "web"']);
+    const { auth, namedRecords } = scene.member.state;
+    expect(auth.user("web")!.roles).toEqual([]);
+    await scene.apply({ users: [], protectedPrefixes: [] }, { prune: true });
+    expect([auth.userNames(), auth.roleNames(), namedRecords.count(protectedKind)]).toEqual([
+      ["root"],
+      ["root"],
+      0,
+    ]);
+    await scene.apply({ authentication: false, backup: { schedule: "off" } });
+    expect([auth.enabled, storedSchedule(namedRecords)?.schedule]).toEqual([false, undefined]);
+  });
+
+  test("a refusal of any part leaves all others unapplied", async () => {
+    const scene = new Scene();
+    const full = Array.from({ length: recordLimits.perKind }, (_, index) => `${index}/`);
+    await scene.apply({ protectedPrefixes: full });
+    const before = scene.versions;
+    const probe = () => Promise.reject(new BadSchedule("to", "not writable"));
+    expect(
+      await scene.apply(setupWith("one"), { prune: true, probe }).catch((error: Error) => error.name),
+    ).toBe("BadSchedule");
+    expect(await scene.apply(setupWith("one")).catch(String)).toContain("too many");
+    expect(scene.versions).toBe(before);
+    expect(await scene.apply(setupWith("one"), { prune: true })).toContain('create protected prefix "web/"');
+  });
+
+  test("a change between planning and writing is not overwritten unseen", async () => {
+    const scene = new Scene();
+    await scene.apply(setupWith("one"));
+    const options = { dryRun: false, prune: false };
+    const call = new PlainCall(thisMember);
+    const both = scene.cluster
+      .running()
+      .slice(0, 2)
+      .map((member) =>
+        scene
+          .service(member)
+          .apply(validated({ roles: [{ name: "new" }] }), { ...options, probe: async () => {} }, call),
+      );
+    await scene.settle(Promise.all(both));
+    expect((await Promise.all(both)).flatMap(({ changes }) => changes)).toHaveLength(1);
+  });
+});
+
+describe("at the start of a member", () => {
+  async function secured(): Promise<Scene> {
+    const scene = new Scene();
+    const started = scene.cluster.running().map((member) => scene.start(member, setupWith("one")));
+    expect(await scene.settle(Promise.all(started))).toEqual([true, true, true]);
+    return scene;
+  }
+
+  test("three members apply the file once, and none serves before that", async () => {
+    const scene = await secured();
+    expect(scene.member.state.auth.revision).toBe(2n);
+    expect(scene.audited.filter(({ detail }) => detail!.startsWith("create user"))).toHaveLength(2);
+  });
+
+  test("a new cluster stays closed without a leader, and when the member that applies crashes", async () => {
+    const scene = new Scene(new Cluster(3));
+    const [first, ...others] = scene.cluster.nodes as [Node, ...Node[]];
+    expect(await scene.settle(scene.start(scene.cluster.open(first), setupWith("one")), 20_000)).toBe(
+      "pending",
+    );
+    for (const node of others) scene.cluster.open(node);
+    await scene.settle(Promise.all(scene.cluster.running().map((member) => member.ready())));
+    scene.cluster.until(() => others.every(({ member }) => member!.state.featureLevel >= hardeningLevel));
+    scene.cluster.crash(first);
+    scene.cluster.leader();
+    const started = others.map(({ member }) => scene.start(member!, setupWith("one")));
+    expect(await scene.settle(Promise.all(started))).toEqual([true, true]);
+    expect(scene.member.state.auth.revision).toBe(2n);
+  });
+
+  test("a member that missed the change waits for it, and one that has it serves without a leader", async () => {
+    const scene = new Scene();
+    const { cluster } = scene;
+    const [first, second, stale] = cluster.nodes as [Node, Node, Node];
+    cluster.until(() => stale.member!.state.featureLevel >= hardeningLevel);
+    cluster.crash(stale);
+    cluster.leader();
+    expect(await scene.settle(scene.start(first.member!, setupWith("one")))).toBe(true);
+    // The commit index reaches the disk with the next entry.
+    await scene.settle(first.member!.publish([]));
+    for (const node of [first, second]) cluster.crash(node);
+    expect(await scene.settle(scene.start(cluster.open(first), setupWith("one")), 2_000)).toBe(true);
+    cluster.crash(first);
+    const started = scene.start(cluster.open(stale), setupWith("one"));
+    expect(await scene.settle(started, 20_000)).toBe("pending");
+    cluster.open(second);
+    expect(await scene.settle(started)).toBe(true);
+  });
+
+  test("a changed file takes effect, also when it is rolled back, and an unchanged one does not", async () => {
+    const scene = await secured();
+    const [, upgraded, old] = scene.cluster.nodes as [Node, Node, Node];
+    await scene.restart(upgraded, setupWith("two"));
+    expect(await scene.hasRootPassword("two")).toBe(true);
+    const before = scene.versions;
+    await scene.restart(old, setupWith("one"));
+    expect(scene.versions).toBe(before);
+    await scene.restart(upgraded, setupWith("one"));
+    expect(await scene.hasRootPassword("one")).toBe(true);
+  });
+
+  test("a new member does not undo later changes, but disabled authentication is enabled again", async () => {
+    const scene = new Scene();
+    const [first, newcomer] = scene.cluster.running() as [Member, Member];
+    await scene.settle(scene.start(first, setupWith("one")));
+    await scene.apply(setupWith("manual"));
+    await scene.settle(scene.start(newcomer, setupWith("one")));
+    expect(await scene.hasRootPassword("manual")).toBe(true);
+    await scene.apply({ authentication: false });
+    expect(await scene.settle(scene.start(newcomer, setupWith("one")))).toBe(true);
+  });
+
+  test("members of an older release do not stop a rolling upgrade", async () => {
+    const cluster = new Cluster(3);
+    const old = cluster.nodes[2]!;
+    Object.assign(old.options, { newestLevel: hardeningLevel - 1 });
+    const scene = new Scene(cluster.start());
+    expect(await scene.settle(scene.start(scene.member, setupWith("one")))).toBe(false);
+    Object.assign(old.options, { newestLevel: hardeningLevel });
+    await scene.restart(old, setupWith("one"));
+    expect(scene.member.state.auth.enabled).toBe(true);
+  });
+});

@@ -1,0 +1,96 @@
+/** Makes the cluster match a setup. Serves both `keelson apply` and `--apply-file`. */
+import type { Audit } from "../../api/audit";
+import type { Call } from "../../api/call";
+import type { BackupSchedule } from "../../backup/options";
+import { isRefusal, refuse } from "../../base/errors";
+import { hardeningLevel } from "../../base/feature-level";
+import type { Member } from "../../member/member";
+import { checkRoot } from "../auth/permissions";
+import { changeText } from "./diff";
+import { PasswordHashes } from "./password-hashes";
+import { type Change, Plan, type SetupObject } from "./section";
+import { scheduleOf } from "./sections/backup";
+import { planSetup, type Setup } from "./setup";
+
+/** How often the plan is computed if others keep changing users, roles or records at the same time. */
+const attemptsMax = 10;
+
+interface ApplyOutcome {
+  readonly changes: readonly Change[];
+  readonly unlisted: readonly SetupObject[];
+}
+
+interface SetupParts {
+  readonly member: Member;
+  readonly audit: Audit;
+  readonly bcryptCost: number;
+}
+
+interface CommitOptions {
+  readonly dryRun: boolean;
+  readonly prune: boolean;
+}
+
+interface ApplyOptions extends CommitOptions {
+  /** Tests the new destinations of a schedule. */
+  probe(schedule: BackupSchedule): Promise<void>;
+}
+
+export class SetupService {
+  constructor(private readonly parts: SetupParts) {}
+
+  /** Changes nothing if it rejects, unless the error is a timeout. @throws {BadSchedule} for an unusable destination. */
+  apply(setup: Setup, options: ApplyOptions, call: Call): Promise<ApplyOutcome> {
+    return this.commit(options, call, async (plan) => {
+      await planSetup(setup, plan);
+      const schedule = setup.backup && scheduleOf(setup.backup);
+      if (schedule !== undefined && !options.dryRun) await options.probe(schedule);
+    });
+  }
+
+  /** Lets `fill` compute a plan from the current state, and writes it as one log entry. Repeats both after a conflict. */
+  async commit(
+    { dryRun, prune }: CommitOptions,
+    call: Call,
+    fill: (plan: Plan) => Promise<void>,
+  ): Promise<ApplyOutcome> {
+    const { member, bcryptCost } = this.parts;
+    const passwords = new PasswordHashes(bcryptCost, call);
+    for (let attempt = 1; attempt <= attemptsMax; attempt++) {
+      await member.linearizable();
+      checkRoot(member, call);
+      const plan = new Plan(member, passwords, prune);
+      await fill(plan);
+      // Hashing takes time, during which the plan may have seen two different states.
+      if (member.state.auth.revision !== plan.command.ifAuthRevision) continue;
+      if (
+        dryRun ||
+        plan.changes.length + plan.command.records.length === 0 ||
+        (await this.#write(plan, call))
+      )
+        return { changes: plan.changes, unlisted: plan.unlisted };
+    }
+    throw refuse("recordChanged");
+  }
+
+  /** Returns false after a conflict. */
+  async #write({ command, changes }: Plan, call: Call): Promise<boolean> {
+    const { member, audit } = this.parts;
+    if (!(await member.reachesLevel(hardeningLevel))) throw refuse("olderMembers");
+    if (call.canceled) throw refuse("canceled");
+    const who = { caller: call.caller, remote: call.remote };
+    const report = (error?: unknown): void => {
+      for (const change of changes) audit.record(who, { action: "Apply", detail: changeText(change), error });
+    };
+    try {
+      await member.write({ case: "setup", value: command }, "auth", who);
+    } catch (error) {
+      if (isRefusal(error, "recordChanged")) return false;
+      // Without a definite refusal, the changes may still take effect.
+      if ((error as { definite?: boolean }).definite !== true) report(error);
+      throw error;
+    }
+    report();
+    return true;
+  }
+}

@@ -1,0 +1,36 @@
+/** A setup: the users, roles and other settings that a cluster should have. Lists its sections. */
+import { type Static, type TOptional, type TSchema, Type } from "@sinclair/typebox";
+import type { Field } from "./field";
+import { closedObject, type PasswordSources, type Plan, type Section } from "./section";
+import { authentication } from "./sections/authentication";
+import { backup } from "./sections/backup";
+import { protectedPrefixes } from "./sections/protected-prefixes";
+import { roles } from "./sections/roles";
+import { users } from "./sections/users";
+
+/** In the order in which they are read and shown. A section may refer to those before it. */
+const sections = { roles, users, protectedPrefixes, backup, authentication };
+type Name = keyof typeof sections;
+const rows = Object.entries(sections) as [Name, Section<TSchema>][];
+
+export const SetupShape = closedObject(
+  "Setup",
+  Object.fromEntries(rows.map(([name, { shape }]) => [name, Type.Optional(shape)])) as {
+    [One in Name]: TOptional<(typeof sections)[One]["shape"]>;
+  },
+);
+/** A validated setup, with its passwords. What an absent section covers is left as it is. */
+export type Setup = Static<typeof SetupShape>;
+
+/** @throws {BadSetup} */
+export function readSetup(document: Field, passwords: PasswordSources | undefined): Setup {
+  const given = document.fields(rows.map(([name]) => name));
+  const context = { passwords, defined: { roles: new Set<string>(), users: new Set<string>() } };
+  return Object.fromEntries(
+    rows.flatMap(([name, { read }]) => (given[name] ? [[name, read(given[name], context)]] : [])),
+  );
+}
+
+export async function planSetup(setup: Setup, plan: Plan): Promise<void> {
+  for (const [name, one] of rows) if (setup[name] !== undefined) await one.plan(setup[name], plan);
+}

@@ -1,0 +1,39 @@
+/** Applies the changes of `keelson apply` and `--apply-file`, all in one log entry. */
+import { Type } from "@sinclair/typebox";
+import type { SetupChange } from "../proto/gen/keelson/command_pb";
+import type { AuthTable } from "./auth/auth-table";
+import { jsonCodec } from "./database/codecs";
+import { declareRecords } from "./database/kinds";
+import type { NamedRecords } from "./database/named-records";
+import type { MvccStore } from "./mvcc/store";
+import type { ApplyResult } from "./results";
+
+/** The name of the only record of `appliedFilesKind`. */
+export const appliedFilesName = "members";
+
+/** For each member id, a bcrypt hash of the `--apply-file` that it last applied, including the passwords. */
+export const appliedFilesKind = declareRecords({
+  id: "applied-files",
+  codec: jsonCodec(Type.Record(Type.String(), Type.String())),
+  restore: "from-cluster",
+  // A cluster that is restored from a backup applies its file again.
+  rebase: "drop",
+  export: "keep",
+});
+
+interface SetupContext {
+  readonly store: MvccStore;
+  readonly auth: AuthTable;
+  readonly namedRecords: NamedRecords;
+}
+
+export function applySetup({ store, auth, namedRecords }: SetupContext, setup: SetupChange): ApplyResult {
+  const { revision } = store;
+  const refusal = auth.refusalOfSetup(setup) ?? namedRecords.refusalOfAll(setup.records);
+  if (refusal !== undefined) return { kind: "refused", name: refusal, revision };
+  for (const record of setup.records) namedRecords.apply(record);
+  auth.applySetup(setup);
+  // Logins notice a changed password by themselves, but only this result ends them when authentication is disabled.
+  const disable = { case: "disable", value: { $typeName: "etcdserverpb.AuthDisableRequest" } } as const;
+  return { kind: "auth", revision, change: setup.authEnabled === false ? disable : { case: undefined } };
+}
