@@ -84,6 +84,44 @@ test("nothing is replaced, and nothing written when one file is in the way", () 
   expect(readFileSync(join(folder, "m1/server.crt"), "utf8")).toBe(before);
 });
 
+test("a second run changes nothing, even without the keys of the CAs, and a longer list adds what is missing", () => {
+  const folder = newFolder();
+  const contents = () =>
+    Object.fromEntries(
+      [...new Bun.Glob("**").scanSync(folder)].map((file) => [
+        file,
+        readFileSync(join(folder, file), "utf8"),
+      ]),
+    );
+  const create = (...members: string[]) =>
+    new CertificateFolder(folder).create({ ...wishes, members: parseMembers(members) });
+  create("m1=M1.example,fd00:0::1");
+  const before = contents();
+  const added = create("m1=M1.example,fd00:0::1", "m2").filter(({ unchanged }) => !unchanged);
+  expect(added.map(({ certificate }) => certificate)).toEqual(
+    ["m2/server.crt", "m2/peer.crt"].map((file) => join(folder, file)),
+  );
+  expect(contents()).toMatchObject(before);
+  for (const file of ["ca.key", "peer-ca.key", "m2/server.key"]) rmSync(join(folder, file));
+  const offline = contents();
+  expect(create("m1=m1.example", "m2").every(({ unchanged }) => unchanged)).toBe(true);
+  expect(new CertificateFolder(folder).addPeerCa(1).unchanged).toBe(true);
+  expect(contents()).toEqual(offline);
+});
+
+test("an existing certificate that would not work is a conflict", () => {
+  const [folder, other] = [newFolder(), newFolder()];
+  for (const one of [folder, other]) new CertificateFolder(one, Date.parse("2026-01-01")).create(wishes);
+  const again = (day: string) => () => new CertificateFolder(folder, Date.parse(day)).create(wishes);
+  expect(again("2027-02-01")).toThrow("expired on 2027-01-01");
+  copyFileSync(join(other, "client.key"), join(folder, "client.key"));
+  expect(again("2026-02-01")).toThrow("client.key is not the key of");
+  copyFileSync(join(other, "client.crt"), join(folder, "client.crt"));
+  expect(again("2026-02-01")).toThrow("client.crt exists already; it was not issued by this folder's CA");
+  rmSync(join(folder, "client.crt"));
+  expect(again("2026-02-01")).toThrow("client.key exists already, but its certificate does not");
+});
+
 test("a renewed certificate keeps key and hosts, and its key may be elsewhere", () => {
   const folder = newFolder();
   new CertificateFolder(folder, Date.parse("2026-01-01")).create(wishes);
@@ -194,6 +232,11 @@ test("the command says what it made, and problems in one line", () => {
   expect([...certs("--renew", "ca", "m1").out.matchAll(/^\S+/gm)].map(String)).toEqual(
     ["ca.crt", "peer-ca.crt", "m1/server.crt", "m1/peer.crt"].map((name) => join(folder, name)),
   );
+  expect(certs("m1=10.0.0.1", "--client", "alice")).toMatchObject({
+    code: 0,
+    out: expect.stringContaining("(unchanged)"),
+  });
+  expect(certs("m1=10.0.0.9")).toMatchObject({ code: 1, out: "" });
   expect(certs("m2=0.0.0.0")).toMatchObject({ code: 2, out: "" });
   expect(certs("m2=10.0.0.2", "--dir=")).toMatchObject({ code: 2, out: "" });
   expect(certs("m2=10.0.0.2", "--dir", join(folder, "ca.crt")).error).toContain(

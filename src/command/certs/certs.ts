@@ -1,10 +1,14 @@
 /** The command `keelson certs`: its flags and output. */
+import { existsSync } from "node:fs";
+import { basename, join } from "node:path";
 import { BadValue, boolean, custom } from "../../config/flag-types";
 import { command } from "../framework/command-line";
 import { flag, type ValuesOf, wholeNumber } from "../framework/flag";
 import { complain, print } from "../framework/output";
 import { writeOutFlag } from "../framework/report";
-import { BadFolder, CertificateFolder, type Made, type Wishes } from "./folder";
+import { type BrowserFiles, ensureBrowserFiles } from "./browser-files";
+import { BadFolder } from "./files";
+import { CertificateFolder, type Made, type Wishes } from "./folder";
 import { caName, type MemberHosts, ownerName, parseMembers, peerCaName } from "./owners";
 
 const clientDefault = "client";
@@ -25,7 +29,9 @@ const clientName = custom("name", (text) => {
 
 const certsFlags = {
   dir: flag(folderPath, "where the files are stored", { fallback: "certs" }),
-  client: flag(clientName, "make a certificate for a client of this name", { repeats: true }),
+  client: flag(clientName, "make a certificate for a client of this name, and a .p12 file for browsers", {
+    repeats: true,
+  }),
   days: flag(wholeNumber(1, daysMax), "how long they are valid; a CA at least ten years", {
     fallback: "365",
   }),
@@ -42,12 +48,14 @@ export const certsCommand = command({
   usage: "[name=address...]",
   details:
     "A member is given as name=address, with more addresses behind commas, or as a name that DNS knows. " +
-    "The value of --initial-cluster is understood too. The first call also makes two CAs and a client certificate.",
+    "The value of --initial-cluster is understood too. The first call also makes two CAs and a client certificate. " +
+    "Further calls add only what is missing.",
   notes: `Files:
   certs/ca.key          signs server and client certificates; keep it offline
   certs/peer-ca.key     signs peer certificates; keep it offline
   certs/ca.crt          --cacert of etcdctl
   certs/client.crt      --cert of etcdctl, with client.key as --key
+  certs/alice.p12       for browsers; its password is in alice.p12.password
   certs/m1/ca.crt       --trusted-ca-file of the member m1
   certs/m1/server.crt   --cert-file, with server.key as --key-file
   certs/m1/peer-ca.crt  --peer-trusted-ca-file
@@ -63,9 +71,9 @@ export const certsCommand = command({
   flags: certsFlags,
   run({ flags, arguments: words }) {
     const action = flags.addPeerCa === true ? addPeerCa : flags.renew === true ? renew : create;
-    const made = action(parseMembers(words), flags);
+    const made = action(parseMembers(words), flags).map((one) => ({ ...one, ...browserFilesOf(one, flags) }));
     print(flags.writeOut === "json" ? `${JSON.stringify(made)}\n` : textOf(made));
-    const advice = adviceFor(flags);
+    const advice = adviceFor(flags, made);
     if (advice !== undefined) complain(advice);
   },
 });
@@ -82,14 +90,28 @@ function create(members: readonly MemberHosts[], { dir, client, days }: Flags): 
   return folder.create({ members, clients, days });
 }
 
+/** A client gets a `.p12` if it is named with --client. A renewal also replaces one that exists. */
+function browserFilesOf(
+  { certificate }: Made,
+  { dir, client = [], renew: isRenewed = false }: Flags,
+): BrowserFiles | undefined {
+  const name = basename(certificate, ".crt");
+  const path = join(dir, name);
+  if (certificate !== `${path}.crt` || !(client.includes(name) || existsSync(`${path}.p12`)))
+    return undefined;
+  const files = ensureBrowserFiles(path, name, isRenewed);
+  if (files === undefined) complain(`warning: ${path}.p12 was not written, because ${path}.key is missing`);
+  return files;
+}
+
 function addPeerCa(members: readonly MemberHosts[], { dir, days }: Flags): Made[] {
   if (members.length > 0)
     throw new BadValue("--add-peer-ca takes no members; it applies to the whole folder");
   return [new CertificateFolder(dir).addPeerCa(days)];
 }
 
-function adviceFor({ dir, addPeerCa: isAdded }: Flags): string | undefined {
-  if (isAdded === true) {
+function adviceFor({ dir, addPeerCa: isAdded }: Flags, made: readonly Made[]): string | undefined {
+  if (isAdded === true && made[0]!.unchanged !== true) {
     return `Next steps, each on all members before the next one:
   1. Copy ${dir}/NAME/peer-ca.crt to the member, and restart it with that file as --peer-trusted-ca-file.
   2. Run "keelson certs --renew" once, and copy ${dir}/NAME/peer.crt to the member.
@@ -112,12 +134,17 @@ function renew(named: readonly MemberHosts[], { dir, client = [], days }: Flags)
   return [...made, ...folder.renew(wishes)];
 }
 
-function textOf(made: readonly Made[]): string {
+function textOf(made: readonly (Made & Partial<BrowserFiles>)[]): string {
   const width = Math.max(...made.map(({ certificate }) => certificate.length));
   return made
-    .map(({ certificate, hosts, until }) => {
+    .map(({ certificate, hosts, until, unchanged, p12, p12PasswordFile }) => {
       const places = hosts.length === 0 ? "" : `  for ${hosts.join(", ")}`;
-      return `${certificate.padEnd(width)}  until ${until.toISOString().slice(0, 10)}${places}\n`;
+      const line = `${certificate.padEnd(width)}  until ${until.toISOString().slice(0, 10)}${places}`;
+      const browser =
+        p12 === undefined
+          ? ""
+          : `${p12.padEnd(width)}  for browsers; the password is in ${p12PasswordFile}\n`;
+      return `${line}${unchanged ? "  (unchanged)" : ""}\n${browser}`;
     })
     .join("");
 }

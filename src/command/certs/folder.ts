@@ -2,19 +2,10 @@
  * The folder in which `keelson certs` keeps its CAs and the certificates that they issued. `ca` signs server and client
  * certificates, and `peer-ca` signs peer certificates. In a folder without `peer-ca`, `ca` signs all of them.
  */
-import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { createPublicKey, X509Certificate } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { isIP } from "node:net";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import {
   type CertificatePair,
   clientOnlyComment,
@@ -22,13 +13,14 @@ import {
   signCertificate,
 } from "../../base/certificate";
 import { parseCertificate } from "../../client/x509/parse";
+import { BadFolder, keyMode, type Output, readCertificate, readKeyOf, write } from "./files";
 import { caName, type MemberHosts, parseHost, peerCaName } from "./owners";
 
 const dayMs = 24 * 60 * 60 * 1000;
 /** Certificates are backdated by this time, because the clocks of other machines may be behind. */
 const clockSkewMs = 60 * 60 * 1000;
+const missingCaFix = "bring it back, or name another folder with --dir";
 const caDays = 3650;
-const keyMode = 0o600;
 const firstCertificate = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/;
 /** The addresses that local programs use to reach a member. They are added to every member's certificates. */
 const localHosts = ["localhost", "127.0.0.1", "::1"];
@@ -40,18 +32,21 @@ function withLocalHosts(hosts: readonly string[]): string[] {
 type CaName = typeof caName | typeof peerCaName;
 const commonNameOf = (name: CaName): string => `keelson-${name}`;
 
-interface Authorities {
-  readonly ca: CertificatePair;
-  readonly peerCa: CertificatePair | undefined;
+interface Authorities<Ca = CertificatePair> {
+  readonly ca: Ca;
+  readonly peerCa: Ca | undefined;
 }
+type CaCertificates = Authorities<Pick<CertificatePair, "certificate">>;
 
-/** A certificate that was made. */
+/** A certificate that was made, or found as requested. */
 export interface Made {
   readonly certificate: string;
-  /** The path of the new key file. Undefined after a renewal, which keeps the existing key. */
+  /** The path of the new key file. Undefined if the key existed already. */
   readonly key: string | undefined;
   readonly hosts: readonly string[];
   readonly until: Date;
+  /** Set if the certificate existed already. */
+  readonly unchanged?: true;
 }
 
 export interface Wishes {
@@ -70,19 +65,6 @@ interface Item {
   readonly uses: readonly ("server" | "client")[];
   readonly comment?: string;
   readonly isPeer?: boolean;
-}
-
-/** A file to write. An existing file is overwritten only if `replace` is true. */
-interface Output {
-  readonly path: string;
-  readonly text: string;
-  readonly mode?: number;
-  readonly replace?: boolean;
-}
-
-/** Thrown when files are missing, in the way or unusable. The message names the file and what to do. */
-export class BadFolder extends Error {
-  override readonly name = "BadFolder";
 }
 
 export class CertificateFolder {
@@ -107,7 +89,7 @@ export class CertificateFolder {
     return existsSync(this.#path("peer-ca.crt")) || existsSync(this.#path("peer-ca.key"));
   }
 
-  /** Creates new certificates and keys. If the folder has no CA, creates both first. Never overwrites a file. */
+  /** Creates the certificates and keys that are missing. If the folder has no CA, creates both first. Never overwrites a file. */
   create(wishes: Wishes): Made[] {
     const made: Made[] = [];
     const outputs: Output[] = [];
@@ -117,22 +99,63 @@ export class CertificateFolder {
       outputs.push(...created.outputs);
       return created.pair;
     };
-    const authorities = this.hasCa ? this.#readCas(wishes) : { ca: newCa(caName), peerCa: newCa(peerCaName) };
+    // The keys of the CAs are only needed to sign, so they may be offline when nothing is missing.
+    let authorities: Authorities | undefined = this.hasCa
+      ? undefined
+      : { ca: newCa(caName), peerCa: newCa(peerCaName) };
     for (const item of this.#items(wishes)) {
       const files = { certificate: `${item.path}.crt`, key: `${item.path}.key` };
-      const present = Object.values(files).find((path) => existsSync(path));
-      if (present !== undefined) {
-        throw new BadFolder(`${present} exists already; --renew renews a certificate, and keeps its key`);
-      }
       const hosts = item.hosts ?? withLocalHosts([parseHost(item.commonName)]);
+      if (existsSync(files.certificate)) {
+        made.push(this.#existing(item, hosts));
+        continue;
+      }
+      if (existsSync(files.key)) {
+        throw new BadFolder(
+          `${files.key} exists already, but its certificate does not; restore the certificate, or remove the key`,
+        );
+      }
+      authorities ??= this.#readCas(wishes);
       const { issuer, until, chain } = this.#signing(item, authorities, wishes.days);
       const pair = makeCertificate({ ...item, hosts, from: this.#from, until }, issuer);
       outputs.push({ path: files.key, text: pair.key, mode: keyMode });
       outputs.push({ path: files.certificate, text: pair.certificate + chain });
       made.push({ ...files, hosts, until });
     }
-    write([...outputs, ...this.#copies(wishes.members, authorities)]);
+    write([...outputs, ...this.#copies(wishes.members, authorities ?? this.#caCertificates())]);
     return made;
+  }
+
+  /** Describes an existing certificate. Throws if it cannot be used in place of the requested one. */
+  #existing(item: Item, wanted: readonly string[]): Made {
+    const [path, keyPath] = [`${item.path}.crt`, `${item.path}.key`];
+    const present = readCertificate(path, "run the command again");
+    const conflict = (fix: string) => new BadFolder(`${path} exists already; ${fix}`);
+    const { ca, peerCa } = this.#caCertificates();
+    // Until the peer CA has been rolled out, `ca` has signed the peer certificates.
+    const issuers = item.isPeer === true && peerCa !== undefined ? [peerCa, ca] : [ca];
+    const isSigned = issuers.some(({ certificate }) =>
+      present.verify(new X509Certificate(certificate).publicKey),
+    );
+    if (!isSigned || !isFrom(item, present))
+      throw conflict("it was not issued by this folder's CA for this name; remove it and its key");
+    const [hosts, until] = [hostsOf(present), new Date(present.validTo)];
+    const missing = wanted.filter((host) => !hosts.some((one) => normalHost(one) === normalHost(host)));
+    if (missing.length > 0)
+      throw conflict(`--renew reissues it for ${missing.join(", ")}, and keeps its key`);
+    if (until.getTime() <= this.#nowMs)
+      throw conflict(`--renew renews it, as it expired on ${until.toISOString().slice(0, 10)}`);
+    if (existsSync(keyPath)) readKeyOf(present, path, keyPath);
+    return { certificate: path, key: undefined, hosts, until, unchanged: true };
+  }
+
+  #caCertificates(): CaCertificates {
+    const read = (name: CaName) => {
+      const path = this.#path(`${name}.crt`);
+      readCertificate(path, missingCaFix);
+      return { certificate: readFileSync(path, "utf8") };
+    };
+    return { ca: read(caName), peerCa: this.hasPeerCa ? read(peerCaName) : undefined };
   }
 
   /**
@@ -165,9 +188,9 @@ export class CertificateFolder {
    */
   addPeerCa(days: number): Made {
     if (this.hasPeerCa) {
-      throw new BadFolder(
-        `${this.#path("peer-ca.crt")} exists already; --renew signs the peer certificates with it`,
-      );
+      const certificate = this.#path("peer-ca.crt");
+      const until = new Date(readCertificate(certificate, missingCaFix).validTo);
+      return { certificate, key: undefined, hosts: [], until, unchanged: true };
     }
     const old = this.#readCa(caName);
     const { pair, made, outputs } = this.#newCa(peerCaName, days);
@@ -292,7 +315,7 @@ export class CertificateFolder {
   }
 
   /** Returns the CA files that each member's folder lacks, so that the folder can be deployed alone. */
-  #copies(members: readonly MemberHosts[], { ca, peerCa }: Authorities): Output[] {
+  #copies(members: readonly MemberHosts[], { ca, peerCa }: CaCertificates): Output[] {
     return members
       .flatMap(({ name }) => [
         { path: this.#path(name, "ca.crt"), text: ca.certificate },
@@ -318,7 +341,7 @@ export class CertificateFolder {
 
   #readCa(name: CaName, expiredAllowed = false): CertificatePair {
     const [path, keyPath] = [this.#path(`${name}.crt`), this.#path(`${name}.key`)];
-    const certificate = readCertificate(path, "bring it back, or name another folder with --dir");
+    const certificate = readCertificate(path, missingCaFix);
     if (!existsSync(keyPath)) {
       throw new BadFolder(
         `${keyPath} is missing, and only it can sign; bring it back, or name another folder with --dir`,
@@ -331,13 +354,7 @@ export class CertificateFolder {
       );
     }
     const key = readFileSync(keyPath, "utf8");
-    let matches: boolean;
-    try {
-      matches = certificate.checkPrivateKey(createPrivateKey(key));
-    } catch {
-      throw new BadFolder(`${keyPath} is not a private key that can be read (PEM, without a password)`);
-    }
-    if (!matches) throw new BadFolder(`${keyPath} is not the key of ${path}; bring the right one back`);
+    readKeyOf(certificate, path, keyPath);
     if (!certificate.ca) throw new BadFolder(`${path} is not the certificate of an authority`);
     const end = new Date(certificate.validTo);
     if (end.getTime() <= this.#nowMs && !expiredAllowed) {
@@ -357,16 +374,6 @@ function pathLengthOf(certificate: string): number | undefined {
   return parseCertificate(new X509Certificate(certificate).raw).pathLengthMax;
 }
 
-/** Reads a certificate. `fix` is the advice for the error message if the file is missing. */
-function readCertificate(path: string, fix: string): X509Certificate {
-  if (!existsSync(path)) throw new BadFolder(`${path} is missing; ${fix}`);
-  try {
-    return new X509Certificate(readFileSync(path));
-  } catch {
-    throw new BadFolder(`${path} is not a certificate`);
-  }
-}
-
 /**
  * Whether the certificate looks like one that `keelson certs` made for this `Item`. Only the subject and the number of
  * key usages are compared.
@@ -380,25 +387,10 @@ function isFrom({ commonName, uses }: Item, certificate: X509Certificate): boole
 /** The hosts of a certificate, with IPv6 addresses in their short form. */
 function hostsOf({ subjectAltName }: X509Certificate): string[] {
   return [...(subjectAltName ?? "").matchAll(/(?:DNS|IP Address):([^,\s]+)/g)].map(([, host]) =>
-    isIP(host!) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host!,
+    isIP(host!) === 6 ? normalHost(host!) : host!,
   );
 }
 
-/** Writes the files. If one fails, the newly created files are removed again; replaced files stay replaced. */
-function write(outputs: readonly Output[]): void {
-  const created: string[] = [];
-  try {
-    for (const { path, text, mode = 0o644, replace = false } of outputs) {
-      mkdirSync(dirname(path), { recursive: true });
-      const target = replace ? `${path}.new` : path;
-      // The flag "wx" makes this fail if another process has created the file meanwhile.
-      writeFileSync(target, text, { flag: replace ? "w" : "wx", mode, flush: true });
-      if (replace) renameSync(target, path);
-      else created.push(path);
-    }
-  } catch (error) {
-    for (const path of created) rmSync(path, { force: true });
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new BadFolder(`the certificates cannot be saved: ${reason}`);
-  }
+function normalHost(host: string): string {
+  return isIP(host) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host.toLowerCase();
 }
