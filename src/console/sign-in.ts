@@ -32,7 +32,8 @@ export class SignIn {
     if (path === loginPath)
       return access.needsToken || access.needsUser ? undefined : redirect(`${consolePath}/`);
     try {
-      const caller = sessions.callerOf(session) ?? (await visit.identify());
+      const signedIn = visit.forwarded === undefined ? sessions.callerOf(session) : undefined;
+      const caller = signedIn ?? (await visit.identify());
       visit.call = new PlainCall(caller, undefined, node);
       visit.isAuthenticated = true;
       return undefined;

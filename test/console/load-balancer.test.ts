@@ -132,7 +132,14 @@ test("notices, plans and the command history do not depend on the member", async
 test("jobs and previews do not depend on the member, and a snapshot does not contain the session key", async () => {
   const root = await signedIn(origin, "root");
   const headers = { authorization: `Basic ${btoa(`root:${passwordOf("root")}`)}` };
-  const bytes = await (await fetch(`${origin}/api/v1/snapshot`, { headers })).bytes();
+  const snapshots = `${members[0]!.url}/api/v1/snapshots`;
+  await fetch(snapshots, { method: "POST", headers });
+  let name: string | undefined;
+  await until("the snapshot is taken", async () => {
+    const list = (await (await fetch(snapshots, { headers })).json()) as { snapshots: { name: string }[] };
+    return (name = list.snapshots[0]?.name) !== undefined;
+  });
+  const bytes = await (await fetch(`${snapshots}/${name}/content`, { headers })).bytes();
   const [key] = members[0]!.server.member.state.namedRecords.list(sessionKeyKind);
   expect([key!.value, "sign-outs"].map((text) => Buffer.from(bytes).includes(text))).toEqual([false, true]);
 

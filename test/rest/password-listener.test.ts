@@ -3,8 +3,10 @@ import { afterAll, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseCommandLine } from "../../src/config/parse";
+import { sessionKeyKind } from "../../src/state/auth/session-records";
 import { TestCa } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";
+import { until } from "../tools/until";
 import { RestHarness } from "./harness";
 
 const authority = new TestCa(scratchDir("password-listener"));
@@ -79,6 +81,11 @@ test("only health checks are open until authentication is on; then a password op
   expect(await statusOf(`${http}/api/v1/status`, { tls: certified })).toBe(401);
   expect(await statusOf(`${client}/api/v1/status`, { tls: certified })).toBe(200);
   await expectNoGateway(http, headers);
+  const { state } = servers.at(-1)!.server.member;
+  await until(
+    "the session key exists before any sign-in",
+    () => state.namedRecords.count(sessionKeyKind) > 0,
+  );
 });
 
 test("while authentication is off, the admin token opens REST but not the gateway", async () => {

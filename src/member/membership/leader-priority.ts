@@ -9,7 +9,7 @@ import { hexId, type LogIndex, type MemberId, noMember, type Term } from "../../
 import type { Raft } from "../../consensus/raft";
 import type { Clock, Peers } from "../../ports";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
-import { decodeJson, encodeJson } from "../requests/peer-json";
+import { decodeJson, encodeJson, PeerJsonError } from "../requests/peer-json";
 import { Candidacy, type Condition } from "./candidacy";
 import type { LeaderTransfer } from "./leader-transfer";
 
@@ -276,7 +276,8 @@ async function failureOf(work: () => Promise<unknown>): Promise<string | undefin
     await work();
     return undefined;
   } catch (error) {
-    if (error instanceof StoreError || error instanceof PeerCallError) return messageOf(error);
+    if (error instanceof StoreError || error instanceof PeerCallError || error instanceof PeerJsonError)
+      return messageOf(error);
     throw error;
   }
 }
