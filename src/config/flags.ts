@@ -270,7 +270,7 @@ const bcryptCost = custom<number>("number", (value) => {
 
 const clusterSize = custom(
   "number",
-  (value) => (value === "" ? undefined : integer({ min: 1, max: 9 }).parse(value)),
+  (value) => (value === "" ? undefined : integer({ min: 1, max: 15 }).parse(value)),
   true,
 );
 

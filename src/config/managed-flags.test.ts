@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { clusterSizeMax } from "../member/managed/protocol";
 import { readArguments } from "./arguments";
 import { buildOptions } from "./complete-options";
 import type { ServerOptions } from "./server-options";
@@ -68,6 +69,11 @@ test("--force-new-cluster-on affects only the named member", () => {
   expect(["a", "b", "c"].map((host) => optionsOf(line, host).forceNewCluster)).toEqual([false, true, false]);
 });
 
+test("--cluster-size has the range of `keelson scale`", () => {
+  expect(optionsOf(`--peers a,b --cluster-size ${clusterSizeMax}`).managed?.clusterSize).toBe(clusterSizeMax);
+  expect(() => optionsOf(`--peers a,b --cluster-size ${clusterSizeMax + 1}`)).toThrow("too large");
+});
+
 describe("is refused", () => {
   test.each([
     ["--cluster-size 3", "--cluster-size: requires --peers"],
@@ -79,6 +85,7 @@ describe("is refused", () => {
     ["--peers a,b --max-learners 0", "--max-learners: must be at least 1"],
     ["--peers a,b --cluster-size 0", "--cluster-size: 0 is too small"],
     ["--peers a,b --listen-peer-urls http://127.0.0.1:0", "requires a fixed TCP port"],
+    [`--peers a,b --name ${"n".repeat(254)}`, "--name: must not be longer"],
     ["--peers dns:db", "--cluster-size: is required"],
     ["--peers db", "--cluster-size: is required"],
     ["--peers ,", "--peers: the list is empty"],

@@ -10,6 +10,10 @@ import { defaultPeerPort, type PeerItem } from "./peer-sources";
 import { type Endpoint, isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";
 import { BadUsage, parseSetting, type Settings } from "./settings";
 
+/** The limits of the protocol, in `member/managed/protocol.ts`. */
+const nameCharactersMax = 253;
+const peerUrlsMax = 4;
+
 const needPeers = [
   "cluster-size",
   "cluster-secret-file",
@@ -49,6 +53,8 @@ export function withManagedDefaults(
   }
   refuseConflicts(given);
   const name = given.has("name") ? given.value("name") : (firstLabel(hostName) ?? hostName);
+  if (name.length > nameCharactersMax)
+    given.refuse("name", `must not be longer than ${nameCharactersMax} characters with --peers`);
   const clusterSize = clusterSizeOf(given);
   const peers = sourcesOf(given, clusterSize);
   const byFlag = new Map(settings.byFlag);
@@ -77,12 +83,14 @@ export function withManagedDefaults(
   const peerUrls =
     own?.kind === "host" ? [urlOf(own.scheme, own.host, own.port)] : advertisedAt(host, listenPeer);
   derive("initial-advertise-peer-urls", peerUrls.join(), from);
+  if (derived.value("initial-advertise-peer-urls").length > peerUrlsMax)
+    given.refuse("initial-advertise-peer-urls", `must not have more than ${peerUrlsMax} URLs with --peers`);
   if (needsClientUrls) derive("advertise-client-urls", advertisedAt(host, listenClient).join(), from);
   const findsClientUrls = findsPeerUrls && needsClientUrls;
   const secretFile = given.value("cluster-secret-file") || undefined;
   return {
     settings: { ...settings, byFlag },
-    managed: { peers, clusterSize, secretFile, hostName, findsPeerUrls, findsClientUrls },
+    managed: { peers, clusterSize, secretFile, findsPeerUrls, findsClientUrls },
   };
 }
 

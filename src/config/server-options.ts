@@ -108,7 +108,6 @@ export interface ManagedOptions {
   /** Used only when the cluster forms or becomes managed. Afterwards the size is replicated. */
   readonly clusterSize: number;
   readonly secretFile: string | undefined;
-  readonly hostName: string;
   /** Whether the advertised URLs in the options are provisional, because their host is looked up at the start. */
   readonly findsPeerUrls: boolean;
   readonly findsClientUrls: boolean;

@@ -3,6 +3,7 @@ import { afterEach, expect, test } from "bun:test";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { put } from "../tools/backups";
 import type { ClusterMember } from "../tools/cluster";
 import { DatagramReceiver } from "../tools/datagrams";
@@ -140,7 +141,17 @@ test("a start and --check refuse a weak secret, and peers that cannot be told fr
   const member = cluster.members[0]!;
   const weak = join(scratchDir("weak"), "secret");
   writeFileSync(weak, "hunter2\n");
+  const ca = new TestCa(scratchDir("shared"));
+  const { certFile, keyFile } = ca.issue("member");
+  const sharedCa = ["", "peer-"].flatMap((kind) => [
+    `--${kind}cert-file=${certFile}`,
+    `--${kind}key-file=${keyFile}`,
+    `--${kind}trusted-ca-file=${ca.caFile}`,
+  ]);
+  const https = [member.clientUrl, member.peerUrl].map((url) => url.replace("http", "https"));
+  sharedCa.push(`--listen-client-urls=${https[0]}`, `--listen-peer-urls=${https[1]}`);
   const cases = [
+    [[...sharedCa, "--cluster-secret-file=", `--peers=${https[1]},peer.invalid`], "trust the same CA"],
     [[`--cluster-secret-file=${weak}`], "the secret is too weak"],
     [
       ["--cluster-secret-file=", `--peers=${member.peerUrl},peer.invalid`],

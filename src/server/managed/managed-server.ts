@@ -6,17 +6,19 @@ import { join } from "node:path";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import type { ManagedOptions, ServerOptions } from "../../config/server-options";
-import { hasMember } from "../../member/data-directory";
+import type { Trouble } from "../../member/managed/protocol";
 import type { Member } from "../../member/member";
 import { createMetrics } from "../../metrics/metrics";
 import { BootstrapError } from "../../start/choose-bootstrap";
 import { isDamagedData, noteDamage, takeDamageNote } from "../../start/managed/damage";
 import { ManagedNode, type ManagedStart } from "../../start/managed/node";
 import type { PeerDiscovery } from "../../start/managed/peer-discovery";
-import { refuseEtcdData, takeOverEtcd } from "../../start/other-data";
+import { volumeFileName } from "../../start/managed/volume";
+import { refuseEtcdData, refuseOtherData, takeOverEtcd } from "../../start/other-data";
 import { readLogIdentity } from "../../storage/wal/identity";
+import { logExists } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
-import { readClusterSecrets } from "../../transport/peer/cluster-secret";
+import { readClusterSecrets, type Secret } from "../../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../../transport/peer/peer-authentication";
 import { SecretGate } from "../../transport/peer/secret-gate";
 import type { Server } from "../client-apis";
@@ -44,38 +46,57 @@ export interface ManagedEvents extends Pick<ServerEnds, "fatal" | "progressed" |
 }
 
 /** Resolves when a serving member is stopped from outside. Rejects on an error that neither waiting nor a repair fixes. */
-export function runManagedServer(
+export async function runManagedServer(
   options: ServerOptions,
   managed: ManagedOptions,
   output: Logger,
   events: ManagedEvents,
 ): Promise<void> {
-  return withHost(options, output, async (host) => {
+  const secrets = secretsOf(managed);
+  await withHost(options, output, async (host) => {
     const problem = peerAuthenticationProblem(options, host.tls.sharedCa() !== undefined);
     if (problem !== undefined) throw new BootstrapError(problem);
     const waitingApis = new WaitingApis(host.ports);
     waitingApis.open();
-    await handleEtcdData(options, host, events);
+    await handleOtherData(options, host, events);
     const restoreIo = await openRestoreIo(options, host.log, () => events.progressed?.());
-    await new ManagedServer(options, managed, host, events, waitingApis, restoreIo).run();
+    await new ManagedServer(options, host, events, waitingApis, { managed, secrets, restoreIo }).run();
   });
 }
 
-/** Takes over the data of an etcd, or refuses it. Otherwise the volume would count as empty. */
-async function handleEtcdData(
+function secretsOf({ secretFile }: ManagedOptions): readonly Secret[] | undefined {
+  try {
+    return secretFile === undefined ? undefined : readClusterSecrets(secretFile);
+  } catch (error) {
+    throw new BootstrapError(messageOf(error));
+  }
+}
+
+/** Takes over or refuses files that managed mode did not write, such as etcd's. The volume would count as empty. */
+async function handleOtherData(
   options: ServerOptions,
   { log, disk }: ServerHost,
   events: ManagedEvents,
 ): Promise<void> {
-  const isDefault = options.settingOrigins["data-dir"] === undefined;
-  const etcdDefaultDirectory = isDefault ? options.dataDirectory.replace(/keelson$/, "etcd") : undefined;
+  const { dataDirectory, settingOrigins, bootstrapProblem } = options;
+  const etcdDefaultDirectory =
+    "data-dir" in settingOrigins ? undefined : dataDirectory.replace(/keelson$/, "etcd");
   const io = { ...bootstrapIo(options, log, disk), progressed: () => events.progressed?.() };
   await takeOverEtcd(options, etcdDefaultDirectory, io);
-  const directories = {
-    ...options,
-    logDirectory: options.walDirectory ?? join(options.dataDirectory, "log"),
-  };
-  if (!hasMember(directories, disk)) refuseEtcdData({ ...options, etcdDefaultDirectory }, disk);
+  if (logExists(logDirectoryOf(options), disk)) return;
+  const refuse = disk.list(dataDirectory).includes(volumeFileName) ? refuseEtcdData : refuseOtherData;
+  refuse({ ...options, etcdDefaultDirectory }, disk);
+  if (bootstrapProblem !== undefined) throw new BootstrapError(bootstrapProblem);
+}
+
+function logDirectoryOf({ dataDirectory, walDirectory }: ServerOptions): string {
+  return walDirectory ?? join(dataDirectory, "log");
+}
+
+interface NodeParts {
+  readonly managed: ManagedOptions;
+  readonly secrets: readonly Secret[] | undefined;
+  readonly restoreIo: RestoreIo;
 }
 
 class ManagedServer {
@@ -87,22 +108,16 @@ class ManagedServer {
 
   constructor(
     private readonly options: ServerOptions,
-    managed: ManagedOptions,
     private readonly host: ServerHost,
     private readonly events: ManagedEvents,
     private readonly waitingApis: WaitingApis,
-    restoreIo: RestoreIo,
+    { managed, secrets, restoreIo }: NodeParts,
   ) {
     const discovery = discoveryOf(options, managed);
     this.#discovery = discovery;
     this.#policy = new SecretPolicy(options.dataDirectory, host.disk, host.log);
     const hasData = this.#identity() !== undefined;
-    try {
-      const secrets = managed.secretFile === undefined ? undefined : readClusterSecrets(managed.secretFile);
-      this.#gate = secrets && new SecretGate(secrets, () => this.#policy.isRequired(this.#member));
-    } catch (error) {
-      throw new BootstrapError(messageOf(error));
-    }
+    this.#gate = secrets && new SecretGate(secrets, () => this.#policy.isRequired(this.#member));
     this.#node = new ManagedNode(nodeOptionsOf(options, managed, discovery), {
       ...nodeIoOf(options, { host, discovery, gate: this.#gate, hasData }),
       get restore() {
@@ -119,8 +134,9 @@ class ManagedServer {
   async run(): Promise<void> {
     const { options, host, events } = this;
     events.beforeFatalExit((error) => this.#noteDamage(error));
-    const damage = takeDamageNote(options.dataDirectory, this.#identity()?.memberId, host.disk);
-    if (damage !== undefined && !options.forceNewCluster) await this.#node.failed(damage, true);
+    const identity = this.#identity();
+    const damage = takeDamageNote(options.dataDirectory, identity?.memberId, host.disk);
+    if (identity !== undefined && damage !== undefined) await this.#node.foundDamageEarlier(identity, damage);
     while ((await this.#runMember()) === "waits");
   }
 
@@ -153,19 +169,35 @@ class ManagedServer {
       peers,
       metrics,
     });
-    const server = await Promise.race([started, troubled.then(() => undefined)]);
+    return this.#follow(
+      member,
+      troubled,
+      Promise.allSettled([started]).then(([outcome]) => outcome),
+    );
+  }
+
+  /** Follows a started member to its end. It can be removed or found damaged before it serves clients. */
+  async #follow(
+    member: Member,
+    troubled: Promise<Trouble | undefined>,
+    started: Promise<PromiseSettledResult<Server>>,
+  ): Promise<"waits" | "stopped"> {
+    const first = await Promise.race([started, troubled.then(() => undefined)]);
+    const server = first?.status === "fulfilled" ? first.value : undefined;
     if (server !== undefined) {
       this.waitingApis.closeSessions();
-      events.serving(server);
+      this.events.serving(server);
     }
     const trouble = await troubled;
-    if (events.isStopping()) return "stopped";
-    // Without a trouble, the member was stopped because its start failed.
-    if (trouble === undefined) return started.then(() => "stopped");
-    this.waitingApis.waiting = {
-      reason: trouble.cause === "removed" ? "removed" : "busy",
-      message: trouble.reason,
-    };
+    if (this.events.isStopping()) return "stopped";
+    if (trouble === undefined) {
+      const outcome = await started;
+      if (outcome.status === "fulfilled") return "stopped";
+      if (!(await this.#node.failed(outcome.reason, isDamagedData(outcome.reason)))) throw outcome.reason;
+    } else {
+      const reason = trouble.cause === "removed" ? "removed" : "busy";
+      this.waitingApis.waiting = { reason, message: trouble.reason };
+    }
     await this.#leave(member, server, started);
     return "waits";
   }
@@ -184,7 +216,11 @@ class ManagedServer {
   }
 
   /** Stops a member that cannot continue. `server` is undefined if it did not serve clients yet. */
-  async #leave(member: Member, server: Server | undefined, started: Promise<Server>): Promise<void> {
+  async #leave(
+    member: Member,
+    server: Server | undefined,
+    started: Promise<PromiseSettledResult<Server>>,
+  ): Promise<void> {
     const { events, host } = this;
     const timer = setTimeout(
       () => events.fatal(new Error("the member did not stop in time")),
@@ -194,7 +230,7 @@ class ManagedServer {
       if (server === undefined) await member.stop();
       events.serving(undefined);
       // An unfinished start fails when its member stops.
-      const [outcome] = await Promise.allSettled([started]);
+      const outcome = await started;
       this.waitingApis.open();
       if (outcome.status === "fulfilled") await outcome.value.stop();
     } catch (error) {
@@ -230,8 +266,7 @@ class ManagedServer {
   }
 
   #identity(): LogIdentity | undefined {
-    const { dataDirectory, walDirectory = join(dataDirectory, "log") } = this.options;
-    return readLogIdentity(walDirectory, this.host.disk);
+    return readLogIdentity(logDirectoryOf(this.options), this.host.disk);
   }
 
   #noteDamage(error: unknown): void {

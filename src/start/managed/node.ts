@@ -136,6 +136,14 @@ export class ManagedNode {
     return true;
   }
 
+  /** Call this before {@link prepare} if damage ended the previous process. The data may still be able to vote. */
+  async foundDamageEarlier(identity: LogIdentity, reason: string): Promise<void> {
+    await this.#adopt(identity);
+    if (this.#trouble !== undefined || this.#isForced()) return;
+    await this.#retire({ cause: "damaged", reason });
+    this.#sawLeaderAtMs = this.#io.clock.monotonicMs();
+  }
+
   /**
    * Call this as soon as the member has started. If it resolves with a trouble, stop the member and call {@link prepare}
    * again. It resolves with undefined if the member stops for another reason.
@@ -202,7 +210,7 @@ export class ManagedNode {
       return trouble === undefined ? this.#checkBeforeStart(identity) : this.#find(reasonOf(trouble));
     }
     if (this.#isForced()) {
-      const message = `--force-new-cluster needs a member's data, and ${dataDirectory} has none; remove the flag`;
+      const message = `--force-new-cluster-on needs a member's data, and ${dataDirectory} has none; remove the flag`;
       return { reason: "configuration", message };
     }
     if (isFounding) return this.#found(founded);
@@ -329,9 +337,10 @@ export class ManagedNode {
     return undefined;
   }
 
-  async #retire(trouble: Trouble): Promise<void> {
-    const { cause, reason } = trouble;
-    this.#trouble = trouble;
+  async #retire({ cause, reason: text }: Trouble): Promise<void> {
+    // The later sentences of an error explain a repair by hand.
+    const reason = text.split(/\. (?=[A-Z])/, 1)[0]!;
+    this.#trouble = { cause, reason };
     this.#sawLeaderAtMs = undefined;
     this.#io.log("warn", "managed mode: this member cannot continue with its data", { cause, reason });
     if (cause !== "damaged")
