@@ -114,7 +114,7 @@ export function createHttpApis(parts: HttpApiParts) {
     restores,
     previews: new Previews({ member, kv: services.kv, jobs, snapshots, restores }),
   };
-  reportPriorityTransfers(member, parts.audit, parts.metrics);
+  reportPriorityTransfers(member, parts.audit, parts.metrics, log);
   const access = new AdminAccess(adminToken, logins);
   const rate = new RateLimit({ requestsPerSecond: options.restRequestsPerSecond });
   const waiting = new WaitingAnswers();

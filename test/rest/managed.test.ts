@@ -47,3 +47,19 @@ test("bad sizes and dry runs change nothing, and repeated requests are one step"
     await server.stop();
   }
 });
+
+test("a leader transfer is a step, and a listener also gets the steps that came before it", async () => {
+  const server = await RestHarness.startManaged();
+  try {
+    const { managed } = server.server.member;
+    await managed.recordTransfer("m0", "its leader priority is 5");
+    const kinds: string[] = [];
+    managed.onStep(({ kind }) => kinds.push(kind));
+    expect(kinds).toEqual(["formed", "leader-moved"]);
+    expect((await server.ask("GET", "/managed")).json).toMatchObject({
+      steps: [{ summary: "Leadership transferred to m0", reason: "its leader priority is 5" }, {}],
+    });
+  } finally {
+    await server.stop();
+  }
+});

@@ -122,6 +122,12 @@ export class Controller {
           return this.#scale(request.size, record);
         case "pause":
           return this.#pause(request.isPaused, record);
+        case "leader-moved":
+          await this.#write({
+            record,
+            step: { kind: request.kind, member: request.name, reason: request.reason },
+          });
+          return {};
         case "may-stop":
           return this.#mayStop(from);
         case "may-delete":

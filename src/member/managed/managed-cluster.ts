@@ -7,6 +7,7 @@ import type { ClusterView } from "../membership/cluster-view";
 import { PeerCallError } from "../requests/peer-calls";
 import { decodeJson, encodeJson } from "../requests/peer-json";
 import type { PeerMessage } from "../requests/peer-message";
+import { printable } from "./admission";
 import { Controller, type ControllerParts } from "./controller";
 import { probeMethod } from "./probes";
 import {
@@ -48,6 +49,7 @@ const retryMs = 100;
 const leaderlessMs = 5_000;
 /** How often a damaged member asks whether it may stop. */
 const damageAskMs = 2_000;
+const replayedMax = 50;
 
 export const lostQuorum: Waiting = {
   reason: "no-quorum",
@@ -61,6 +63,7 @@ export class ManagedCluster {
   readonly #parts: ManagedParts;
   readonly #trouble = Promise.withResolvers<Trouble>();
   readonly #listeners = new Set<(step: ManagedStep) => void>();
+  #ownSteps: readonly ManagedStep[] = [];
   #controller: Controller | undefined;
   #cached: { readonly version: number; readonly record: ManagedRecord | undefined } | undefined;
   #reportedSequence: number | undefined;
@@ -127,8 +130,12 @@ export class ManagedCluster {
     }
   }
 
-  /** Calls `listener` for each step that this member records as leader, so once in the whole cluster. */
+  /**
+   * Calls `listener` for each step that this member records as leader, so once in the whole cluster. It first gets the
+   * recent steps since this member's start, because a cluster can form before the APIs are open.
+   */
   onStep(listener: (step: ManagedStep) => void): () => void {
+    for (const step of this.#ownSteps) listener(step);
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -145,6 +152,11 @@ export class ManagedCluster {
   /** Pauses or resumes all automatic steps. No step starts after a pause has resolved. Refusal: `notManaged`. */
   async setPaused(isPaused: boolean): Promise<void> {
     await this.#ask({ kind: "pause", isPaused }, VerdictShape);
+  }
+
+  /** Adds a leader transfer that has already happened to the steps. Refusal: `notManaged`. */
+  async recordTransfer(name: string, reason: string): Promise<void> {
+    await this.#ask({ kind: "leader-moved", name, reason: printable(reason) }, VerdictShape);
   }
 
   /** Passes the request of a machine that is not a member to the leader. */
@@ -235,6 +247,7 @@ export class ManagedCluster {
       if (step.by !== hexId(self)) continue;
       const { kind, member, memberId, reason } = step;
       report("info", "managed mode: step completed", { step: kind, member, memberId, reason });
+      this.#ownSteps = [...this.#ownSteps.slice(1 - replayedMax), step];
       for (const listener of this.#listeners) listener(step);
     }
   }
@@ -250,15 +263,17 @@ export class ManagedCluster {
   }
 
   async #checkDamage(): Promise<void> {
-    const { member, clock } = this.#parts;
+    const { self, state, member, clock } = this.#parts;
     const damage = member.damage.current;
     if (damage === undefined) this.#damageWaiting = undefined;
     if (damage === undefined || clock.monotonicMs() - this.#damageAskedAtMs < damageAskMs) return;
     this.#damageAskedAtMs = clock.monotonicMs();
     const waiting = await this.#verdictOn({ kind: "may-stop" });
+    const name = state.members().find(({ ID }) => ID === self)?.name || hexId(self);
     this.#damageWaiting = waiting && {
       reason: waiting.reason,
-      message: `the database of this member is damaged, and its repair must wait: ${waiting.message}`,
+      member: name,
+      message: `the database of ${name} is damaged, and its repair must wait: ${waiting.message}`,
     };
     if (waiting === undefined) this.#trouble.resolve({ cause: "damaged", reason: damage });
   }

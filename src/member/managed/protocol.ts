@@ -84,6 +84,12 @@ export const LeaderRequestShape = Type.Union([
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
   Type.Object({ kind: Type.Literal("scale"), size: Type.Integer({ minimum: 1, maximum: clusterSizeMax }) }),
   Type.Object({ kind: Type.Literal("pause"), isPaused: Type.Boolean() }),
+  /** The sender has transferred leadership to `name`, because of its priority. */
+  Type.Object({
+    kind: Type.Literal("leader-moved"),
+    name: NameShape,
+    reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
+  }),
   /** The sender has found damage, and asks whether it would be repaired now if it stopped. */
   Type.Object({ kind: Type.Literal("may-stop") }),
   /** The sender asks whether it may delete the files that it has set aside. */

@@ -42,7 +42,7 @@ export class ManagedService {
     const isCurrent = await this.#confirm();
     const record = recordOf(this.#member);
     if (record === undefined) throw refuse(isCurrent || !managed.isEnabled ? "notManaged" : "noLeader");
-    return planScale(managedStateOf(this.#member, []), record.size, size);
+    return planScale(size, { record, members: this.#member.state.members() });
   }
 
   /** Resolves when the size is committed. Members are removed or added afterwards. */

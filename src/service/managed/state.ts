@@ -2,7 +2,8 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { plural } from "../../base/format";
 import { hex16 } from "../../base/ids";
-import { idOf, type Place, placesOf, surplusOf, votersOf } from "../../member/managed/facts";
+import { type Facts, idOf, type Place, placesOf, surplusOf, votersOf } from "../../member/managed/facts";
+import { resized } from "../../member/managed/resize";
 import type { Member } from "../../member/member";
 import type { ManagedRecord, ManagedStep, StepKind } from "../../state/managed-record";
 
@@ -132,8 +133,8 @@ export function waitText({ member, message }: Wait): string {
   return `${startsWithName ? message : message.charAt(0).toUpperCase() + message.slice(1)}.`;
 }
 
-export function planScale(state: ManagedState, previousSize: number, size: number): ScalePlan {
-  const { members, isPaused } = state;
+export function planScale(size: number, facts: Pick<Facts, "record" | "members">): ScalePlan {
+  const { size: previousSize, isPaused } = facts.record;
   const warnings: string[] = [];
   if (size % 2 === 0) {
     warnings.push(
@@ -145,6 +146,7 @@ export function planScale(state: ManagedState, previousSize: number, size: numbe
     warnings.push(
       "With fewer than 3 members, the cluster tolerates no failure and repairs no member automatically.",
     );
-  const removes = members.slice(size).map(({ name }) => name);
-  return { size, previousSize, removes, adds: Math.max(0, size - members.length), isPaused, warnings };
+  const removes = surplusOf({ ...facts, record: resized(size, facts) }).map(nameOf);
+  const staying = placesOf(facts).length - removes.length;
+  return { size, previousSize, removes, adds: Math.max(0, size - staying), isPaused, warnings };
 }

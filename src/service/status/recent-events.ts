@@ -173,14 +173,14 @@ export function mergedEvents(lists: readonly (readonly ClusterEvent[])[], countM
   return merged;
 }
 
-/** Adds the steps of managed mode. A step replaces the observed event for the same change, which lacks the reason. */
+/** Adds the steps of managed mode. A step replaces the observed event for the same change. */
 export function withSteps(
   events: readonly ClusterEvent[],
   steps: readonly Step[],
   self: string,
 ): ClusterEvent[] {
   const isStep = ({ text, atMs }: ClusterEvent): boolean =>
-    steps.some((step) => step.summary === text && Math.abs(step.atMs - atMs) <= sameMs);
+    steps.some((step) => step.summary === text.split(": ", 1)[0] && Math.abs(step.atMs - atMs) <= sameMs);
   const added = steps.map(({ kind, atMs, summary, reason }): ClusterEvent => {
     const tone = ["repair-started", "join-suspended", "paused"].includes(kind) ? "warn" : "muted";
     return { atMs, seenBy: self, tone, text: `${summary}: ${reason}` };
