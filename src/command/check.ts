@@ -5,6 +5,7 @@ import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
 import { silentLogger } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
+import { openApplyFile } from "../service/setup/setup-file";
 import { readClusterSecrets } from "../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../transport/peer/peer-authentication";
 import { sharedCaWarning } from "../transport/tls/own-problems";
@@ -70,6 +71,7 @@ function checkFiles(options: ServerOptions): { problem?: string; warnings: reado
   try {
     if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"));
     if (options.managed?.secretFile !== undefined) readClusterSecrets(options.managed.secretFile);
+    openApplyFile(options, process.env);
     return { warnings: certificateWarnings(options) };
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };

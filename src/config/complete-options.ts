@@ -201,6 +201,7 @@ export function buildOptions(
     gatewayEnabled: values["enable-grpc-gateway"],
     corsOrigins: settings.byFlag.has("cors") ? anyWhenEmpty(values.cors) : undefined,
     hostWhitelist: settings.byFlag.has("host-whitelist") ? anyWhenEmpty(values["host-whitelist"]) : undefined,
+    applyFile: values["apply-file"] || undefined,
     adminTokenFile: values["admin-token-file"] === "" ? undefined : values["admin-token-file"],
     auditLog: values["audit-log"] || "default",
     auditLogRotation: values["audit-log-rotation-config-json"],

@@ -590,6 +590,11 @@ const flags = {
     "10000",
     "REST requests of one address; 0 is any number; callers on this machine count only if this is given",
   ),
+  "apply-file": security(
+    text,
+    "",
+    'YAML file for "keelson apply", which is applied before the first client is served',
+  ),
   "certs-dir": security(
     text,
     "",

@@ -103,6 +103,7 @@ test("without anything said, a member serves etcd's ports with etcd's defaults f
     corsOrigins: undefined,
     hostWhitelist: undefined,
     adminTokenFile: undefined,
+    applyFile: undefined,
     joinLogin: undefined,
     auditLog: "default",
     auditLogRotation: {

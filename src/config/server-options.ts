@@ -258,6 +258,8 @@ export interface ServerOptions {
    * The file that holds the admin token for the REST API. If undefined, only callers on this machine may use that API.
    */
   readonly adminTokenFile: string | undefined;
+  /** The setup that is applied before clients are served. */
+  readonly applyFile: string | undefined;
   /** A file, or "default", "stdout", "stderr" or "off". */
   readonly auditLog: string;
   readonly auditLogRotation: LogRotation;

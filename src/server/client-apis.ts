@@ -50,7 +50,9 @@ export interface Server {
 
 /** Opens the metrics port as soon as the member exists, as etcd does. The client APIs open later. */
 export function openMetricsPort(parts: HttpApiBasics, ports: ServerPorts): void {
-  ports.metrics?.open({ http: createClientHttpServer({ ...httpApiBasics(parts), metricsOnly: true }) });
+  const basics = httpApiBasics(parts);
+  const health = ports.applyFile?.guard(basics.health, parts.member) ?? basics.health;
+  ports.metrics?.open({ http: createClientHttpServer({ ...basics, health, metricsOnly: true }) });
 }
 
 interface ClientApiParts extends HttpApiBasics {
@@ -69,6 +71,8 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const audit = createAuditLog(parts);
   auditSteps(member.managed, audit);
   const { auth, services, methods, health, access, logins } = createServices(member, options, log, audit);
+  // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.
+  await ports.applyFile?.apply(member, services.setup, log, () => ends.progressed?.());
   const exposure = exposureOf(options, access.enabled);
   if (exposure !== undefined) log.warn("this member is not protected from other machines", exposure);
 

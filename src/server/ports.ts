@@ -1,5 +1,5 @@
 /**
- * Binds the client ports and reads the admin token. This runs before the member starts, so that a failure here leaves
+ * Binds the client ports and reads the admin token and `--apply-file`. This runs before the member starts, so that a failure here leaves
  * no member data on disk.
  */
 import { readFileSync } from "node:fs";
@@ -11,6 +11,7 @@ import { formatRemote, type RemoteEnd } from "../transport/remote-address";
 import { tokenOf } from "../transport/http/admin-access";
 import { listenerTls } from "../transport/tls/security";
 import type { TlsAcceptorOptions } from "../transport/tls/tls-acceptor";
+import { ApplyFile } from "./apply-file";
 import type { ServerTls } from "./tls";
 import { messageOf } from "../base/errors";
 
@@ -27,6 +28,7 @@ export interface ServerPorts {
    * callers on this machine have access.
    */
   readonly adminToken: string | undefined;
+  readonly applyFile: ApplyFile | undefined;
   /** Sets who is told about connections to the client ports that are rejected before their first request. */
   onRejected(listener: RejectionListener): void;
   /** Accepts no new connections. Open ones continue. */
@@ -80,9 +82,11 @@ export async function bindServerPorts(
   const { listenClientEndpoints, listenClientHttpEndpoints, listenMetricsEndpoints } = options;
   const hasHttpPorts = listenClientHttpEndpoints.length > 0;
   const adminToken = options.adminTokenFile === undefined ? undefined : tokenFrom(options.adminTokenFile);
+  const applyFile = ApplyFile.read(options);
   try {
     return {
       adminToken,
+      applyFile,
       client: await bind(listenClientEndpoints, servesOnlyGrpc(options) ? ["h2"] : ["http/1.1", "h2"]),
       ...(hasHttpPorts ? { http: await bind(listenClientHttpEndpoints, ["http/1.1"]) } : {}),
       ...(listenMetricsEndpoints.length > 0

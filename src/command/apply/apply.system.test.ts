@@ -1,9 +1,10 @@
 /** Runs `keelson apply` and `--apply-file` with real servers, and with the file of the manual. */
 import { expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Cluster } from "../../../test/tools/cluster";
 import { manualBlock } from "../../../test/tools/manual";
-import { keelsonCommand, scratchDir, startKeelson } from "../../../test/tools/server";
+import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../../../test/tools/server";
 import { until } from "../../../test/tools/until";
 
 const env = { WEB_PASSWORD: "s3cret-web" };
@@ -88,4 +89,59 @@ test("the command secures a server, can be repeated, and changes its own passwor
   const logs = readFileSync(auditFile, "utf8") + readFileSync(server.logFile, "utf8");
   expect(logs).toMatch(/"user":"root".*"action":"Apply","detail":"delete user/);
   expect(logs).not.toContain("s3cret");
+});
+
+test("a new cluster answers no client before its file is applied, and restarts without a leader", async () => {
+  const directory = newSetup();
+  const flags = [
+    `--apply-file=${join(directory, "setup.yaml")}`,
+    "--bcrypt-cost=4",
+    "--wait-cluster-ready-timeout=100ms",
+  ];
+  const cluster = new Cluster({ size: 3, flags, env });
+  for (let count = 0; count < 3; count++) await cluster.newMember();
+  cluster.founders = [...cluster.members];
+  const [first, second, third] = cluster.members;
+  const metricsUrl = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  try {
+    await Promise.all([first!.launch({ flags: [`--listen-metrics-urls=${metricsUrl}`] }), second!.launch()]);
+    const hasLogged = (text: string) =>
+      existsSync(first!.logFile) && readFileSync(first!.logFile, "utf8").includes(text);
+    await until("the reason for waiting", () => hasLogged("all members must be connected once"), 60_000);
+    expect(await (await fetch(`${metricsUrl}/readyz`)).text()).toContain("--apply-file is not applied yet");
+    const early = put(first!.clientUrl);
+    await third!.launch();
+    expect(await early).toBe(401);
+    await cluster.ready();
+    expect(await put(third!.clientUrl, "web:s3cret-web")).toBe(201);
+
+    await cluster.stop();
+    await first!.launch();
+    await until(
+      "the start without a leader",
+      () => hasLogged("serving clients before the setup file is applied"),
+      60_000,
+    );
+    expect(await put(first!.clientUrl)).toBe(401);
+    const headers = { authorization: `Basic ${btoa("web:s3cret-web")}` };
+    expect(
+      await (await fetch(`${first!.clientUrl}/api/v1/kv/web/a?serializable=true`, { headers })).text(),
+    ).toBe("1");
+    expect(hasLogged("s3cret")).toBe(false);
+  } finally {
+    await cluster.kill();
+  }
+});
+
+test("an invalid file stops the start before any data is written", async () => {
+  const directory = newSetup();
+  writeFileSync(join(directory, "setup.yaml"), "users:\n  - {name: a, passwordFile: gone}");
+  for (const check of [[], ["--check"]]) {
+    const { code, error } = await keelson(directory, ["--apply-file=setup.yaml", ...check]);
+    expect([code, error]).toEqual([
+      2,
+      expect.stringContaining("--apply-file: setup.yaml:2: users[0].passwordFile"),
+    ]);
+  }
+  expect(existsSync(join(directory, "default.keelson", "log"))).toBe(false);
 });

@@ -4,6 +4,7 @@ import { dirname, resolve } from "node:path";
 import { type Document, isMap, isScalar, isSeq } from "yaml";
 import { BadText, readSavedText } from "../../base/saved-text";
 import { BadUsage } from "../../config/bad-usage";
+import type { ServerOptions } from "../../config/server-options";
 import { hasTypographicQuotes, isNothing, pairsOf, resolved, YamlFile } from "../../config/yaml-file";
 import { BadSetup, Field, type Source } from "./field";
 import type { PasswordSources } from "./section";
@@ -20,6 +21,25 @@ export function openSetupFile(path: string, environment: Environment): Setup {
     throw new BadUsage(problem);
   });
   return parseSetupFile(bytes, { name: path, directory: dirname(path), environment });
+}
+
+/** Reads a server's `--apply-file`. Undefined without that flag. Throws {@link BadUsage}. */
+export function openApplyFile(
+  { applyFile, backupSchedule, settingOrigins }: ServerOptions,
+  environment: Environment,
+): Setup | undefined {
+  if (applyFile === undefined) return undefined;
+  try {
+    const setup = openSetupFile(applyFile, environment);
+    if (setup.backup === undefined || backupSchedule === undefined) return setup;
+    throw new BadUsage(
+      `${applyFile} and ${settingOrigins["backup-schedule"]} both set the backup schedule; remove one`,
+    );
+  } catch (error) {
+    throw error instanceof BadUsage
+      ? new BadUsage(`${settingOrigins["apply-file"]}: ${error.message}`)
+      : error;
+  }
 }
 
 interface Origin {

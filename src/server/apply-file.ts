@@ -1,0 +1,48 @@
+/** The flag `--apply-file`: reads the file before the member starts, and applies it before clients are served. */
+import type { Logger } from "../base/log";
+import { BadUsage } from "../config/bad-usage";
+import type { ServerOptions } from "../config/server-options";
+import type { Member } from "../member/member";
+import type { Setup } from "../service/setup/setup";
+import { openApplyFile } from "../service/setup/setup-file";
+import type { SetupService } from "../service/setup/setup-service";
+import { StartupApply } from "../service/setup/startup";
+import { BootstrapError } from "../start/choose-bootstrap";
+import type { HealthSource } from "../transport/http/health-source";
+
+export class ApplyFile {
+  /** The member that may serve clients. In managed mode, a process runs one member after another. */
+  #released: Member | undefined;
+
+  private constructor(
+    private readonly path: string,
+    private readonly setup: Setup,
+  ) {}
+
+  /** Undefined without the flag. Throws {@link BootstrapError} if the file is invalid. */
+  static read(options: ServerOptions): ApplyFile | undefined {
+    try {
+      const setup = openApplyFile(options, process.env);
+      return setup && new ApplyFile(options.applyFile!, setup);
+    } catch (error) {
+      throw error instanceof BadUsage ? new BootstrapError(error.message) : error;
+    }
+  }
+
+  /** Resolves when the member may serve clients. Calls `waiting` repeatedly until then. */
+  async apply(member: Member, service: SetupService, log: Logger, waiting: () => void): Promise<void> {
+    const { path, setup } = this;
+    await new StartupApply({ member, service, log, path, setup }).allowsClients(waiting);
+    this.#released = member;
+  }
+
+  /** The metrics port opens earlier than the client ports, and must not report readiness before them. */
+  guard(health: HealthSource, member: Member): HealthSource {
+    const linearizableRead = async (): Promise<void> => {
+      await health.linearizableRead();
+      if (this.#released !== member)
+        throw new Error("--apply-file is not applied yet; the log has the reason");
+    };
+    return { ...health, linearizableRead };
+  }
+}
