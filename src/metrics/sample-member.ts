@@ -106,6 +106,8 @@ export function sampleMember(metrics: Metrics, member: Member): void {
     ]);
   }
   sampleWritability(metrics, member);
+  sampleVoters(metrics, member);
+  sampleStorage(metrics, member);
   let eventsSeen = 0;
   metrics.onScrape(() => {
     server.authRevision.set(Number(member.state.auth.revision));
@@ -170,6 +172,40 @@ function sampleWritability({ catalogue }: Metrics, member: Member): void {
       value: stall?.cause === cause ? stall.seconds : 0,
     }));
   });
+}
+
+function sampleVoters({ catalogue }: Metrics, member: Member): void {
+  const voters = () => member.state.members().filter(({ isLearner }) => !isLearner);
+  catalogue.series("keelson_cluster_voters", "gauge", "Voting members of the cluster.", () => [
+    { labels: {}, value: voters().length },
+  ]);
+  const help = "Voters that the leader hears from, including itself; only on the leader.";
+  catalogue.series("keelson_cluster_reachable_voters", "gauge", help, () => {
+    // A peer's level is known only while its messages arrive.
+    const reachable = voters().filter(({ ID }) => member.newestLevelOf(ID) !== undefined);
+    return member.isLeader ? [{ labels: {}, value: reachable.length }] : [];
+  });
+}
+
+function sampleStorage({ catalogue }: Metrics, member: Member): void {
+  catalogue.series(
+    "keelson_database_damaged",
+    "gauge",
+    "1 if this member has found its database damaged.",
+    () => [{ labels: {}, value: Number(member.damage.current !== undefined) }],
+  );
+  const directories = member.options.logDirectory === undefined ? ["data"] : ["data", "wal"];
+  for (const [name, help, field] of [
+    ["free", "Free space on the file system of --data-dir or --wal-dir.", "freeBytes"],
+    ["size", "Size of the file system of --data-dir or --wal-dir.", "sizeBytes"],
+  ] as const) {
+    catalogue.series(`keelson_disk_${name}_bytes`, "gauge", help, () =>
+      directories.flatMap((directory, index) => {
+        const value = member.space.disks[index]?.[field] ?? Infinity;
+        return Number.isFinite(value) ? [{ labels: { directory }, value }] : [];
+      }),
+    );
+  }
 }
 
 function sampleSnapshots({ keelson, server }: Metrics, { transfers, consistency }: Member): void {

@@ -37,6 +37,16 @@ interface SpaceGuardOptions {
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
 }
 
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly sizeBytes: number;
+}
+
+/** Returns the free bytes of a disk, minus a reserve for SQLite commits, deletes and restarts. */
+function spareBytesOf({ freeBytes, sizeBytes }: DiskSpace): number {
+  return freeBytes - Math.min(diskReserveBytes, sizeBytes * reserveShare);
+}
+
 /**
  * The member that receives a write checks the quota before it proposes the write. The state machine cannot check the
  * quota: it must give the same result on all members, but their database files differ in size. It checks only the
@@ -46,7 +56,8 @@ export class SpaceGuard {
   /** Counts the writes that the quota has refused. */
   quotaRefusals = 0;
   readonly #options: SpaceGuardOptions;
-  /** Free disk bytes as last measured, minus the reserve (see `#spareOf`) and minus `checkpointBytes`. */
+  #disks: readonly DiskSpace[] = [];
+  /** Free disk bytes as last measured, minus the reserve (see `spareBytesOf`) and minus `checkpointBytes`. */
   #spareBytes = Number.POSITIVE_INFINITY;
   /** The estimated disk space needed by the writes accepted since the last measurement (see `copiesOfWrite`). */
   #writtenBytes = 0;
@@ -97,9 +108,13 @@ export class SpaceGuard {
 
   /** Measures the free disk space and updates `#isShort`. If measuring fails, the last measurement is used. */
   #measureDisks(neededBytes: number): void {
-    const { directories, checkpointBytes, state, warn, shortage } = this.#options;
+    const { disk, directories, checkpointBytes, state, warn, shortage } = this.#options;
     try {
-      this.#spareBytes = Math.min(...directories.map((path) => this.#spareOf(path))) - checkpointBytes();
+      this.#disks = directories.map((path) => ({
+        freeBytes: disk.freeBytes(path),
+        sizeBytes: disk.sizeBytes(path),
+      }));
+      this.#spareBytes = Math.min(...this.#disks.map(spareBytesOf)) - checkpointBytes();
       this.#writtenBytes = 0;
       this.#measurementFailed = false;
     } catch (error) {
@@ -110,12 +125,6 @@ export class SpaceGuard {
     if (isShort === this.#isShort) return;
     this.#isShort = isShort;
     shortage.check();
-  }
-
-  /** Returns the free bytes of the directory's disk, minus a reserve for SQLite commits, deletes and restarts. */
-  #spareOf(directory: string): number {
-    const { disk } = this.#options;
-    return disk.freeBytes(directory) - Math.min(diskReserveBytes, disk.sizeBytes(directory) * reserveShare);
   }
 
   /**
@@ -150,12 +159,17 @@ export class SpaceGuard {
     this.#measureDisks(0);
   }
 
+  /** The disks of the data and of the log, as last measured. */
+  get disks(): readonly DiskSpace[] {
+    return this.#disks;
+  }
+
   /** The database size that is compared with the quota, as last measured. */
   get usedBytes(): number {
     return this.#usedBytes;
   }
 
-  /** True if free disk space is below the reserve (see `#spareOf`), or SQLite cannot commit for lack of space. */
+  /** True if free disk space is below the reserve (see `spareBytesOf`), or SQLite cannot commit for lack of space. */
   get isShort(): boolean {
     return this.#isShort;
   }
