@@ -31,6 +31,8 @@ RUN for name in etcd etcdctl etcdutl; do ln -s keelson /usr/local/bin/$name; don
  && useradd --system --uid 2379 --user-group --home-dir /var/lib/keelson --create-home \
       --shell /usr/sbin/nologin keelson \
  && chmod 0700 /var/lib/keelson
+# A new volume takes the owner of its mount point, so a volume for backups is writable here.
+RUN install -d -o keelson -g keelson -m 0700 /var/backups/keelson
 USER keelson
 WORKDIR /var/lib/keelson
 VOLUME /var/lib/keelson

@@ -8,6 +8,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, write
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { isTestFile } from "../test/tools/suites";
+import { deploymentFiles, deploymentKinds } from "./deploy/files";
 
 const root = dirname(import.meta.dir);
 let folder: string;
@@ -67,6 +68,14 @@ test("another folder, another name and sources without tests and test support gi
   expect(await build(checkout, "--outfile", "other")).toMatchObject({ code: 0 });
   expect(sum(join(checkout, "other"))).toBe(sum(executable));
   expect(readFileSync(executable).includes(root)).toBe(false);
+});
+
+test.each([...deploymentKinds])("it contains all deployment files for %s", async (kind) => {
+  const directory = join(folder, kind);
+  expect(await run([executable, "init", kind, directory], folder)).toMatchObject({ code: 0 });
+  const expected = deploymentFiles(kind);
+  const written = [...expected.keys()].map((path) => readFileSync(join(directory, path), "utf8"));
+  expect(written).toEqual([...expected.values()]);
 });
 
 test("it starts where its working directory was removed", async () => {

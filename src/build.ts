@@ -40,6 +40,14 @@ function workerFiles(): string[] {
     .sort();
 }
 
+/** In the executable, each is beside the main file, where `deploy/files.ts` reads it. */
+function deploymentFolders(): string[] {
+  return readdirSync(join(import.meta.dir, "deploy"), { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map(({ parentPath, name }) => join(parentPath, name))
+    .sort();
+}
+
 function fail(reason: string): never {
   process.stderr.write(`build: ${reason}\n`);
   process.exit(2);
@@ -94,6 +102,7 @@ try {
     compile: {
       outfile: made,
       ...(target !== undefined && { target }),
+      assets: deploymentFolders(),
       // No configuration files are loaded from the working directory. Otherwise anyone who can write there could change
       // the server's settings or code.
       autoloadBunfig: false,

@@ -51,6 +51,7 @@ const usageExitCodes: Record<CommandName, number> = {
   snapshot: 2,
   migrate: 2,
   health: 2,
+  init: 2,
   certs: 2,
   apply: 2,
   bench: 2,

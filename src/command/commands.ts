@@ -63,6 +63,10 @@ export const commands = {
     summary: "exit with 0 if the member is healthy",
     load: async () => (await import("./health")).healthCommand(),
   },
+  init: {
+    summary: "write files for Helm, Compose, systemd or monitoring",
+    load: async () => (await import("./init/init")).initCommand,
+  },
   certs: {
     summary: "make CAs and certificates for members and clients",
     load: async () => (await import("./certs/certs")).certsCommand,

@@ -4,6 +4,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { deploymentFiles, deploymentKinds } from "../../src/deploy/files";
 import { Etcdctl } from "../tools/etcdctl";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { freePorts, scratchDir } from "../tools/server";
@@ -42,6 +43,12 @@ test("npm pack, npm install, npx keelson: curl and etcdctl get answers", async (
   writeFileSync(join(installed, "bunfig.toml"), 'preload = ["./x.js"]\n');
   writeFileSync(join(installed, "x.js"), 'console.error("ran what lies here");\n');
   writeFileSync(join(installed, ".env"), "ETCD_NAME=from-a-file\n");
+
+  for (const kind of deploymentKinds) {
+    runToEnd(["npx", "keelson", "init", kind, kind], { cwd: installed });
+    for (const [path, text] of deploymentFiles(kind))
+      expect(readFileSync(join(installed, kind, path), "utf8")).toBe(text);
+  }
 
   const [port = 0, peerPort = 0] = await freePorts(2);
   const url = `http://127.0.0.1:${port}`;

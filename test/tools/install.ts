@@ -180,6 +180,7 @@ const debianPackages = {
   openssl: "openssl",
   sqlite3: "sqlite3",
   strace: "strace",
+  "systemd-analyze": "systemd",
   tmux: "tmux",
   zsh: "zsh",
 } as const;

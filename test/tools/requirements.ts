@@ -1,6 +1,7 @@
 /** What each suite needs from the machine. */
 import { symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
+import { composeTool, promtoolTool } from "./deploy-tools";
 import { etcdTool } from "./etcd";
 import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
 import { apiServerTool } from "./kubernetes";
@@ -32,6 +33,8 @@ const systemTools: readonly Tool[] = [
   minioTool,
   apiServerTool,
   actionlintTool,
+  composeTool,
+  promtoolTool,
   ...releaseTools,
   ...debianTools,
 ];

@@ -1,0 +1,69 @@
+/** Generates the passwords and certificates of a deployment. Existing ones are never replaced. */
+import { randomBytes } from "node:crypto";
+import { chmodSync, existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { CertificateFolder } from "../certs/folder";
+import { type FileResult, writeWholeFile } from "./directory";
+
+const composeMembers = ["keelson-1", "keelson-2", "keelson-3"];
+const certificateDays = 365;
+
+/** Creates `secrets/`, which only its owner can enter, and which git ignores. */
+function makePrivateDirectory(directory: string): void {
+  const path = join(directory, "secrets");
+  mkdirSync(path, { recursive: true, mode: 0o700 });
+  chmodSync(path, 0o700);
+  if ((statSync(path).mode & 0o077) !== 0)
+    throw new Error(`the file system of ${path} ignores permissions; use a directory on another one`);
+  if (!existsSync(join(path, ".gitignore"))) writeWholeFile(join(path, ".gitignore"), "*\n", 0o644);
+}
+
+function makeRandomSecrets(directory: string, paths: readonly string[]): FileResult[] {
+  return paths.map((path) => {
+    if (existsSync(join(directory, path))) return { path, status: "unchanged" };
+    writeWholeFile(join(directory, path), `${randomBytes(24).toString("hex")}\n`, 0o600);
+    return { path, status: "created" };
+  });
+}
+
+/**
+ * Lets a container read a mounted folder. Its user id on the host is unknown (rootless engines map it), and `chown`
+ * needs root. Other users of the host still cannot read the files, because they cannot enter `secrets/`.
+ */
+function shareWithContainers(folder: string): void {
+  chmodSync(folder, 0o755);
+  for (const entry of readdirSync(folder, { withFileTypes: true }))
+    if (entry.isFile()) chmodSync(join(folder, entry.name), 0o644);
+}
+
+export function makeComposeSecrets(directory: string): FileResult[] {
+  makePrivateDirectory(directory);
+  const certificates = new CertificateFolder(join(directory, "secrets/certs"));
+  const present = certificates.owners().members;
+  const missing = composeMembers.filter((name) => !present.includes(name));
+  if (missing.length > 0) {
+    const members = missing.map((name) => ({ name, hosts: [name] }));
+    certificates.create({ members, clients: [], days: certificateDays });
+  }
+  const passwords = makeRandomSecrets(directory, [
+    "secrets/grafana/admin-password",
+    "secrets/shared/cluster-secret",
+    "secrets/shared/root-password",
+  ]);
+  const memberFolders = certificates.owners().members.map((name) => `certs/${name}`);
+  for (const folder of [...memberFolders, "grafana", "shared"])
+    shareWithContainers(join(directory, "secrets", folder));
+  return [
+    ...composeMembers.map((name): FileResult => ({
+      path: `secrets/certs/${name}/`,
+      status: missing.includes(name) ? "created" : "unchanged",
+    })),
+    ...passwords,
+  ];
+}
+
+/** No certificates, because the host names are not known yet. */
+export function makeSystemdSecrets(directory: string): FileResult[] {
+  makePrivateDirectory(directory);
+  return makeRandomSecrets(directory, ["secrets/cluster-secret", "secrets/root-password"]);
+}
