@@ -164,7 +164,11 @@ export async function currentAddresses(host: string): Promise<readonly Address[]
 export async function serviceRecords(
   name: string,
 ): Promise<readonly { readonly name: string; readonly port: number }[]> {
-  // A new resolver has an empty cache.
+  return dns.promises.resolveSrv(name);
+}
+
+/** The same with a new resolver, which has no cached answers and the current list of servers. */
+export function currentServiceRecords(name: string): ReturnType<typeof serviceRecords> {
   return new dns.promises.Resolver({ timeout: 1_000, tries: 2 }).resolveSrv(name);
 }
 

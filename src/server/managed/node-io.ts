@@ -1,6 +1,6 @@
 /** Connects the protocol of managed mode to the real network, DNS and disk. */
 import { networkInterfaces } from "node:os";
-import { currentAddresses, serviceRecords } from "../../client/names";
+import { currentAddresses, currentServiceRecords } from "../../client/names";
 import type { ManagedOptions, ServerOptions } from "../../config/server-options";
 import { systemClock, systemRng } from "../../member/system";
 import type { NodeIo, NodeOptions } from "../../start/managed/io";
@@ -16,7 +16,7 @@ const dnsSettleMs = 5_000;
 
 export function discoveryOf(options: ServerOptions, managed: ManagedOptions): PeerDiscovery {
   return new PeerDiscovery(options, managed, {
-    service: serviceRecords,
+    service: currentServiceRecords,
     addresses: async (host) => (await currentAddresses(host)).map(({ address }) => address),
     localAddresses: () =>
       Object.values(networkInterfaces()).flatMap((found = []) => found.map(({ address }) => address)),
