@@ -9,13 +9,14 @@ export async function send(
   page: Page,
   button: string,
   fields: Readonly<Record<string, string>> = {},
+  click = clickThrough,
 ): Promise<string> {
   for (const [label, value] of Object.entries(fields)) {
     const field = page.locator("input, select").and(page.getByLabel(label, { exact: true }));
     if ((await field.getAttribute("type")) === null) await field.selectOption({ label: value });
     else await field.fill(value);
   }
-  await clickThrough(page.getByRole("button", { name: button, exact: true }).last());
+  await click(page.getByRole("button", { name: button, exact: true }).last());
   return page.locator("main").innerText();
 }
 

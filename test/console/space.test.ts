@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { at, RestHarness } from "../rest/harness";
 import { until } from "../tools/until";
 import { accessFindings, TestBrowser } from "./browser";
-import { clickThrough, reload, visit } from "./navigation";
+import { clickRefused, clickThrough, reload, visit } from "./navigation";
 
 let browser: TestBrowser;
 beforeAll(async () => {
@@ -61,7 +61,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await open("/moments");
     await page.fill("#name", "before <b>deploy</b> 42");
     await page.fill("#until", "soon");
-    await click("button", "Name moment");
+    await (scripts ? clickRefused : clickThrough)(main().getByRole("button", { name: "Name moment" }));
     await sees("Write a date in the future");
     await page.fill("#until", "2099-01-02");
     await click("button", "Name moment");

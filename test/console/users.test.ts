@@ -8,7 +8,7 @@ import { Etcdctl } from "../tools/etcdctl";
 import { scratchDir } from "../tools/server";
 import { passwordOf } from "../tools/users";
 import { accessFindings, TestBrowser } from "./browser";
-import { visit } from "./navigation";
+import { clickRefused, clickThrough, visit } from "./navigation";
 import { follow, send, signIn } from "./signing-in";
 
 let browser: TestBrowser;
@@ -44,13 +44,14 @@ async function expectScriptDoesTheSame(script: string, url: string): Promise<voi
 test.each([true, false])("roles, users, tester, wizard and sign-in, with scripts: %p", async (scripts) => {
   const url = await start();
   const page = await browser.page([url], { scripts });
+  const refused = scripts ? clickRefused : clickThrough;
   const isAccessible = async () => expect(scripts ? await accessFindings(page) : []).toEqual([]);
 
   await visit(page, `${url}/ui/roles`);
   await send(page, "Add role", { Name: "viewer" });
   await send(page, "Grant permission", { Key: "/registry/" });
   const range = { Access: "read and write", Scope: "Range", Key: "it's $HOME" };
-  expect(await send(page, "Grant permission", { ...range, "Range end": "a" })).toContain(
+  expect(await send(page, "Grant permission", { ...range, "Range end": "a" }, refused)).toContain(
     "sort after the key",
   );
   expect(await send(page, "Grant permission", { "Range end": "j" })).toContain(
@@ -63,9 +64,9 @@ test.each([true, false])("roles, users, tester, wizard and sign-in, with scripts
   await follow(page, "Users");
   await follow(page, "Add user");
   const password = passwordOf("alice");
-  expect(await send(page, "Add user", { Name: "alice", Password: password, "Repeat it": "slip" })).toContain(
-    "passwords differ",
-  );
+  expect(
+    await send(page, "Add user", { Name: "alice", Password: password, "Repeat it": "slip" }, refused),
+  ).toContain("passwords differ");
   await send(page, "Add user", { Password: password, "Repeat it": password });
   await send(page, "Grant role", { "Another role": "viewer" });
   await isAccessible();
