@@ -18,6 +18,7 @@ import {
   isBootstrapFlag,
   logStreams,
 } from "./flags";
+import { priorityOf } from "./leader-priority";
 import { withManagedDefaults } from "./managed-flags";
 import type { Endpoint, ServerOptions } from "./server-options";
 import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings } from "./settings";
@@ -117,6 +118,9 @@ export function buildOptions(
   const beginning = readBootstrapFlags(settings, values, listenPeer, refuse, problems);
   const joinTls = problems.attempt(() => readJoinTls(values, environment, warnings), {});
 
+  if (typeof values["leader-priority"] !== "number" && !settings.byFlag.has("name"))
+    refuse("leader-priority", "lists members by name, so it needs --name or --peers");
+
   const retentionSetting = settings.byFlag.get("auto-compaction-retention");
   const featureGates = values["feature-gates"];
   warnings.push(...featureGates.warnings);
@@ -174,7 +178,7 @@ export function buildOptions(
     clusterReadyTimeoutMs: values["wait-cluster-ready-timeout"],
     strictReconfigurationCheck: values["strict-reconfig-check"],
     preVote: values["pre-vote"],
-    leaderPriority: values["leader-priority"],
+    leaderPriority: priorityOf(values["leader-priority"], values.name),
     learnersMax: values["max-learners"],
     heartbeatIntervalMs,
     electionTimeoutMs,

@@ -9,6 +9,7 @@ import { authToken } from "./auth-token";
 import { cipherSuites } from "./cipher-suites";
 import { parseEndpoints, type UrlUse } from "./endpoint";
 import { BadValue, boolean, custom, duration, type FlagType, integer, list, oneOf, text } from "./flag-types";
+import { leaderPriorities } from "./leader-priority";
 import { logRotation } from "./log-rotation";
 import { peerItems } from "./peer-sources";
 import type { AutoCompaction, Endpoint, InitialMember, LogLevel } from "./server-options";
@@ -525,7 +526,7 @@ const flags = {
     "clients are served after this long even if no leader was found yet",
   ),
   "leader-priority": clustering(
-    integer({ min: 0, max: 1_000 }),
+    leaderPriorities,
     "0",
     "leadership moves to the healthy voter with the highest priority",
   ),

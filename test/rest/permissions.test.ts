@@ -15,6 +15,7 @@ const openToUsers = [
   "getActivity",
   "getManaged",
   "getOverview",
+  "getSafeToStop",
   "getStatus",
   "grantLease",
   "listAlarms",
@@ -57,7 +58,10 @@ function sendExample(
   credentials: Record<string, string>,
 ): Promise<Response> {
   const { target, body, headers } = examples[0]!;
-  const path = target.replace("{revision}", rollbackRevision).replace(/\{\w+\}/g, "0000000000000002");
+  const path = target
+    .replace("{revision}", rollbackRevision)
+    .replace("{id}/safe-to-stop", "default/safe-to-stop")
+    .replace(/\{\w+\}/g, "0000000000000002");
   const isJson = typeof body === "object";
   return fetch(`${server.url}/api/v1${path}`, {
     method,
