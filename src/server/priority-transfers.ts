@@ -11,12 +11,12 @@ export function reportPriorityTransfers(member: Member, audit: Audit, metrics: M
   member.priority.onTransfer(({ to, name, reason }) => {
     metrics.keelson.priorityTransfers.inc();
     const detail = `name=${JSON.stringify(name)} ID=${hex16(to)} reason=${JSON.stringify(reason)}`;
-    audit.record(ownCall, { action: "Leader/priority-transfer", detail });
-    if (!member.managed.isEnabled || member.managed.record === undefined) return;
-    member.managed
-      .recordTransfer(name, reason)
-      .catch((error: unknown) =>
-        log.warn("the leader transfer was not recorded as a step", { error: messageOf(error) }),
-      );
+    const auditHere = (): void => audit.record(ownCall, { action: "Leader/priority-transfer", detail });
+    if (!member.managed.isEnabled || member.managed.record === undefined) return auditHere();
+    // The new leader audits the step.
+    member.managed.recordTransfer(name, reason).catch((error: unknown) => {
+      log.warn("the leader transfer may be missing from the steps", { error: messageOf(error) });
+      auditHere();
+    });
   });
 }
