@@ -69,6 +69,11 @@ backup:
 
 # The backup destination to restore if all volumes are empty. It has no effect on a cluster with data.
 restoreFrom: ""
+# Only needed if the destination has unrelated series, or to restore an earlier point.
+restorePoint:
+  series: ""
+  toRevision: ""
+  backup: ""
 
 s3:
   endpoint: ""
@@ -179,8 +184,8 @@ scaleHook:
       cpu: 50m
       memory: 64Mi
 
-# Both need the Prometheus Operator.
 metrics:
+  # These two need the Prometheus Operator.
   serviceMonitor:
     enabled: false
     interval: 30s
@@ -188,3 +193,10 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
+    # The alerts link to the manual in the console. The default fits `kubectl port-forward`.
+    consoleUrl: https://127.0.0.1:2379
+  # A ConfigMap for Grafana's sidecar.
+  dashboard:
+    enabled: false
+    labels:
+      grafana_dashboard: "1"

@@ -105,3 +105,18 @@ securityContext:
 {{- end -}}
 {{- with $file }}{{ toYaml . }}{{ end -}}
 {{- end }}
+
+{{/* Prints a string or a whole number. Helm would print a large number with an exponent. */}}
+{{- define "keelson.text" -}}
+{{ kindIs "string" . | ternary . (int64 .) }}
+{{- end }}
+
+{{/* The file of --restore-from-file. */}}
+{{- define "keelson.restoreFile" -}}
+{{ .Values.restoreFrom }}
+{{- range $name, $value := .Values.restorePoint }}
+{{- if $value }}
+{{ kebabcase $name }}={{ include "keelson.text" $value }}
+{{- end }}
+{{- end }}
+{{- end }}

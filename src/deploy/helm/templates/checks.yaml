@@ -36,8 +36,11 @@
 {{- fail (printf "the backup folder %q is on no volume; set backup.existingClaim, which is mounted at /backups" .) }}
 {{- end }}
 {{- end }}
+{{- if and (values $v.restorePoint | compact) (not $v.restoreFrom) }}
+{{- fail "restorePoint requires restoreFrom" }}
+{{- end }}
 {{- with (lookup "v1" "ConfigMap" .Release.Namespace (include "keelson.fullname" .)).data }}
-{{- if and $v.restoreFrom (ne $v.restoreFrom (get . "restore-from")) (ne (int $v.replicas) (int (get . "cluster-size"))) }}
+{{- if and $v.restoreFrom (ne (include "keelson.restoreFile" $) (get . "restore-from")) (ne (int $v.replicas) (int (get . "cluster-size"))) }}
 {{- fail (printf "restoreFrom and replicas cannot change in the same upgrade; restore with replicas=%s, then scale" (get . "cluster-size")) }}
 {{- end }}
 {{- end }}

@@ -5,7 +5,7 @@ metadata:
   {{- include "keelson.metadata" (list . "") | nindent 2 }}
 data:
   cluster-size: {{ .Values.replicas | int | quote }}
-  restore-from: {{ .Values.restoreFrom | quote }}
+  restore-from: {{ include "keelson.restoreFile" . | quote }}
   {{- with include "keelson.applyFile" . }}
   apply.yaml: |
     {{- . | nindent 4 }}

@@ -92,9 +92,7 @@ spec:
             - --leader-priority={{ range $ordinal, $priority := . }}{{ if $ordinal }},{{ end }}{{ $name }}-{{ $ordinal }}={{ int $priority }}{{ end }}
             {{- end }}
             - --auto-compaction-mode={{ $v.autoCompaction.mode }}
-            {{- /* Helm would print a large number with an exponent. */}}
-            {{- $retention := $v.autoCompaction.retention }}
-            - {{ print "--auto-compaction-retention=" (kindIs "string" $retention | ternary $retention (int64 $retention)) | quote }}
+            - {{ print "--auto-compaction-retention=" (include "keelson.text" $v.autoCompaction.retention) | quote }}
             - --quota-backend-bytes={{ $v.quotaBackendBytes | int64 }}
             - --log-level={{ $v.logLevel }}
             {{- range $v.extraArgs }}
