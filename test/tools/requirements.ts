@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { composeTool, promtoolTool } from "./deploy-tools";
 import { etcdTool } from "./etcd";
 import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
-import { apiServerTool } from "./kubernetes";
+import { apiServerTool, controllerManagerTool, helmTool } from "./kubernetes";
 import { releaseTools } from "./released";
 import { minioTool } from "./s3";
 import { scratchDir } from "./server";
@@ -32,6 +32,8 @@ const systemTools: readonly Tool[] = [
   etcdTool,
   minioTool,
   apiServerTool,
+  controllerManagerTool,
+  helmTool,
   actionlintTool,
   composeTool,
   promtoolTool,
@@ -61,7 +63,7 @@ export function systemPlan(): string {
     "Root is needed to:",
     "  install Debian packages",
     "  mount and freeze small file systems in the temporary directory",
-    "  run examples of the manual in network namespaces",
+    "  run examples of the manual and the deployment files in network namespaces",
     "  restore a snapshot for another user",
     rootAccess(),
   ].join("\n");

@@ -41,6 +41,7 @@ export const exclusiveFiles: readonly string[] = [
 /** Beginnings of the paths of slow system tests, slowest first. They start first, so that no core is idle at the end. */
 export const slowPaths: readonly string[] = [
   "test/sim/",
+  "test/deploy/chart/scenario",
   "test/differential/",
   "test/terminal/etcdctl",
   "test/fuzz/",

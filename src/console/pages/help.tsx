@@ -11,6 +11,7 @@ import etcdText from "../../../web/docs/etcd.md" with { type: "text" };
 import flagsText from "../../../web/docs/flags.md" with { type: "text" };
 import fullDisksText from "../../../web/docs/full-disks.md" with { type: "text" };
 import guaranteesText from "../../../web/docs/guarantees.md" with { type: "text" };
+import helmText from "../../../web/docs/helm.md" with { type: "text" };
 import importExportText from "../../../web/docs/import-export.md" with { type: "text" };
 import installText from "../../../web/docs/install.md" with { type: "text" };
 import keysText from "../../../web/docs/keys.md" with { type: "text" };
@@ -59,6 +60,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     "managed",
     { text: markdown(managedText), about: "A cluster that forms, repairs and scales automatically." },
   ],
+  ["helm", { text: markdown(helmText), about: "Values, scaling, recovery, migrating from Bitnami's chart." }],
   ["service", { text: markdown(serviceText), about: "systemd, Kubernetes static pods, logs, monitoring." }],
   ["etcd", { text: markdown(etcdText), about: "What is the same, what is missing." }],
   ["moving", { text: markdown(movingText), about: "From etcd and back: in place, running, stopped." }],

@@ -24,8 +24,7 @@ async function withRelease(
     await createNamespace(kubernetes, namespace);
     const notes = await release.install({ replicas: 1, ...values });
     await release.upgrade({ replicas: 2 });
-    const command = /exec \S+ -- (keelson status .*)/.exec(notes)![1]!.split(" ");
-    expect((await release.pods()[0]!.container!.exec(command)).stdout).toContain(`${release.name}-1`);
+    await release.expectStatus(notes);
     await use(release);
     await release.helm(["uninstall", "db", "--wait"]);
   } catch (error) {

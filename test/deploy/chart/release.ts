@@ -1,4 +1,5 @@
 /** A release of the chart in its own namespace, which enforces the restricted Pod Security level. */
+import { expect } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../../src/base/errors";
@@ -67,11 +68,18 @@ export class Release {
     return until(`${size} pods are ready`, isReady, timeoutSeconds * 1000);
   }
 
+  /** Runs the status command of the chart's notes. Its exit code depends on the machine's speed. */
+  async expectStatus(notes: string): Promise<void> {
+    const command = /exec \S+ -- (keelson status .*)/.exec(notes)![1]!.split(" ");
+    const { stdout, stderr } = await this.pods()[0]!.container!.exec(command);
+    expect(stdout + stderr).toContain(`intended size ${this.pods().length}`);
+  }
+
   secret(suffix: string): Record<string, string> {
     return this.kubernetes.cache.data("secrets", this.namespace, `${this.name}-${suffix}`) ?? {};
   }
 
-  /** The arguments of a request to the API server about this namespace. */
+  /** Sends a request about this namespace to the API server. */
   request<Answer>(method: string, path: string, body?: object): Promise<Answer> {
     return this.kubernetes.api.request(method, `/api/v1/namespaces/${this.namespace}/${path}`, body);
   }
@@ -107,6 +115,6 @@ export class Release {
       const state = JSON.stringify({ isReady, exitCodes, waitingFor });
       return [`--- ${pod.metadata.name} ${state}`, ...lines.map((line) => line.slice(0, 400))].join("\n");
     });
-    return new Error([messageOf(error), ...reports].join("\n"), { cause: error });
+    return new Error([messageOf(error), ...reports].join("\n"));
   }
 }

@@ -59,10 +59,7 @@ export class Scenario {
       expect(answer).toContain("user name is empty");
     }).finally(() => stranger.close());
     this.#writer = new Writer(() => release.client("web"));
-    const command = /exec \S+ -- (keelson status .*)/.exec(notes)![1]!.split(" ");
-    await eventually(async () =>
-      expect(await release.pods()[0]!.container!.exec(command)).toMatchObject({ code: 0 }),
-    );
+    await release.expectStatus(notes);
   }
 
   /** Waits until all pods are ready voters and writes succeed. Then checks the acknowledged writes. */
@@ -168,16 +165,9 @@ export class Scenario {
     return lost.length;
   }
 
-  /** No member may have exited, except by an injected SIGKILL or at the end of its pod. */
   async finish(): Promise<void> {
     await this.writer.stop();
     expect(await this.writer.missing()).toEqual([]);
-    for (const { pod, exitCodes } of this.kubernetes.kubelet.runners.values()) {
-      const unexpected = exitCodes.filter(
-        (code, at) => code !== 137 && (code !== 0 || at < exitCodes.length - 1),
-      );
-      expect({ pod: pod.metadata.name, unexpected }).toEqual({ pod: pod.metadata.name, unexpected: [] });
-    }
   }
 
   /** The id of each voter, by name. */

@@ -1,4 +1,5 @@
 /** The steps of the chart's test, in a short and a full version. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { version } from "../../../package.json";
 import { apiServerTool, controllerManagerTool, helmTool } from "../../tools/kubernetes";
 import { ensureDebianProgram } from "../../tools/install";
@@ -57,6 +58,20 @@ function stepsOf(kubernetes: Kubernetes, scenario: Scenario): Step[] {
   ];
 }
 
+/** Rejects when a member exits, unless it was killed or its pod ends. Kubernetes would hide that by restarting it. */
+async function firstCrash({ kubelet }: Kubernetes): Promise<never> {
+  for (;;) {
+    for (const { pod, exitCodes } of kubelet.runners.values()) {
+      const hasCrashed = exitCodes.some(
+        (code, at) => code !== 137 && (code !== 0 || at < exitCodes.length - 1),
+      );
+      if (hasCrashed && pod.spec.restartPolicy === "Always")
+        throw new Error(`${pod.metadata.namespace}/${pod.metadata.name} exited with ${exitCodes.join(", ")}`);
+    }
+    await sleep(200, undefined, { ref: false });
+  }
+}
+
 export interface StepOptions {
   readonly isFull: boolean;
   /** The executable of the rolling upgrade. Default: the same as before. */
@@ -73,11 +88,12 @@ export async function runSteps({ isFull, nextBinary, only }: StepOptions): Promi
     [`keelson:${nextImageTag}`]: nextBinary === undefined ? image : keelsonImage(nextBinary),
   });
   const scenario = new Scenario(kubernetes);
+  const failure = Promise.race([kubernetes.failure, firstCrash(kubernetes)]);
   try {
     for (const { name, run, isFullOnly } of stepsOf(kubernetes, scenario)) {
       if ((isFullOnly && !isFull) || only?.test(name) === false) continue;
       const startMs = performance.now();
-      const remark = await Promise.race([run(), kubernetes.failure]).catch((error: unknown) => {
+      const remark = await Promise.race([run(), failure]).catch((error: unknown) => {
         console.log(`FAILED ${name}; the logs are in ${kubernetes.directory}`);
         throw scenario.release.explain(error);
       });

@@ -66,7 +66,11 @@ export const variants = {
     podAnnotations: { note: "member" },
     networkPolicy: { clientsFrom: fromApps, metricsFrom: fromApps },
     scaleHook: { podLabels: { mesh: "off" }, podAnnotations: { note: "hook" } },
-    metrics: { serviceMonitor: { enabled: true, labels: { release: "prometheus" } } },
+    metrics: {
+      serviceMonitor: { enabled: true, labels: { release: "prometheus" } },
+      prometheusRule: { enabled: true, consoleUrl: "https://console.example" },
+      dashboard: { enabled: true },
+    },
   },
 } as const;
 

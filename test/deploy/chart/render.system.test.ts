@@ -1,0 +1,144 @@
+/** The chart without a cluster. `scenario.system.test.ts` has the API server validate the same variants. */
+import { expect, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parse } from "yaml";
+import { version } from "../../../package.json";
+import { manualBlock, pageText } from "../../tools/manual";
+import type { DataObject, KubeObject, Pod } from "../kubernetes/objects";
+import { chartDir, helm, render } from "./helm";
+import { variants } from "./variants";
+
+const chartFile = (name: string) =>
+  parse(readFileSync(join(chartDir, name), "utf8")) as Record<string, unknown>;
+
+function find<Found = { spec: Record<string, unknown> }>(
+  objects: readonly KubeObject[],
+  kind: string,
+  suffix = "",
+) {
+  return objects.find((one) => one.kind === kind && one.metadata.name.endsWith(suffix)) as Found;
+}
+
+const podOf = (objects: readonly KubeObject[], kind: string) => find(objects, kind).spec["template"] as Pod;
+
+test("the chart has the version of the product", () => {
+  expect(chartFile("Chart.yaml")).toMatchObject({ version, appVersion: version });
+});
+
+test.each(Object.entries(variants))("helm lint accepts the variant %s", async (_name, values) => {
+  expect(await helm(["lint", "--strict", chartDir], values)).toContain("0 chart(s) failed");
+});
+
+test("the manual's values are accepted, and it names all values", async () => {
+  const objects = await render(parse(manualBlock("helm values")) as object);
+  expect(parse(find<DataObject>(objects, "ConfigMap").data!["apply.yaml"]!)).toMatchObject({
+    authentication: true,
+    users: [{ name: "root" }, { name: "web", passwordFile: "/etc/keelson/secrets/web-password" }],
+    backup: { to: ["s3://backups/production"] },
+  });
+  const page = pageText("web/docs/helm.md");
+  const unnamed = Object.keys(chartFile("values.yaml")).filter(
+    (name) => !new RegExp(`\`${name}[.\`]`).test(page),
+  );
+  expect(unnamed).toEqual([]);
+});
+
+test("peers and clients have separate CAs, and the certificates cover any number of pods", async () => {
+  const objects = await render({});
+  const certificate = (suffix: string, key: string) =>
+    new X509Certificate(Buffer.from(find<DataObject>(objects, "Secret", suffix).data![key]!, "base64"));
+  const [server, peer] = [certificate("keelson-tls", "tls.crt"), certificate("peer-tls", "tls.crt")];
+  const peerCa = certificate("peer-tls", "ca.crt").publicKey;
+  expect([peer.verify(peerCa), server.verify(peerCa)]).toEqual([true, false]);
+  for (const one of [server, peer])
+    expect(one.checkHost("db-keelson-14.db-keelson-headless.apps.svc.cluster.local")).toBeDefined();
+  expect(server.checkHost("db-keelson.apps.svc")).toBeDefined();
+  expect(JSON.stringify(podOf(objects, "StatefulSet"))).not.toContain('-ca"');
+});
+
+test("cert-manager never issues peer certificates from the clients' issuer", async () => {
+  const issuerRef = { kind: "ClusterIssuer", name: "company" };
+  const objects = await render({ tls: { certManager: { enabled: true, issuerRef } } });
+  expect(find(objects, "Certificate", "keelson-tls").spec).toMatchObject({
+    issuerRef,
+    secretName: "db-keelson-tls",
+  });
+  expect(find(objects, "Certificate", "peer-tls").spec["issuerRef"]).toEqual({
+    kind: "Issuer",
+    name: "db-keelson-peer-ca",
+  });
+  expect(find(objects, "Issuer", "peer-ca").spec).toEqual({ ca: { secretName: "db-keelson-peer-ca" } });
+  expect(find(objects, "Secret", "-tls")).toBeUndefined();
+});
+
+test("with existing Secrets nothing is random, and the size and restoreFrom are not in the pod template", async () => {
+  const first = await render(variants.everything);
+  const second = await render({
+    ...variants.everything,
+    replicas: 3,
+    restorePoint: { series: "0123abcd", toRevision: 1_000_000_007 },
+  });
+  expect(find<DataObject>(second, "ConfigMap", "store").data).toMatchObject({
+    "cluster-size": "3",
+    "restore-from": "s3://backups/db\nseries=0123abcd\nto-revision=1000000007",
+  });
+  expect(find(first, "Secret")).toBeUndefined();
+  expect(podOf(second, "StatefulSet")).toEqual(podOf(first, "StatefulSet"));
+  expect(podOf(first, "StatefulSet").spec.containers[0]!.args).toContainValues([
+    "--auto-compaction-retention=10000000",
+    "--quota-backend-bytes=8589934592",
+    "--leader-priority=store-0=10,store-1=10",
+  ]);
+});
+
+test("the NetworkPolicy admits only members to the peer port, and the hook to the client port", async () => {
+  const objects = await render(variants.everything);
+  const rules = find(objects, "NetworkPolicy").spec["ingress"] as {
+    ports: { port: number }[];
+    from: { podSelector?: { matchLabels: object } }[];
+  }[];
+  const openPorts = (kind: string) => {
+    const { labels } = podOf(objects, kind).metadata;
+    return rules
+      .filter(({ from }) =>
+        from.some(({ podSelector }) => podSelector && Bun.deepMatch(podSelector.matchLabels, labels)),
+      )
+      .flatMap(({ ports }) => ports.map(({ port }) => port));
+  };
+  expect([openPorts("StatefulSet"), openPorts("Job")]).toEqual([[2380, 2379], [2379]]);
+  for (const kind of ["StatefulSet", "Job"])
+    expect(podOf(objects, kind).spec).toMatchObject({ automountServiceAccountToken: false });
+});
+
+test("the alerts select what the ServiceMonitor of this release scrapes", async () => {
+  const objects = await render(variants.everything);
+  expect(JSON.stringify(find(objects, "ServiceMonitor").spec)).toContain(
+    '{"targetLabel":"job","replacement":"store"}',
+  );
+  const groups = find(objects, "PrometheusRule").spec["groups"] as { rules: { expr: string }[] }[];
+  const selectors = groups.flatMap(({ rules }) =>
+    rules.flatMap(({ expr }) => expr.match(/job=[^,}]*(?:,namespace=[^,}]*)?/g)),
+  );
+  expect([...new Set(selectors)]).toEqual(['job="store",namespace="apps"']);
+  expect(JSON.stringify(groups)).toContain("https://console.example/");
+  const dashboard = Object.values(find<DataObject>(objects, "ConfigMap", "-dashboard").data!)[0]!;
+  expect(JSON.parse(dashboard)).toHaveProperty("panels");
+});
+
+test.each([
+  [{ replicaCount: 3 }, "replicaCount"],
+  [{ replicas: 0 }, "/replicas"],
+  [{ restoreFrom: "bucket" }, "/restoreFrom"],
+  [{ tls: { enabled: false, clientCertAuth: true } }, "set tls.enabled=true"],
+  [{ tls: { certManager: { issuerRef: { name: "a" } } } }, "requires tls.certManager.enabled=true"],
+  [{ auth: { enabled: false, users: [{ name: "a" }] } }, "require auth.enabled=true"],
+  [{ auth: { users: [{ name: "root" }] } }, 'user "root" is defined twice'],
+  [{ auth: { users: [{ name: "a", roles: ["b"] }] } }, 'user "a" has the unknown role "b"'],
+  [{ auth: { rootPassword: "a", existingSecret: "b" } }, 'user "root" has several password sources'],
+  [{ restorePoint: { toRevision: 5 } }, "requires restoreFrom"],
+  [{ backup: { to: ["/backups"] } }, "set backup.existingClaim"],
+])("%j is rejected", async (values, message) => {
+  expect(await render(values).catch(String)).toContain(message);
+});
