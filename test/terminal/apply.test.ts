@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster } from "../../../test/tools/cluster";
-import { manualBlock } from "../../../test/tools/manual";
-import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../../../test/tools/server";
-import { until } from "../../../test/tools/until";
+import { Cluster } from "../tools/cluster";
+import { manualBlock } from "../tools/manual";
+import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
+import { until } from "../tools/until";
 
 const env = { WEB_PASSWORD: "s3cret-web" };
 
