@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
+import { CertificateFolder } from "../src/command/certs/folder";
 import { parseTopLevel } from "../src/command/top-level";
 import { readImport } from "../src/console/values/import-file";
 import { basicScenarios } from "./bench/scenarios";
@@ -74,9 +75,11 @@ test("every command of the manual is understood", () => {
   const folder = scratchDir("manual");
   writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
   writeFileSync(join(folder, "s3-credentials"), manualBlock("S3 credentials"));
+  const certs = join(folder, "m1");
+  new CertificateFolder(folder).create({ members: [{ name: "m1", hosts: undefined }], clients: [], days: 1 });
   const refused = lines.flatMap(({ page, words }) => {
-    const here = words.map((word) =>
-      word
+    const here = words.map((word, at) =>
+      (words[at - 1] === "--certs-dir" ? certs : word)
         .replace("/etc/keelson.yaml", join(folder, "keelson.yaml"))
         .replace(/^s3-credentials$/, join(folder, "s3-credentials")),
     );
