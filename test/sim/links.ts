@@ -67,6 +67,8 @@ interface NetworkObserver {
 export class Links {
   readonly counts = { sent: 0, lost: 0, repeated: 0, pieces: 0 };
   options: LinkOptions;
+  /** Whether an idle link counts as active, as between two followers of the real transport, which sends pings. */
+  hasPings = false;
   readonly #clock: VirtualClock;
   readonly #rng: Rng;
   readonly #observer: NetworkObserver;
@@ -197,7 +199,8 @@ export class Links {
     const { arrivedAtMs, cut } = this.#link(id, by.identity.memberId);
     // The system closes the connections of a process that has ended.
     if (!cut && this.#endpoints.get(id)?.alive !== true) return false;
-    return by.members.has(id) && this.#clock.monotonicMs() - arrivedAtMs <= activeGapMs;
+    const isPinged = this.hasPings && !cut && this.#endpoints.get(id)!.members.has(by.identity.memberId);
+    return by.members.has(id) && (isPinged || this.#clock.monotonicMs() - arrivedAtMs <= activeGapMs);
   }
 
   #delayMs(): number {

@@ -147,6 +147,8 @@ export class Simulation {
       arrives: (message) => this.referee.arrives(this.#current!, message),
       arrived: (message) => this.#guarded(() => this.referee.arrived(this.#current!, message)),
     });
+    // A member only takes over by priority if it is connected to the other followers.
+    this.links.hasPings = options.priorities.length > 0;
     this.leases = new LeaseJudge(truth, 1 + options.clockRateSpreadPercent / 100, options.electionTimeoutMs);
     this.shown = new Shown(truth);
     const shared = { truth, shown: this.shown, workload: options.workload };
