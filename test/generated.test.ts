@@ -8,7 +8,7 @@ import { scratchDir } from "./tools/server";
 
 test("the generated code follows the messages", async () => {
   const copy = scratchDir("generate");
-  for (const path of ["package.json", "bunfig.toml", "src/proto"])
+  for (const path of ["package.json", "bunfig.toml", "tsconfig.json", "src", "web"])
     cpSync(join(repositoryDir, path), join(copy, path), { recursive: true });
   symlinkSync(join(repositoryDir, "node_modules"), join(copy, "node_modules"));
   const generated = [...new Glob("src/proto/gen/**/*.ts").scanSync(repositoryDir)];
