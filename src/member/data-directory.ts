@@ -10,6 +10,8 @@ import type { Entry } from "../consensus/types";
 import { newestLevel, UnknownLevelError } from "../base/feature-level";
 import { type ClusterId, hexId, type LogIndex, type MemberId } from "../base/ids";
 import { logTailBytesMax, startReserveBytes } from "../base/limits";
+import { storedFeatureLevel } from "../state/cluster-table";
+import { DamagedStateError } from "../state/database/damage";
 import { StateMachine } from "../state/state-machine";
 import { keepStartReserve, releaseStartReserve } from "../storage/start-reserve";
 import { createLog, logExists, openLog } from "../storage/wal/open-log";
@@ -136,7 +138,24 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
     throw error;
   });
   assert(found !== undefined, "the log was opened without asking for its state");
-  const { database, path: databasePath, state } = found;
+  const isForced = options.forceNewCluster === true && !begins;
+  try {
+    return await completeOpening({ ...options, forceNewCluster: isForced }, disk, opened, found);
+  } catch (error) {
+    // A managed process outlives a failed start.
+    found.database.close();
+    await opened.log.close();
+    throw error;
+  }
+}
+
+/** Checks that the open log and database may be used, and writes what a start must add to the log. */
+async function completeOpening(
+  options: DataDirectoryOptions,
+  disk: Disk,
+  opened: Pick<OpenedData, "log" | "recovered">,
+  { database, path: databasePath, state }: ReturnType<typeof openState>,
+): Promise<OpenedData> {
   await removeOtherGenerations(options.dataDirectory, databasePath, disk);
   const { log } = opened;
   let { recovered } = opened;
@@ -172,7 +191,7 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
   if (state.isRemovedMember(recovered.identity.memberId)) {
     throw removedMemberError(recovered.identity.memberId, options);
   }
-  if (options.forceNewCluster === true && !begins)
+  if (options.forceNewCluster === true)
     recovered = await forceNewCluster(options, disk, log, recovered, state);
   recovered = { ...recovered, tail: tailForConsensus(log, recovered, state.appliedIndex) };
   return { log, recovered, database, databasePath, state, joining, ...recovered.identity };
@@ -354,12 +373,21 @@ export function* entriesBetween(log: DurableLog, low: LogIndex, high: LogIndex):
 function openState(options: DataDirectoryOptions, findings: LogFindings, ports: Ports) {
   const opened = openGeneration(options.dataDirectory, findings, ports);
   const startedAtMs = ports.clock.monotonicMs();
-  const state = closingOnError(opened.database, () => StateMachine.open(opened.database, options));
   const newest = options.newestLevel ?? newestLevel;
-  if (state.featureLevel > newest) {
-    opened.database.close();
-    throw new UnknownLevelError(`the cluster of ${options.dataDirectory}`, state.featureLevel, newest);
-  }
+  const refuseNewer = (level: number): void => {
+    if (level > newest) throw new UnknownLevelError(`the cluster of ${options.dataDirectory}`, level, newest);
+  };
+  const state = closingOnError(opened.database, () => {
+    try {
+      const loaded = StateMachine.open(opened.database, options);
+      refuseNewer(loaded.featureLevel);
+      return loaded;
+    } catch (error) {
+      // The rows of a newer release can look damaged to this one.
+      if (error instanceof DamagedStateError) refuseNewer(storedFeatureLevel(opened.database));
+      throw error;
+    }
+  });
   options.report("opened the state database", {
     keys: state.sizes().keys,
     revision: state.revision,

@@ -2,6 +2,7 @@
  * The replicated state besides keys and leases: members, alarms, cluster version and feature level. These rows rarely
  * change, so they use the drizzle ORM instead of the faster prepared statements.
  */
+import type { Database } from "bun:sqlite";
 import { clone, create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { eq } from "drizzle-orm";
 import { type BunSQLiteDatabase, drizzle } from "drizzle-orm/bun-sqlite";
@@ -20,12 +21,13 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import type { RefusalName } from "../base/errors";
 import type { PublishMember, UpdateMember } from "../proto/gen/keelson/command_pb";
+import { settingChecksum } from "./database/bulk-settings";
 import { fieldsOf, textCodec } from "./database/codecs";
 import { DamagedStateError } from "./database/damage";
 import { declareValue } from "./database/kinds";
 import type { Journal } from "./database/position";
 import { type RowSum, rowChecksum } from "../base/row-sum";
-import { alarms, members } from "./database/schema";
+import { alarms, members, settings as settingRows } from "./database/schema";
 import type { SettingsTable, StoredValue } from "./database/settings-table";
 
 export const clusterVersionKind = declareValue({
@@ -58,6 +60,19 @@ export const featureLevelKind = declareValue<StoredLevel>({
   rebase: "keep",
   export: "keep",
 });
+
+/** Reads the level without loading the state. Returns the first level if the row is missing or damaged. */
+export function storedFeatureLevel(database: Database): number {
+  const { name, codec } = featureLevelKind;
+  const row = drizzle({ client: database })
+    .select()
+    .from(settingRows)
+    .where(eq(settingRows.name, name))
+    .get();
+  return row?.checksum === settingChecksum(name, row?.value ?? "")
+    ? codec.decode(row.value).level
+    : firstLevel;
+}
 
 interface MemberRow {
   readonly member: Member;
