@@ -1,6 +1,6 @@
 /** Applies a request to scale to the record. */
 import type { ManagedRecord } from "../../state/managed-record";
-import { type Facts, placesOf, surplusOf } from "./facts";
+import { type Facts, memberOf, placesOf, surplusOf } from "./facts";
 
 /**
  * A StatefulSet deletes its pods by ordinal, also if a pod with a lower one has not joined yet. So if the members are
@@ -16,5 +16,8 @@ export function resized(size: number, facts: Pick<Facts, "record" | "members">):
   const kept = size > record.size ? [] : record.departed;
   const departed = isStatefulSet ? known.filter((name) => !pods(size).includes(name)) : kept;
   const next = { ...record, size, departed, isShrinking: true, handover: undefined };
-  return { ...next, isShrinking: surplusOf({ record: next, members }).length > 0 };
+  if (surplusOf({ record: next, members }).length > 0) return next;
+  // A removal that is called off must be forgotten, or a later repair of that member would be taken for it.
+  const removing = memberOf(facts, record.removing?.memberId) === undefined ? record.removing : undefined;
+  return { ...next, isShrinking: false, removing };
 }
