@@ -241,7 +241,7 @@ export class Controller {
 
   async #join(request: JoinRequest): Promise<JoinAnswer> {
     if (this.#record.read() === undefined && this.#waiting !== undefined)
-      return { kind: "wait", waiting: this.#waiting };
+      return { kind: "wait", waiting: this.#lostDuringConversion(request) ?? this.#waiting };
     const answer = await this.#admit(request);
     this.#applicants.delete(request.name);
     if (answer.kind === "wait" && this.#recentApplicants().length < applicantsMax) {
@@ -253,6 +253,16 @@ export class Controller {
       this.#applicants.set(request.name, { atMs, wantsFreePlace, waiting: answer.waiting });
     }
     return answer;
+  }
+
+  /** The conversion waits for the applicant's old id, which will never answer. */
+  #lostDuringConversion({ name }: JoinRequest): Waiting | undefined {
+    const old = this.#parts.state.members().find((member) => member.name === name);
+    if (old === undefined || this.#parts.peers.activeSinceMs(old.ID) !== undefined) return undefined;
+    const message =
+      `the cluster is not managed yet, so ${name} is not repaired automatically; run ` +
+      `\`keelson ctl member remove ${hexId(old.ID)}\`, and restart all other members with --peers`;
+    return { reason: "not-managed", message };
   }
 
   async #admit(request: JoinRequest): Promise<JoinAnswer> {
@@ -304,7 +314,8 @@ export class Controller {
     const name = memberOf(facts, hexId(id))?.name ?? "";
     const permit = this.#stopPermit;
     if (facts.record.isPaused) return { waiting: paused };
-    if (id === facts.self || !hasQuorumWithout(facts, id)) return { waiting: noQuorumWithout(name) };
+    if (!hasQuorumWithout(facts, id)) return { waiting: noQuorumWithout(name) };
+    if (id === facts.self) return { waiting: { reason: "busy", message: "it transfers leadership first" } };
     if (permit !== undefined && permit.id !== id && nowMs - permit.atMs < stopPermitMs)
       return { waiting: { reason: "busy", message: "another damaged member is repaired first" } };
     const waiting = repairObstacle(name, facts);

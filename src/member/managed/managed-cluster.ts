@@ -60,6 +60,8 @@ export const lostQuorum: Waiting = {
 };
 
 export class ManagedCluster {
+  /** Set by the process while `--peers` leads only to another cluster. It explains why there is no leader. */
+  otherCluster: Waiting | undefined;
   readonly #parts: ManagedParts;
   readonly #trouble = Promise.withResolvers<Trouble>();
   readonly #listeners = new Set<(step: ManagedStep) => void>();
@@ -108,7 +110,7 @@ export class ManagedCluster {
   /** What this member itself knows to be waiting. The leader knows the most. */
   get waiting(): Waiting[] {
     if (!this.isEnabled) return [];
-    const own = [this.isLeaderless ? lostQuorum : undefined, this.#damageWaiting];
+    const own = [this.isLeaderless ? (this.otherCluster ?? lostQuorum) : undefined, this.#damageWaiting];
     return [...own.filter((one) => one !== undefined), ...(this.#controller?.waiting() ?? [])];
   }
 
@@ -258,7 +260,7 @@ export class ManagedCluster {
     if (message === this.#reportedWaiting) return;
     this.#reportedWaiting = message;
     if (waiting === undefined) return;
-    const level = waiting.reason === "no-quorum" ? "warn" : "info";
+    const level = waiting.reason === "no-quorum" || waiting.reason === "other-cluster" ? "warn" : "info";
     this.#parts.report(level, `managed mode: ${message}`, { reason: waiting.reason, member: waiting.member });
   }
 

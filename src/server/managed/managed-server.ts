@@ -203,7 +203,6 @@ class ManagedServer {
   }
 
   async #prepare(): Promise<ManagedStart> {
-    const before = this.#identity();
     this.events.progressed?.();
     const timer = setInterval(() => this.events.progressed?.(), progressIntervalMs);
     // The node is never closed: a process that waits can exit at any time, as in a crash.
@@ -211,7 +210,7 @@ class ManagedServer {
     this.waitingApis.waiting = undefined;
     const identity = this.#identity();
     if (identity !== undefined && this.#gate !== undefined)
-      this.#policy.starting(identity.clusterId, identity.memberId !== before?.memberId);
+      this.#policy.starting(identity.clusterId, this.#node.hasCreatedMember);
     return start;
   }
 

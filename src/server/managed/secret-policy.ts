@@ -19,10 +19,10 @@ export class SecretPolicy {
     private readonly log: Logger,
   ) {}
 
-  /** Call this before a member starts. `isNew` is true if managed mode has just created it. */
-  starting(clusterId: ClusterId, isNew: boolean): void {
+  /** Call this before a member starts. `isManaged` is true if it was created in managed mode. */
+  starting(clusterId: ClusterId, isManaged: boolean): void {
     if (this.disk.list(this.dataDirectory).includes(markerOf(clusterId))) this.#managedId = clusterId;
-    else if (isNew) this.#remember(clusterId);
+    else if (isManaged) this.#remember(clusterId);
   }
 
   isRequired(member: Member | undefined): boolean {

@@ -90,3 +90,10 @@ test("a conversion is only mentioned, unless the sizes disagree", () => {
   expect(converting("not-managed")).toBe("healthy: Can lose 1 of 3.\nWhy.");
   expect(converting("size-mismatch")).toStartWith("at-risk: Managed mode cannot start");
 });
+
+test("a member with the data of another cluster is not advised to force a new one", () => {
+  const waiting = [{ reason: "other-cluster", message: "--peers leads to cluster 2" }];
+  const text = verdictOf({ waiting }, ["m-1", "m-2"]);
+  expect(text).toContain("--peers leads to cluster 2");
+  expect(text).not.toContain("--force-new-cluster");
+});

@@ -29,6 +29,9 @@ export function lostQuorumAdvice(
   down: readonly JudgedMember[],
   survivor: string,
 ): string[] {
+  // Forcing this member would revive a cluster that has been replaced.
+  const other = managed.waiting.find(({ reason }) => reason === "other-cluster");
+  if (other !== undefined) return [waitText(other)];
   const lowered =
     "If the replicas were lowered without keelson scale, no data is lost: raise them to " +
     `${managed.members.length} again, and run keelson scale before you lower them.`;

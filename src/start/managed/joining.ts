@@ -109,7 +109,11 @@ export class Joining {
     const { dataDirectory, logSegmentBytes: segmentBytes } = this.#options;
     const { disk } = this.#io;
     const volume = this.#volume;
-    const note = { volumeId: volume.note.volumeId, member: memberNote(plan, this.#options) };
+    const note = {
+      volumeId: volume.note.volumeId,
+      member: memberNote(plan, this.#options),
+      wasAdmitted: true,
+    };
     const hasData = volume.hasLog() || volume.hasDatabase();
     await volume.store(hasData ? { ...note, settingAside: volume.nextSetAside() } : note);
     await this.finishSettingAside();

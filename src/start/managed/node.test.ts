@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
 import { SimulatedDisk } from "../../../test/sim/disk";
+import { hexId } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
 import { encodeJson } from "../../member/requests/peer-json";
 import { readLogIdentity } from "../../storage/wal/identity";
@@ -73,7 +74,7 @@ class Site {
   /** A peer that runs a member, and makes every applicant wait. */
   runCluster(host: string, id: string, voters: readonly string[]): void {
     const cluster = { id, isLeader: true, voterUrls: voters.map(urlOf), isRemoved: false };
-    const identity = { incarnation: id, volumeId: id.repeat(32), name: host, peerUrls: [urlOf(host)] };
+    const identity = { incarnation: id, volumeId: id.padStart(32, "0"), name: host, peerUrls: [urlOf(host)] };
     const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
     const wait = { kind: "wait", waiting: { reason: "no-place", message: "no place" } };
     this.answerers.set(urlOf(host), async (body) =>
@@ -234,6 +235,27 @@ test("damaged data of another cluster is not set aside", () => {
   site.clock.run(5_000);
   expect(node.waiting).toMatchObject({ reason: "other-cluster" });
   expect(disk.list("/data")).toEqual(["log", "managed.json"]);
+});
+
+test("--force-new-cluster-on is refused while the cluster has a leader, and for damaged data", () => {
+  const site = new Site();
+  const peers = ["a", "b", "c"].map((name) => site.start(name));
+  site.expectOneCluster(peers);
+  const { disk } = peers[0]!;
+  site.runCluster("b", hexId(readLogIdentity("/data/log", disk)!.clusterId), ["a", "b", "c"]);
+  const refused = site.start("a", { disk, forceNewCluster: true }).node;
+  site.clock.run(2_000);
+  site.answerers.delete(urlOf("b"));
+  site.clock.run(10_000);
+  expect(refused.waiting?.message).toContain("would split the cluster");
+
+  const { node } = site.start("a", { disk, forceNewCluster: true });
+  site.clock.run(5_000);
+  expect(node.waiting).toBeUndefined();
+  site.clock.settle(node.failed(new Error("bad checksum"), true));
+  void node.prepare();
+  site.clock.run(5_000);
+  expect(node.waiting?.message).toContain("needs an intact member, but its data is damaged: bad checksum");
 });
 
 test("a full disk is waited for", () => {

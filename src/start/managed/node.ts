@@ -57,6 +57,8 @@ export class ManagedNode {
   #trouble: Trouble | undefined;
   /** Set while the data is damaged but can still vote: when a leader was last seen. */
   #sawLeaderAtMs: number | undefined;
+  /** Lasts until the process exits, or the next election would lift it. */
+  #forceRefusal: Waiting | undefined;
   #waiting: Waiting | undefined;
   #isClosed = false;
   #wake = () => {};
@@ -76,6 +78,12 @@ export class ManagedNode {
   /** Why {@link prepare} is waiting. */
   get waiting(): Waiting | undefined {
     return this.#waiting;
+  }
+
+  /** Whether the member on the volume was created in managed mode. Its cluster cannot be under conversion then. */
+  get hasCreatedMember(): boolean {
+    const { founded, wasAdmitted } = this.#volume.note;
+    return founded !== undefined || wasAdmitted === true;
   }
 
   /** Answers the request of an authenticated peer, at any time. Rejects with a `PeerJsonError` if it is malformed. */
@@ -207,6 +215,10 @@ export class ManagedNode {
       const identity = volume.logIdentity();
       if (identity !== undefined && identity.memberId !== this.#memberId) await this.#adopt(identity);
       const trouble = this.#trouble;
+      if (trouble !== undefined && this.#isForced()) {
+        const message = `--force-new-cluster-on needs an intact member, but ${reasonOf(trouble)}; name another one, or remove the flag`;
+        return { reason: "configuration", message };
+      }
       return trouble === undefined ? this.#checkBeforeStart(identity) : this.#find(reasonOf(trouble));
     }
     if (this.#isForced()) {
@@ -253,12 +265,14 @@ export class ManagedNode {
     const formed = founded && { size: founded.founders.length, isRestored: founded.restore !== undefined };
     const start = { initialClusterState: "existing", managed: { size, formed } } as const;
     if (identity === undefined) return start;
+    const clusterId = hexId(identity.clusterId);
     if (this.#isForced()) {
+      const refusal = (this.#forceRefusal ??= await this.#checkForce(clusterId));
+      if (refusal !== undefined) return refusal;
       const { retired: _retired, ...rest } = note;
       await this.#storeIfPossible(rest);
       return start;
     }
-    const clusterId = hexId(identity.clusterId);
     const isRenamed = note.member !== undefined && note.member.name !== name;
     const { answers } = await survey(this.#io, {
       timeoutMs: startCheckMs,
@@ -281,6 +295,17 @@ export class ManagedNode {
     await this.#storeIfPossible({ ...note, member: memberNote(identity, this.#options) });
     const acknowledged = clusters.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
     return { ...start, managed: { ...start.managed, acknowledged } };
+  }
+
+  /** A leader proves that the others have a quorum. They would continue as a second cluster. */
+  async #checkForce(clusterId: string): Promise<Waiting | undefined> {
+    const { answers } = await survey(this.#io, { timeoutMs: surveyTimeoutMs });
+    const leader = [...answers.values()].find(({ cluster }) => cluster?.id === clusterId && cluster.isLeader);
+    if (leader === undefined) return undefined;
+    const message =
+      `--force-new-cluster-on would split the cluster, which had a quorum and the leader ${leader.name} when this ` +
+      "member started; remove the flag, and restart";
+    return { reason: "configuration", message };
   }
 
   /** Looks for a cluster to join, or for empty peers with which to form one. */

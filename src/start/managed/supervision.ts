@@ -2,7 +2,7 @@
 import { Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import { hexId } from "../../base/ids";
-import type { Trouble } from "../../member/managed/protocol";
+import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { Member } from "../../member/member";
 import type { NodeIo } from "./io";
 import { ask, survey } from "./survey";
@@ -11,6 +11,13 @@ import type { Volume } from "./volume";
 const intervalMs = 2_000;
 
 export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
+
+const otherCluster = (own: string, other: string): Waiting => ({
+  reason: "other-cluster",
+  message:
+    `this member's data belongs to cluster ${own}, but --peers leads to cluster ${other}; fix --peers, or empty the ` +
+    "data directory to join that cluster",
+});
 
 /** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
 export async function supervise(member: Member, volume: Volume, io: NodeIo): Promise<Trouble | undefined> {
@@ -27,13 +34,17 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
   /** A member that was removed or rolled back may have no connection over which it could learn that. */
   async function lookForCluster(): Promise<void> {
     const { answers } = await survey(io, { timeoutMs: intervalMs, memberId: hexId(member.id) });
-    const clusters = [...answers].flatMap(([url, { cluster }]) => (cluster ? [{ url, ...cluster }] : []));
+    const clusters = [...answers].flatMap(([url, { volumeId, cluster }]) =>
+      cluster ? [{ url, volumeId, ...cluster }] : [],
+    );
     const own = hexId(member.clusterId);
     if (clusters.some(({ id, isRemoved }) => id === own && isRemoved)) ended.resolve(removed);
     for (const { id, acknowledged } of clusters)
       if (id === own && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
     const other = clusters.find(({ id }) => id !== own);
-    if (other === undefined) return;
+    const isAlone = clusters.every(({ id, volumeId }) => id !== own || volumeId === volume.note.volumeId);
+    member.managed.otherCluster = other && isAlone ? otherCluster(own, other.id) : undefined;
+    if (other === undefined || isAlone) return;
     warn("--peers leads to another cluster than the data belongs to; fix --peers or --data-dir", {
       clusterId: own,
       url: other.url,
@@ -66,7 +77,8 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
   async function round(): Promise<void> {
     try {
       if (member.managed.isLeaderless) await lookForCluster();
-      else if (member.isLeader) await announceCluster();
+      else member.managed.otherCluster = undefined;
+      if (member.isLeader) await announceCluster();
       if (hasSetAside && !isOver) {
         await deleteSetAside();
         hasSetAside = volume.setAside().length > 0;

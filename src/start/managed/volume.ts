@@ -34,6 +34,8 @@ const NoteShape = Type.Object({
       walDirectory: Type.Optional(Type.String()),
     }),
   ),
+  /** True if that member has joined in managed mode. */
+  wasAdmitted: Type.Optional(Type.Boolean()),
   /** Why that member must never run again. Damage is not stored: each start finds it again, unless it was fixed. */
   retired: Type.Optional(Type.Object({ cause: oneOf("rolled-back", "removed"), reason: Type.String() })),
   /** The folder into which the data is being moved. */

@@ -1,10 +1,12 @@
 /** Single cases of managed mode, with all checks of the simulator. Each story must end with a complete cluster. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { hexId } from "../../../src/base/ids";
 import type { JoinAnswer, JoinRequest } from "../../../src/member/managed/protocol";
 import type { Member } from "../../../src/member/member";
+import { encodeJson } from "../../../src/member/requests/peer-json";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
+import type { Hello } from "../../../src/start/managed/messages";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
 import { dataDirectory, logDirectory, type Machine } from "./machine";
 import { drawManagedOptions, type ManagedRunOptions } from "./options";
@@ -113,7 +115,7 @@ test("a damaged member gets a new id, and keeps its old files until it is a vote
     story.settles();
     const kinds = ["repair-started", "member-removed", "learner-added", "promoted", "files-deleted"];
     expect(story.steps).toEqual(kinds.map((kind) => `${kind} ${machine.name}`));
-    expect(reported).toEqual(kinds);
+    expect(reported).toEqual(["formed", ...kinds]);
     expect(simulation.judge.record!.steps[1]!.reason).toStartWith("its data is damaged: the log is damaged");
   });
 });
@@ -290,6 +292,56 @@ test("a member that finds damage keeps voting until the others have a quorum wit
   });
 });
 
+test("a damaged leader reports no lost quorum while it hands over", () => {
+  play({}, (story, simulation) => {
+    const machine = story.leader;
+    const member = machine.member!;
+    const reasons = new Set<string>();
+    simulation.judge.faulty.set(machine, member.id);
+    machine.latentDamage = member.id;
+    member.damage.note(new DatabaseDamagedError("a page is damaged"));
+    story.until(() => {
+      for (const { reason } of member.managed.waiting) reasons.add(reason);
+      return member.stopping;
+    });
+    expect([...reasons]).toEqual(["busy"]);
+  });
+});
+
+test("a member whose peers all run another cluster says so, and not that the quorum is lost", () => {
+  play({}, (story, simulation) => {
+    const [machine] = story.followers as [Machine];
+    const { network } = simulation;
+    const cluster = { id: "f00", isLeader: true, voterUrls: [], isRemoved: false };
+    const identity = { incarnation: "1", volumeId: "0".repeat(32), name: "x", peerUrls: ["http://x:2380"] };
+    const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
+    const request = network.request.bind(network);
+    const misled = spyOn(network, "request").mockImplementation((from, url, body) =>
+      from === machine && url !== machine.url ? Promise.resolve(encodeJson(hello)) : request(from, url, body),
+    );
+    network.isolate([machine]);
+    simulation.pass(15_000);
+    expect(machine.member!.managed.waiting).toMatchObject([
+      { reason: "other-cluster", message: expect.stringContaining("leads to cluster f00") },
+    ]);
+    misled.mockRestore();
+    network.heal();
+  });
+});
+
+test("a member that was created in managed mode knows that after a restart", () => {
+  for (const converts of [false, true]) {
+    play({ converts }, (story, simulation) => {
+      const [repaired, other] = story.followers as [Machine, Machine];
+      story.wipe(repaired);
+      story.settles();
+      for (const machine of [repaired, other]) story.start(machine);
+      simulation.pass(3_000);
+      expect([repaired, other].map(({ node }) => node!.hasCreatedMember)).toEqual([true, !converts]);
+    });
+  }
+});
+
 test("shrinking moves leadership first, and removed members rejoin only when the size grows", () => {
   play({}, (story, simulation, [, second, third]) => {
     story.call(story.leader, (member) => member.transferLeader(third!.host.id!));
@@ -342,6 +394,20 @@ test("scaling down removes the highest ordinal, also if a lower one has not join
 test("a cluster becomes managed with its last member", () => {
   play({ converts: true }, (_story, { judge }) => {
     expect(judge.record).toMatchObject({ size: 3, steps: [{ kind: "adopted" }] });
+  });
+});
+
+test("a member that loses its data during the conversion is told how to continue", () => {
+  play({ converts: true }, (story) => {
+    const { leader } = story;
+    const [machine] = story.followers as [Machine];
+    const oldId = hexId(machine.host.id!);
+    const unmanaged = spyOn(leader.member!.state.namedRecords, "versionOf").mockReturnValue(0);
+    const hidden = spyOn(leader.member!.state.namedRecords, "get").mockReturnValue(undefined);
+    story.wipe(machine);
+    story.waits(machine, "not-managed");
+    expect(machine.node!.waiting!.message).toContain(`keelson ctl member remove ${oldId}`);
+    for (const spy of [unmanaged, hidden]) spy.mockRestore();
   });
 });
 
