@@ -676,7 +676,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "rollback-ignored",
     what: "a member takes part although its log lacks what it acknowledged",
-    seed: 1,
+    seed: 6,
     managed: true,
     patches: [
       {
@@ -689,7 +689,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "set-aside-deleted-by-learner",
     what: "old data is deleted before its member is a voter again",
-    seed: 1,
+    seed: 162,
     managed: true,
     patches: [
       { file: "src/start/managed/supervision.ts", find: " || !isVoter", replace: "" },
