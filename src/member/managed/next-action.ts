@@ -185,6 +185,9 @@ function shrink(surplus: readonly Place[], facts: Facts): Action {
   });
   const unstarted = surplus.find(({ join }) => join?.isAdded === false)?.join;
   if (unstarted !== undefined) return cancel(unstarted, `the intended size is ${record.size}`, facts);
+  // Its join would block the repair of a remaining member, which the steps below may be waiting for.
+  const learner = surplus.findLast(({ member }) => member!.isLearner);
+  if (learner !== undefined) return remove(learner, record);
   const voters = votersOf(facts);
   const own = surplus.find(({ member }) => member?.ID === self);
   if (own !== undefined) {
@@ -196,10 +199,14 @@ function shrink(surplus: readonly Place[], facts: Facts): Action {
     return { kind: "update", record: { ...record, handover: own.name } };
   }
   // Members that do not help the quorum go first.
-  const isIdle = ({ member }: Place) => member!.isLearner || !facts.isInSync(member!.ID);
-  const { name, member } = surplus.findLast(isIdle) ?? surplus.at(-1)!;
-  const rest = voters.filter((voter) => voter !== member);
-  if (!isMajority(rest, facts.isInSync)) return blocked(`there would be no quorum without ${name}`);
+  const next = surplus.findLast(({ member }) => !facts.isInSync(member!.ID)) ?? surplus.at(-1)!;
+  const rest = voters.filter((voter) => voter !== next.member);
+  if (!isMajority(rest, facts.isInSync)) return blocked(`there would be no quorum without ${next.name}`);
+  return remove(next, record);
+}
+
+/** The name departs before its member is removed, so that it cannot rejoin in between. */
+function remove({ name, member }: Place, record: ManagedRecord): Action {
   const memberId = hexId(member!.ID);
   if (record.removing?.memberId === memberId)
     return { kind: "change", change: { type: "remove", id: member!.ID } };
