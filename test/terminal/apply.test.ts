@@ -1,6 +1,6 @@
 /** Runs `keelson apply` and `--apply-file` with real servers, and with the file of the manual. */
 import { expect, test } from "bun:test";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../tools/cluster";
 import { manualBlock } from "../tools/manual";
@@ -116,6 +116,8 @@ test("a new cluster answers no client before its file is applied, and restarts w
     expect(await put(third!.clientUrl, "web:s3cret-web")).toBe(201);
 
     await cluster.stop();
+    expect(hasLogged("s3cret")).toBe(false);
+    rmSync(first!.logFile);
     await first!.launch();
     await until(
       "the start without a leader",

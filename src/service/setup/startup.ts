@@ -28,6 +28,8 @@ export class StartupApply {
   #isDone = false;
   /** Why the last attempt failed. */
   #problem: string | undefined;
+  /** Whether the last attempt failed although the member could have served clients. */
+  #isWaitingPointless = false;
 
   /** Starts applying, and retries until it succeeds or the member stops. */
   constructor(parts: StartupParts) {
@@ -40,8 +42,7 @@ export class StartupApply {
     const { member, log, path } = this.#parts;
     while (!this.#isDone) {
       if (member.stopping) throw refuse("stopped");
-      const hasFailed = this.#problem !== undefined;
-      if (this.#mayServeEarly() && (hasFailed || member.leader === 0n))
+      if (this.#mayServeEarly() && (this.#isWaitingPointless || member.leader === 0n))
         return log.warn("serving clients before the setup file is applied; retrying in the background", {
           file: path,
         });
@@ -84,6 +85,7 @@ export class StartupApply {
         if (problem !== this.#problem && !member.stopping)
           log.warn("cannot apply the setup file yet", { file: path, reason: problem });
         this.#problem = problem;
+        this.#isWaitingPointless = !member.stopping && this.#mayServeEarly();
       }
     }
   }
