@@ -79,6 +79,6 @@ test("tags in the manual follow the releases", () => {
   const manual = manualPages.map(pageText).join("\n");
   const tags = [...manual.matchAll(/(?:\/etcd:|imageTag: )(\S+)/g)].map(([, tag]) => tag);
   expect(tags).toEqual(Array(3).fill(`${etcdLevel}-0`));
-  const own = [...manual.matchAll(/\bkeelson:(\d\S*)/g)].map(([, tag]) => tag);
-  expect(own).toEqual([version, version, version]);
+  const own = [...manual.matchAll(/(?<![\w-])keelson:(\d\S*)/g)].map(([, tag]) => tag);
+  expect(own).toEqual(Array(4).fill(version));
 });

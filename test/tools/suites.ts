@@ -42,6 +42,7 @@ export const exclusiveFiles: readonly string[] = [
 export const slowPaths: readonly string[] = [
   "test/sim/",
   "test/deploy/chart/scenario",
+  "test/deploy/compose/",
   "test/differential/",
   "test/terminal/etcdctl",
   "test/fuzz/",

@@ -2,6 +2,7 @@
 /** The help pages: the manual, the keyboard shortcuts, and a link to the API explorer. */
 import accessText from "../../../web/docs/access.md" with { type: "text" };
 import alarmsText from "../../../web/docs/alarms.md" with { type: "text" };
+import alertsText from "../../../web/docs/alerts.md" with { type: "text" };
 import clustersText from "../../../web/docs/clusters.md" with { type: "text" };
 import commandsText from "../../../web/docs/commands.md" with { type: "text" };
 import configurationText from "../../../web/docs/configuration.md" with { type: "text" };
@@ -21,6 +22,7 @@ import managedText from "../../../web/docs/managed.md" with { type: "text" };
 import movingText from "../../../web/docs/moving.md" with { type: "text" };
 import runbooksText from "../../../web/docs/runbooks.md" with { type: "text" };
 import performanceText from "../../../web/docs/performance.md" with { type: "text" };
+import productionText from "../../../web/docs/production.md" with { type: "text" };
 import restText from "../../../web/docs/rest.md" with { type: "text" };
 import safeguardsText from "../../../web/docs/safeguards.md" with { type: "text" };
 import spaceText from "../../../web/docs/space.md" with { type: "text" };
@@ -42,6 +44,10 @@ import { HelpSearch } from "./help-search";
 /** The pages of the manual, in the order in which a new user should read them. */
 const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about: string }> = new Map([
   ["install", { text: markdown(installText), about: "Build it, or run it with npm or as a container." }],
+  [
+    "production",
+    { text: markdown(productionText), about: "Helm, Compose or systemd, with TLS, backups and monitoring." },
+  ],
   [
     "configuration",
     { text: markdown(configurationText), about: "Flags, variables, the file, and what overrules what." },
@@ -102,6 +108,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     "performance",
     { text: markdown(performanceText), about: "Figures beside etcd, and how they were measured." },
   ],
+  ["alerts", { text: markdown(alertsText), about: "Each Prometheus alert, and what to do." }],
   ["alarms", { text: markdown(alarmsText), about: "NOSPACE and CORRUPT: cause and cure." }],
   ["terminal", { text: markdown(terminalText), about: "keelson ctl, history and diff, completion." }],
   ["diagnosis", { text: markdown(diagnosisText), about: "Why it is slow; status, top, doctor and sql." }],

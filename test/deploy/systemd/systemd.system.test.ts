@@ -1,0 +1,103 @@
+import { expect, test } from "bun:test";
+import { chmodSync, chownSync, cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { nextSteps } from "../../../src/command/init/next-steps";
+import { deploymentFiles } from "../../../src/deploy/files";
+import { ensureDebianProgram, ensureStrace, runToEnd } from "../../tools/install";
+import { manualBlock, manualPath } from "../../tools/manual";
+import { scratchDir } from "../../tools/server";
+import { until } from "../../tools/until";
+import { keelsonImage } from "../containers/image";
+import { isolatedTest } from "../containers/isolation";
+import { startNetwork } from "../containers/network";
+import { runShell } from "../manual-shell";
+import { allowedSystemCalls, Machine, settingsOf } from "./machine";
+
+const unit = deploymentFiles("systemd").get("keelson.service")!;
+const names = ["keelson-1", "keelson-2", "keelson-3"];
+
+test("systemd accepts the unit, and rates its exposure at 2.0 of 10 or less", () => {
+  const analyze = ensureDebianProgram("systemd-analyze");
+  const path = join(scratchDir("unit"), "keelson.service");
+  // `verify` requires that the program exists.
+  writeFileSync(path, unit.replace("=/usr/local/bin/keelson\n", `=${process.execPath}\n`));
+  // An unknown setting is only a warning.
+  expect(runToEnd(["sh", "-c", '"$0" verify --man=no "$1" 2>&1', analyze, path])).not.toContain(
+    "keelson.service",
+  );
+  expect(runToEnd([analyze, "security", "--offline=yes", "--threshold=20", path])).toContain(
+    "Overall exposure",
+  );
+  expect(settingsOf(unit, "MemoryDenyWriteExecute")).toEqual([]);
+});
+
+test("keelson init prints the manual's commands", () => {
+  const printed = nextSteps("systemd", "keelson").join("\n").replaceAll(/^ +/gm, "");
+  expect(printed).toContain(manualBlock("production systemd install"));
+});
+
+isolatedTest(
+  import.meta.path,
+  "three machines form a cluster and take a backup within the unit's restrictions",
+  async () => {
+    const shell = { cwd: scratchDir("admin"), path: manualPath() };
+    await runShell(manualBlock("production systemd"), shell);
+
+    const backups = scratchDir("backups");
+    chmodSync(backups, 0o755);
+    mkdirSync(join(backups, "keelson"));
+    chownSync(join(backups, "keelson"), 2379, 2379);
+    const shared = {
+      "/usr/local/bin": join(keelsonImage().directory, "usr/local/bin"),
+      "/var/backups": backups,
+    };
+    const addresses: Record<string, string> = {};
+    const network = await startNetwork({ addresses, services: {} });
+    const allowedCalls = allowedSystemCalls(unit);
+    expect(["flock", "setuid"].map((name) => allowedCalls.includes(name))).toEqual([true, false]);
+    const machines: Machine[] = [];
+    for (const hostname of names) {
+      const host = await network.addHost({ hostname });
+      addresses[hostname] = host.address;
+      const machine = new Machine(host, shared);
+      const cwd = scratchDir("copy");
+      cpSync(join(shell.cwd, "keelson"), cwd, { recursive: true });
+      cpSync(join(shell.cwd, "certs", hostname), join(cwd, "certs"), { recursive: true });
+      const script = `systemctl() { :; }\n${manualBlock("production systemd install")}`;
+      await runShell(script, { cwd, path: "/usr/bin:/bin", wrapper: machine.enter() });
+      machine.start(allowedCalls);
+      machines.push(machine);
+    }
+    for (const machine of machines) {
+      for (let state; state !== "READY=1";) {
+        state = await machine.notifications.next(60_000);
+        if (state === undefined) throw new Error(`not ready:\n${machine.log()}`);
+      }
+    }
+    const admin = new Machine(await network.addHost({ hostname: "admin" }), {});
+    await until("a backup is complete", async () => {
+      await Bun.sleep(200);
+      const metrics = await (await fetch(`http://${addresses["keelson-1"]}:2381/metrics`)).text();
+      return /^keelson_snapshot_last_success_timestamp_seconds\S* [1-9]/m.test(metrics);
+    });
+    expect(readdirSync(join(backups, "keelson"))).not.toBeEmpty();
+    const client = manualBlock("production systemd client");
+    expect(await runShell(client, { ...shell, wrapper: admin.enter() })).toStartWith("OK\n");
+
+    for (const machine of machines) {
+      expect(await machine.stop()).toBe(0);
+      const calls = new Set(machine.trace().match(/(?<=^\d+ +)(?:socket\(\w+|\w+(?=\())/gm));
+      const families = settingsOf(unit, "RestrictAddressFamilies")[0]!.split(" ");
+      const sockets = new Set(families.map((family) => `socket(${family}`));
+      expect(calls).toContain("socket(AF_INET");
+      expect([...calls].filter((call) => !sockets.has(call))).toEqual([]);
+      expect(machine.log()).not.toMatch(/"level":"error"|EROFS|EACCES|EPERM/);
+    }
+    network.stop();
+  },
+  () => {
+    ensureStrace();
+    ensureDebianProgram("curl");
+    ensureDebianProgram("systemd-analyze");
+  },
+);
