@@ -1,5 +1,5 @@
 /** Typed access to the `settings` table. A row can only be read or written through its kind (`kinds.ts`). */
-import { eq, lt } from "drizzle-orm";
+import { eq, lt, sql } from "drizzle-orm";
 import { type BunSQLiteDatabase, drizzle } from "drizzle-orm/bun-sqlite";
 import type { RowSum } from "../../base/row-sum";
 import { BulkSettings, checked, settingChecksum } from "./bulk-settings";
@@ -30,12 +30,29 @@ export interface StoredBulk<Key, Value> extends KeyedRows<Key, Value> {
   page(prefix: string, from: string, rowsMax: number, to?: string): { key: Key; value: Value }[];
 }
 
+/** Building a statement takes much longer than running it, and one entry may write thousands of rows. */
+function prepareWrites(tables: BunSQLiteDatabase) {
+  const name = sql.placeholder("name");
+  return {
+    save: tables
+      .insert(settings)
+      .values({ name, value: sql.placeholder("value"), checksum: sql.placeholder("checksum") })
+      .onConflictDoUpdate({
+        target: settings.name,
+        set: { value: sql`excluded.value`, checksum: sql`excluded.checksum` },
+      })
+      .prepare(),
+    remove: tables.delete(settings).where(eq(settings.name, name)).prepare(),
+  };
+}
+
 /** Every read throws a `DamagedStateError` if the row's codec rejects it. */
 export class SettingsTable {
   readonly #journal: Journal;
   readonly #catalog: Catalog;
   readonly #tables: BunSQLiteDatabase;
   readonly #bulk: BulkSettings;
+  #writes: ReturnType<typeof prepareWrites> | undefined;
   /** The encoded values of all rows except the bulk ones. */
   readonly #texts = new Map<string, string>();
 
@@ -128,10 +145,7 @@ export class SettingsTable {
     const checksum = settingChecksum(name, value);
     this.#journal.position.rows.add(checksum);
     this.#journal.write(value.length + 32);
-    const row = { name, value, checksum };
-    this.#write(
-      this.#tables.insert(settings).values(row).onConflictDoUpdate({ target: settings.name, set: row }),
-    );
+    this.#write("save", { name, value, checksum });
     this.#texts.set(name, value);
   }
 
@@ -139,7 +153,7 @@ export class SettingsTable {
     if (name.startsWith(bulkPrefix)) return this.#bulk.remove(name);
     if (!this.#forget(name)) return;
     this.#journal.write(32);
-    this.#write(this.#tables.delete(settings).where(eq(settings.name, name)));
+    this.#write("remove", { name });
     this.#texts.delete(name);
   }
 
@@ -151,8 +165,9 @@ export class SettingsTable {
     return true;
   }
 
-  #write(statement: { run(): unknown }): void {
-    statement.run();
-    this.#journal.kept?.wrote(() => void statement.run());
+  #write(kind: "save" | "remove", values: Record<string, unknown>): void {
+    const statement = (this.#writes ??= prepareWrites(this.#tables))[kind];
+    statement.run(values);
+    this.#journal.kept?.wrote(() => void statement.run(values));
   }
 }
