@@ -4,7 +4,7 @@
  */
 import type { RefusalName } from "../../src/base/errors";
 import { hardeningLevel } from "../../src/base/feature-level";
-import type { AuthChange, Command } from "../../src/proto/gen/keelson/command_pb";
+import type { AuthChange, Command, SetupChange } from "../../src/proto/gen/keelson/command_pb";
 import type { AuthContents } from "../../src/state/auth/auth-table";
 
 export class UsersModel {
@@ -88,6 +88,25 @@ export class UsersModel {
     if (authRevision === 0n) return "userEmpty";
     if (authRevision < this.revision) return "authOldRevision";
     return user === "root" || this.guestMayWrite ? undefined : "permissionDenied";
+  }
+
+  /** Carries out a setup that contains root and deletes no role, or returns the reason for refusing it. */
+  setUp({ ifAuthRevision, users, roles, deletedUsers, authEnabled }: SetupChange): RefusalName | undefined {
+    if (ifAuthRevision !== this.revision) return "recordChanged";
+    for (const role of roles)
+      this.#roles.set(Buffer.from(role.name).toString(), role.keyPermission.length > 0);
+    for (const user of users) {
+      const name = Buffer.from(user.name).toString();
+      if (!this.#users.has(name)) this.#passwordSetAt.set(name, this.revision + 1n);
+      this.#users.set(name, new Set(user.roles));
+    }
+    for (const name of deletedUsers) {
+      this.#users.delete(name);
+      this.#passwordSetAt.delete(name);
+    }
+    this.enabled = authEnabled ?? this.enabled;
+    this.#changed();
+    return undefined;
   }
 
   /** Carries out a change, or returns the reason for refusing it. */

@@ -120,6 +120,8 @@ export interface SimulationOptions {
   readonly faults: Partial<Readonly<Record<FaultFamily, number>>>;
   /** Whether there are users, and authentication is turned on and off. */
   readonly users: boolean;
+  /** Whether some changes of users are made as `keelson apply` makes them. Only counts in runs with users. */
+  readonly setups: boolean;
   /** Whether there are protected prefixes, moments and rollbacks. Only counts in runs without users. */
   readonly safeguards: boolean;
   /** Whether the leader checks the members' hashes often, and compactions overtake these checks. */
@@ -227,6 +229,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     faults,
     // This option was added later too.
     users: new SeededRng(seed).fork(81).below(3) === 0,
+    setups: new SeededRng(seed).fork(4_074).below(2) === 0,
     safeguards: new SeededRng(seed).fork(93).below(3) === 0,
     hashChecks: new SeededRng(seed).fork(195).below(4) === 0,
     backups,

@@ -187,6 +187,7 @@ export class Simulation {
       truth,
       clock,
       rng: this.#rng.fork(7),
+      setups: options.setups,
       recorder: this.#recorder,
       serving: () => this.#serving(),
       fail: (error) => this.fail(error),

@@ -204,7 +204,8 @@ export class Truth implements CheckerTruth {
     }
     const forbidden =
       this.users.refusalOf(command) ??
-      (operation.case === "auth" ? this.users.change(operation.value, command.version) : undefined);
+      (operation.case === "auth" ? this.users.change(operation.value, command.version) : undefined) ??
+      (operation.case === "setup" ? this.users.setUp(operation.value) : undefined);
     if (forbidden !== undefined) return { kind: "refused", name: forbidden, revision: model.revision };
     if (operation.case === "restore")
       return { kind: "refused", name: "recordChanged", revision: model.revision };

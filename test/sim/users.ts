@@ -6,11 +6,15 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Caller } from "../../src/api/caller";
 import { PlainCall } from "../../src/api/plain-call";
 import { isRefusal, StoreError } from "../../src/base/errors";
-import { usersLevel } from "../../src/base/feature-level";
+import { hardeningLevel, usersLevel } from "../../src/base/feature-level";
 import type { Member } from "../../src/member/member";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { PutRequestSchema, WatchRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { AuthChangeSchema } from "../../src/proto/gen/keelson/command_pb";
+import {
+  AuthChangeSchema,
+  type SetupChange,
+  SetupChangeSchema,
+} from "../../src/proto/gen/keelson/command_pb";
 import type { Rng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";
@@ -58,6 +62,7 @@ interface UsersContext {
   readonly truth: Truth;
   readonly clock: VirtualClock;
   readonly rng: Rng;
+  readonly setups: boolean;
   readonly recorder: Recorder | undefined;
   readonly serving: () => readonly SimulatedHost[];
   readonly fail: (error: unknown) => void;
@@ -68,6 +73,20 @@ export function loggedIn({ state }: Member, user: string): Caller {
   return { kind: "user", user, authRevision: state.auth.revision };
 }
 
+/** A whole setup, computed from a member's auth revision. On a member that lags, that is outdated. */
+function drawSetup(rng: Rng, ifAuthRevision: bigint): SetupChange {
+  const user = (name: string, roles: string[]) => ({ name: Buffer.from(name), roles, options: noPassword });
+  const guest = [[], [user("guest", [])], [user("guest", ["guest"])]][rng.below(3)]!;
+  const everything = { permType: Type.READWRITE, key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+  return create(SetupChangeSchema, {
+    ifAuthRevision,
+    users: [user("root", ["root"]), ...guest],
+    roles: [{ name: Buffer.from("guest"), keyPermission: rng.below(4) === 0 ? [] : [everything] }],
+    deletedUsers: guest.length === 0 ? ["guest"] : [],
+    ...(rng.below(2) === 0 && { authEnabled: rng.below(3) > 0 }),
+  });
+}
+
 export class Users {
   readonly #context: UsersContext;
   readonly #watched = new WeakSet<Member>();
@@ -76,6 +95,7 @@ export class Users {
   #stopped = false;
   readonly counts = {
     changes: 0,
+    setups: 0,
     "writes of guest": 0,
     "refused writes of guest": 0,
     "ended watches of guest": 0,
@@ -135,11 +155,23 @@ export class Users {
   }
 
   async #change(member: Member): Promise<void> {
-    const { rng } = this.#context;
+    const { rng, setups } = this.#context;
+    const caller = loggedIn(member, "root");
+    if (setups && member.state.featureLevel >= hardeningLevel && rng.below(3) === 0) {
+      try {
+        await member.write({ case: "setup", value: drawSetup(rng, member.state.auth.revision) }, "auth", {
+          caller,
+        });
+        this.counts.setups++;
+      } catch (error) {
+        if (!(error instanceof StoreError)) throw error;
+      }
+      return;
+    }
     const change = preparations[this.#prepared++] ?? changes[rng.below(changes.length)]!;
     const value = create(AuthChangeSchema, { change });
     try {
-      await member.write({ case: "auth", value }, "auth", { caller: loggedIn(member, "root") });
+      await member.write({ case: "auth", value }, "auth", { caller });
       this.counts.changes++;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
