@@ -45,7 +45,8 @@ test("no link of the manual leads nowhere", () => {
       /href="(?:\/ui\/help\/([\w-]+))?(?:#([\w-]+))?"/g,
     )) {
       const target = pages.get(page === "" ? name : page);
-      const found = target !== undefined && (part === "" || target.headings.map(slugOf).includes(part));
+      const found =
+        target !== undefined && (part === "" || new RegExp(`<h[23] id="${part}">`).test(target.body.text));
       expect([name, page, part, found]).toEqual([name, page, part, true]);
       links++;
     }

@@ -14,6 +14,7 @@ afterAll(() => rmSync(dataDirectory, { recursive: true }));
 const previews = new Previews({
   jobs: new Jobs("test", Date.now),
   member: {
+    id: 1n,
     options: { dataDirectory },
     housekeeping: { checkpointBytes: 2 ** 52 },
     randomId: () => 1n,
