@@ -1,5 +1,7 @@
 /** Releases with other security settings than the defaults. Each is installed, scaled, used and uninstalled. */
 import { expect } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { issueCertificate } from "../../tools/kubernetes";
@@ -18,10 +20,12 @@ async function withRelease(
   namespace: string,
   values: object,
   use: (release: Release) => Promise<void>,
+  prepare?: (release: Release) => Promise<void>,
 ): Promise<void> {
   const release = new Release(kubernetes, namespace);
   try {
     await createNamespace(kubernetes, namespace);
+    await prepare?.(release);
     const notes = await release.install({ replicas: 1, ...values });
     await release.upgrade({ replicas: 2 });
     await release.expectStatus(notes);
@@ -75,4 +79,46 @@ export function runWithClientCertificates(kubernetes: Kubernetes): Promise<void>
     });
     expect((await read()).status).toBe(200);
   });
+}
+
+/** One certificate serves clients and peers, so only the cluster secret tells them apart. Backups go to a shared volume. */
+export function runWithExistingSecrets(kubernetes: Kubernetes): Promise<void> {
+  const values = {
+    tls: { existingSecret: "db-keelson-tls", peerExistingSecret: "db-keelson-tls" },
+    auth: { existingSecret: "db-keelson-users" },
+    clusterSecret: { existingSecret: "own" },
+    backup: { to: ["/backups/db"], existingClaim: "backups" },
+  };
+  const prepare = async (release: Release): Promise<void> => {
+    const pki = scratchDir("pki");
+    const names = ["*.db-keelson-headless", "db-keelson"].map(
+      (name) => `DNS:${name}.existing.svc.cluster.local`,
+    );
+    issueCertificate(pki, "ca", "company");
+    issueCertificate(
+      pki,
+      "tls",
+      "db",
+      "extendedKeyUsage=serverAuth,clientAuth",
+      `subjectAltName=${names.join()}`,
+    );
+    const random = () => randomBytes(16).toString("hex");
+    const secrets = {
+      "db-keelson-tls": Object.fromEntries(
+        ["tls.crt", "tls.key", "ca.crt"].map((name) => [name, readFileSync(join(pki, name), "utf8")]),
+      ),
+      "db-keelson-users": { "root-password": random() },
+      own: { "cluster-secret": random(), "admin-token": random() },
+    };
+    for (const [name, stringData] of Object.entries(secrets))
+      await release.request("POST", "secrets", { metadata: { name }, stringData });
+    const spec = { accessModes: ["ReadWriteMany"], resources: { requests: { storage: "1Gi" } } };
+    await release.request("POST", "persistentvolumeclaims", { metadata: { name: "backups" }, spec });
+  };
+  const use = async (release: Release): Promise<void> => {
+    await eventually(() => put(release.client("root")));
+    const folder = join(kubernetes.kubelet.node.claimDirectory(release.namespace, "backups"), "db");
+    await eventually(() => expect(readdirSync(folder)).toContainEqual(expect.stringMatching(/\.json$/)));
+  };
+  return withRelease(kubernetes, "existing", values, use, prepare);
 }

@@ -11,7 +11,8 @@ import type { PodRunner } from "../kubernetes/pod-runner";
 import { clusterDomain } from "../kubernetes/services";
 import { chartDir, helm } from "./helm";
 
-const timeoutSeconds = 120;
+/** Only detects hangs. */
+export const timeoutSeconds = 300;
 
 export async function createNamespace({ api }: Kubernetes, name: string): Promise<void> {
   const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
@@ -45,8 +46,8 @@ export class Release {
   }
 
   /** Keeps the other values. */
-  upgrade(values: object, wait: "--wait" | "--wait=hookOnly" = "--wait"): Promise<string> {
-    return this.helm(["upgrade", "db", chartDir, "--reset-then-reuse-values", wait], values);
+  upgrade(values: object): Promise<string> {
+    return this.helm(["upgrade", "db", chartDir, "--reset-then-reuse-values", "--wait"], values);
   }
 
   helm(args: readonly string[], values?: object): Promise<string> {

@@ -13,7 +13,7 @@ import { ignoreGone } from "../kubernetes/api";
 import type { Kubernetes } from "../kubernetes/kubelet";
 import type { PodRunner } from "../kubernetes/pod-runner";
 import { forward } from "../kubernetes/services";
-import { createNamespace, eventually, Release } from "./release";
+import { createNamespace, eventually, Release, timeoutSeconds } from "./release";
 import { Writer, writerPrefix } from "./writer";
 
 export const nextImageTag = "next";
@@ -113,6 +113,23 @@ export class Scenario {
     await this.#expectResize(size, () => this.release.helm(["rollback", "db", "--wait"]));
   }
 
+  /** A failed hook must leave all pods, and the next upgrade must take back the size that it has set. */
+  async failToScaleDown(): Promise<void> {
+    const { release } = this;
+    const voters = await this.#voters();
+    const managed = async (action: string) => {
+      const command = ["keelson", "managed", action, "--token-file=/etc/keelson/secrets/admin-token"];
+      expect(await release.pods()[0]!.container!.exec(command)).toMatchObject({ code: 0 });
+    };
+    await this.#expectResize(this.#size, async () => {
+      await eventually(() => managed("pause"));
+      expect(await release.upgrade({ replicas: 1 }).catch(String)).toContain("pre-upgrade hooks failed");
+      await release.upgrade({ replicas: this.#size });
+      await eventually(() => managed("resume"));
+    });
+    expect(await this.#voters()).toEqual(voters);
+  }
+
   async rollToNewBuild(): Promise<void> {
     const { release } = this;
     const [voters, old] = [await this.#voters(), release.pods()];
@@ -183,7 +200,7 @@ export class Scenario {
 
   #untilWritten(): Promise<void> {
     const count = this.writer.acknowledged.length + 10;
-    return until("writes succeed", () => this.writer.acknowledged.length >= count, 120_000);
+    return until("writes succeed", () => this.writer.acknowledged.length >= count, timeoutSeconds * 1000);
   }
 
   #untilArchived(time: string): Promise<void> {

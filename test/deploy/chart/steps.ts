@@ -7,7 +7,7 @@ import { minioTool } from "../../tools/s3";
 import { scratchDir } from "../../tools/server";
 import { keelsonImage } from "../containers/image";
 import { type Kubernetes, startKubernetes } from "../kubernetes/kubelet";
-import { runWithClientCertificates, runWithoutSecurity } from "./configurations";
+import { runWithClientCertificates, runWithExistingSecrets, runWithoutSecurity } from "./configurations";
 import { nextImageTag, Scenario } from "./scenario";
 import { validateVariants } from "./variants";
 
@@ -39,6 +39,7 @@ function stepsOf(kubernetes: Kubernetes, scenario: Scenario): Step[] {
     ...[1, 3, 5, 3].map((size) => scale(size, true)),
     ...[1, 3].map((size) => scale(size, false)),
     { name: "scale to 1 and roll back", run: () => scenario.scaleAndRollBack(1), isFullOnly: true },
+    { name: "fail to scale down while paused", run: () => scenario.failToScaleDown(), isFullOnly: true },
     { name: "roll to a new build", run: () => scenario.rollToNewBuild(), isFullOnly: true },
     {
       name: "delete all volumes and restore",
@@ -54,6 +55,7 @@ function stepsOf(kubernetes: Kubernetes, scenario: Scenario): Step[] {
       },
     },
     { name: "without TLS and authentication", run: () => runWithoutSecurity(kubernetes), isFullOnly: true },
+    { name: "with existing Secrets", run: () => runWithExistingSecrets(kubernetes), isFullOnly: true },
     { name: "with client certificates", run: () => runWithClientCertificates(kubernetes), isFullOnly: true },
   ];
 }

@@ -54,16 +54,13 @@ spec:
           {{- include "keelson.container" . | nindent 10 }}
           args:
             - --name=$(POD_NAME)
-            - --data-dir=/var/lib/keelson/data
             - --peers=srv:_peer._tcp.{{ $domain }}
             - --cluster-size=$(CLUSTER_SIZE)
             - --cluster-secret-file=/etc/keelson/secrets/cluster-secret
             - --admin-token-file=/etc/keelson/secrets/admin-token
             - --restore-from-file=/etc/keelson/config/restore-from
-            - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
             - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
-            - --advertise-client-urls={{ $scheme }}://$(POD_NAME).{{ $domain }}:2379
             - --initial-advertise-peer-urls={{ $scheme }}://$(POD_NAME).{{ $domain }}:2380
             {{- if $v.tls.enabled }}
             - --certs-dir=/etc/keelson/tls
@@ -105,6 +102,13 @@ spec:
             - name: CLUSTER_SIZE
               valueFrom:
                 configMapKeyRef: { name: {{ $name }}, key: cluster-size }
+            {{- /* The image sets these three. Flags would override them with a warning at each start. */}}
+            - name: ETCD_DATA_DIR
+              value: /var/lib/keelson/data
+            - name: ETCD_LISTEN_CLIENT_URLS
+              value: {{ $scheme }}://0.0.0.0:2379
+            - name: ETCD_ADVERTISE_CLIENT_URLS
+              value: {{ $scheme }}://$(POD_NAME).{{ $domain }}:2379
             {{- /* For commands in `kubectl exec`. */}}
             - name: ETCDCTL_ENDPOINTS
               value: {{ $scheme }}://$(POD_NAME).{{ $domain }}:2379
