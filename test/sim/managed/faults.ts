@@ -204,6 +204,8 @@ export class ManagedFaults {
     simulation.restart(machine, true, downMs);
     simulation.judge.faulty.set(machine, machine.host.id);
     change();
+    // The others may form again without this founder, and its image would then be another cluster's data.
+    if (simulation.judge.record === undefined) this.#images.delete(machine);
     if (
       this.#undetected === undefined &&
       this.#rng.below(4) === 0 &&

@@ -99,8 +99,11 @@ export class ManagedSimulation {
         this.#guarded(work);
       },
       trace: (host, what) => this.trace(host, what),
-      // A surplus machine keeps the flag of the time when it was needed.
-      flagOf: ({ number }) => Math.max(this.replicas, number + 1),
+      // The operator lowers the flag only after scaling down has completed. A surplus machine keeps its old flag.
+      flagOf: ({ number }) => {
+        const last = this.machines.findLastIndex((machine) => judge.idAt(machine) !== undefined);
+        return Math.max(this.replicas, judge.record?.size ?? 0, last + 1, number + 1);
+      },
       discover: (machine, flag) => {
         const deployed = Math.max(...[...this.#startAtMs.keys()].map(({ number }) => number + 1));
         return network.discover(machine, options.usesDns ? deployed : flag);
