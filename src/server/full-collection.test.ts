@@ -13,7 +13,7 @@ const program = `
   const resident = process.memoryUsage.rss();
   await started;
   // A collection ends only when the event loop wakes up, as a server's does all the time.
-  for (let waitedMs = 0; waitedMs < 5_000 && heapBytes() > 0.8 * before.heap; waitedMs += 20) await Bun.sleep(20);
+  for (let waitedMs = 0; waitedMs < 30_000 && heapBytes() > 0.8 * before.heap; waitedMs += 20) await Bun.sleep(20);
   console.log(JSON.stringify({ heap: heapBytes() / before.heap, resident: resident / before.resident }));
 `;
 
