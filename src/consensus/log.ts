@@ -207,6 +207,11 @@ export class Log {
       configurations.pop();
   }
 
+  /** Commits the oldest configuration entry that is not applied, if there is one. */
+  commitNextConfiguration(): void {
+    if (!this.hasUnappliedConfiguration) this.commitTo(this.#configurations[0] ?? 0);
+  }
+
   /** Raises the commit index to `index`. Never lowers it (R14). */
   commitTo(index: LogIndex): void {
     if (index <= this.#commit) return;

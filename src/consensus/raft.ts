@@ -173,6 +173,17 @@ export class Raft {
     onLeaderEnded(this.#core);
   }
 
+  /**
+   * Call this when `id` says that it was removed. If it is the only other voter, this member may have lost the commit
+   * index of that removal in a crash, and could never be elected again. Of two voters both store every committed entry,
+   * so the next change in this log must be committed.
+   */
+  otherVoterRemoved(id: MemberId): void {
+    const { voters, id: self, log, role } = this.#core;
+    const isPair = voters.length === 2 && id !== self && voters.includes(self) && voters.includes(id);
+    if (isPair && role !== "leader") log.commitNextConfiguration();
+  }
+
   transferLeader(to: MemberId): TransferResult {
     return requestTransfer(this.#core, to);
   }

@@ -119,6 +119,11 @@ export class ManagedCluster {
     return this.#parts.clock.monotonicMs() - this.#hadLeaderAtMs >= leaderlessMs;
   }
 
+  /** Call this when a peer says that it was removed. It no longer votes, so this member may depend on knowing that. */
+  peerWasRemoved(id: MemberId): void {
+    this.#parts.raft.otherVoterRemoved(id);
+  }
+
   /** Like {@link waiting}, with what the leader knows if it answers. */
   async waitingInCluster(): Promise<Waiting[]> {
     const { view, calls, electionTimeoutMs } = this.#parts;

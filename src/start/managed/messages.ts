@@ -53,6 +53,8 @@ export const HelloShape = Type.Object({
   volume: oneOf("unknown", "empty", "used"),
   promise: Type.Optional(PromiseShape),
   founded: Type.Optional(FormationShape),
+  /** The member on its volume, if that was removed from its cluster. */
+  removed: Type.Optional(Type.Object({ clusterId: HexId, memberId: HexId })),
   /** Present while its member runs. */
   cluster: Type.Optional(
     Type.Object({

@@ -174,7 +174,7 @@ export class ManagedNode {
 
   #hello(member: Member | undefined, about: string | undefined): Hello {
     const { name, peerUrls, size } = this.#options;
-    const { volumeId, promise, founded } = this.#volume.note;
+    const { volumeId, promise, founded, member: held, retired } = this.#volume.note;
     const { restore } = this.#io;
     const hello: Hello = {
       incarnation: this.#incarnation,
@@ -186,6 +186,8 @@ export class ManagedNode {
       ...(restore && { restoreSource: restore.source }),
       ...(promise && { promise }),
       ...(founded && { founded }),
+      ...(held &&
+        retired?.cause === "removed" && { removed: { clusterId: held.clusterId, memberId: held.memberId } }),
     };
     if (member === undefined) return hello;
     const acknowledged = about === undefined ? undefined : member.managed.acknowledgedBy(idOf(about));

@@ -2,6 +2,7 @@
 import { Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import { hexId } from "../../base/ids";
+import { idOf } from "../../member/managed/facts";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { Member } from "../../member/member";
 import type { NodeIo } from "./io";
@@ -33,7 +34,9 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
 
   /** A member that was removed or rolled back may have no connection over which it could learn that. */
   async function lookForCluster(): Promise<void> {
-    const { answers } = await survey(io, { timeoutMs: intervalMs, memberId: hexId(member.id) });
+    // After scaling down, discovery may no longer list the members that this one waits for.
+    const urls = member.state.members().flatMap(({ peerURLs }) => peerURLs.slice(0, 1));
+    const { answers } = await survey(io, { timeoutMs: intervalMs, urls, memberId: hexId(member.id) });
     const clusters = [...answers].flatMap(([url, { volumeId, cluster }]) =>
       cluster ? [{ url, volumeId, ...cluster }] : [],
     );
@@ -41,6 +44,9 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
     if (clusters.some(({ id, isRemoved }) => id === own && isRemoved)) ended.resolve(removed);
     for (const { id, acknowledged } of clusters)
       if (id === own && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
+    for (const hello of answers.values())
+      if (hello.removed?.clusterId === own && !isOver)
+        member.managed.peerWasRemoved(idOf(hello.removed.memberId));
     const other = clusters.find(({ id }) => id !== own);
     const isAlone = clusters.every(({ id, volumeId }) => id !== own || volumeId === volume.note.volumeId);
     member.managed.otherCluster = other && isAlone ? otherCluster(own, other.id) : undefined;
