@@ -3,7 +3,8 @@
 const loopback =
   /^(?:(?:::ffff:)?127(?:\.\d{1,3}){3}|(?:0{0,4}:){2,7}0{0,3}1|::ffff:7f[\da-f]{2}:[\da-f]{1,4}|localhost\.?)$/i;
 
-function withoutBrackets(host: string): string {
+/** Removes the brackets that an IPv6 address has in a URL. */
+export function withoutBrackets(host: string): string {
   return host.startsWith("[") && host.endsWith("]") ? host.slice(1, -1) : host;
 }
 

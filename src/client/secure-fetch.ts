@@ -2,6 +2,7 @@
 import { type IncomingMessage, request, type RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
+import { withoutBrackets } from "../base/loopback";
 import { isSecure, openSecureSocket, openSocket, type ServerAddress, serverAddressOf } from "./connect";
 import { readClientTls, type TlsOptions } from "./tls";
 
@@ -91,7 +92,7 @@ export function httpsProxyFor({ hostname, port }: URL, environment = process.env
     .split(/[\s,]+/)
     .map((entry) => entry.replace(/^\*?\./, ""))
     .some((entry) =>
-      [hostname, hostname.replace(/^\[|\]$/g, ""), `${hostname}:${port || 443}`].some(
+      [hostname, withoutBrackets(hostname), `${hostname}:${port || 443}`].some(
         (host) => entry === "*" || host === entry || (entry !== "" && host.endsWith(`.${entry}`)),
       ),
     );

@@ -1,4 +1,5 @@
 /** Derives the connection target from a server's URL. */
+import { withoutBrackets } from "../base/loopback";
 import { socketPathOf } from "../base/socket-url";
 
 /** Where a server listens: host and port, or the path of a Unix socket. */
@@ -10,7 +11,7 @@ export function serverAddressOf(url: string): ServerAddress {
   if (path !== undefined) return { path };
   const { protocol, hostname, port } = new URL(url);
   const usualPort = protocol === "https:" ? 443 : 80;
-  return { host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? usualPort : Number(port) };
+  return { host: withoutBrackets(hostname), port: port === "" ? usualPort : Number(port) };
 }
 
 /** Whether a URL asks for TLS. */

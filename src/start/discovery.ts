@@ -3,6 +3,7 @@
  * rules.
  */
 import type { InitialMember } from "../member/membership/bootstrap";
+import { withoutBrackets } from "../base/loopback";
 import { socketPathOf } from "../base/socket-url";
 import { messageOf } from "../base/errors";
 
@@ -93,7 +94,7 @@ export async function addressesOf(url: string, io: Pick<DiscoveryIo, "addresses"
   // The cluster may have recorded an invalid URL for a member, such as http://10.0.0.256:2380.
   if (!URL.canParse(url)) return [url];
   const { protocol, hostname, port } = new URL(url);
-  const host = hostname.replace(/^\[|\]$/g, "");
+  const host = withoutBrackets(hostname);
   const addresses = await io.addresses(host).catch(() => []);
   return [host, ...addresses].map((place) => `${place} ${port || (protocol === "https:" ? "443" : "80")}`);
 }

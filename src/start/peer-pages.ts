@@ -3,6 +3,7 @@ import { fetchMember } from "../client/direct-fetch";
 import type { ClientTls } from "../client/tls";
 import type { ClusterId, MemberId } from "../base/ids";
 import { names } from "../client/names";
+import { withoutBrackets } from "../base/loopback";
 import { socketPathOf } from "../base/socket-url";
 
 /** A member as recorded in its cluster. */
@@ -39,7 +40,7 @@ async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Prom
   const headers: Record<string, string> = isSocket ? {} : { host: new URL(peerUrl).host };
   const init: RequestInit = { signal, redirect: "error", headers };
   // The request goes to an IP address, which the certificate may not list. So verify it against the host name.
-  const named = isSocket ? tls : { ...tls, serverName: new URL(peerUrl).hostname.replace(/^\[|\]$/g, "") };
+  const named = isSocket ? tls : { ...tls, serverName: withoutBrackets(new URL(peerUrl).hostname) };
   for (const url of await Promise.race([addressUrls(peerUrl), expired])) {
     try {
       const answer = await fetchMember(url, "/members", init, named);
@@ -72,7 +73,7 @@ function hasLeasePage(url: string, init: RequestInit, tls: ClientTls): Promise<b
 async function addressUrls(peerUrl: string): Promise<readonly string[]> {
   if (socketPathOf(peerUrl) !== undefined) return [peerUrl];
   const { protocol, hostname, port } = new URL(peerUrl);
-  const found = await names.addresses(hostname.replace(/^\[|\]$/g, "")).catch(() => []);
+  const found = await names.addresses(withoutBrackets(hostname)).catch(() => []);
   return found.map(({ address, family }) => {
     const host = family === 6 ? `[${address}]` : address;
     return `${protocol}//${host}${port === "" ? "" : `:${port}`}`;

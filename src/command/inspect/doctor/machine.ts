@@ -14,6 +14,7 @@ import { createServer, isIP } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../../../base/errors";
 import { silentLogger } from "../../../base/log";
+import { withoutBrackets } from "../../../base/loopback";
 import type { ServerOptions } from "../../../config/server-options";
 import { TlsFiles } from "../../../transport/tls/tls-files";
 import {
@@ -70,7 +71,7 @@ export function examineDisk(directory: string): Finding {
 /** Tries to listen on a URL, and returns the error code on failure. Uses 0.0.0.0 for any host name but localhost. */
 function bindProblem(url: string): Promise<string | undefined> {
   const { hostname, port, protocol } = new URL(url);
-  const address = hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, "");
+  const address = hostname === "localhost" ? "127.0.0.1" : withoutBrackets(hostname);
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
     server.on("error", (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
