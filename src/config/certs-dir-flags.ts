@@ -2,7 +2,7 @@
 import { firstLabel } from "../base/host-url";
 import { type MemberPaths, memberPathsIn, requireFile } from "./certs-dir";
 import type { FlagName } from "./flags";
-import { inPlace, parseSetting, type Settings } from "./settings";
+import { BadUsage, inPlace, parseSetting, type Settings } from "./settings";
 
 /** Adds the derived settings. Without `--certs-dir`, returns the settings unchanged. */
 export function withCertsDir(settings: Settings, hostName: string): Settings {
@@ -49,6 +49,13 @@ export function withCertsDir(settings: Settings, hostName: string): Settings {
 
   // The default URLs are http, with which the certificates would have no effect.
   derive("listen-client-urls", () => "https://localhost:2379");
+  const listen = byFlag.get("listen-client-urls")!;
+  if (isOn("client-cert-auth", true) && !/\b(?:https|unixs):/i.test(listen.text)) {
+    throw new BadUsage(
+      `${listen.shownAs} has no https URL, so clients would need no certificate from ${directory.shownAs}; use ` +
+        "https, or set --client-cert-auth=false if only peers use TLS",
+    );
+  }
   if (!isManaged) derive("listen-peer-urls", () => "https://localhost:2380");
   return { ...settings, byFlag };
 }

@@ -86,6 +86,14 @@ describe("the server", () => {
     expect(() => optionsOf(directoryWith(...files), flags)).toThrow(message);
   });
 
+  test("refuses to serve clients without TLS unless certificates are turned off for them", () => {
+    const [directory, plain] = [directoryWith(...secret), "--listen-client-urls=http://127.0.0.1:2379"];
+    expect(() => optionsOf(directory, plain)).toThrow("--listen-client-urls has no https URL");
+    expect(optionsOf(directory, `${plain} --client-cert-auth=false`).listenPeerEndpoints[0]!.scheme).toBe(
+      "https",
+    );
+  });
+
   test("its paths follow the rotation of a Kubernetes secret", () => {
     const directory = directoryWith(...under("..v1", secret));
     symlinkSync("..v1", join(directory, "..data"));
