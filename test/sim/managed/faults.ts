@@ -246,6 +246,9 @@ export class ManagedFaults {
       "database",
       "found while running",
     ] as const);
+    // Before the first election, this founder may be the only one with data. Without its note nobody can tell what that
+    // data is, so the members wait for an operator.
+    if (kind === "log and note" && this.#simulation.judge.record === undefined) return false;
     if (kind === "found while running") {
       this.#simulation.judge.faulty.set(machine, member.id);
       machine.latentDamage = member.id;
