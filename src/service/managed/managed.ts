@@ -13,6 +13,7 @@ import {
 
 /** How long a read waits for the leader's confirmation. */
 const confirmMs = 1_500;
+const recordPollMs = 20;
 
 export interface ManagedReading extends ManagedState {
   readonly clusterId: string;
@@ -30,6 +31,7 @@ export class ManagedService {
   /** Answers without a quorum too, because the state then says what to do. */
   async read(): Promise<ManagedReading> {
     const { managed, clusterId } = this.#member;
+    await this.#awaitFirstRecord();
     const [isCurrent, waiting] = await Promise.all([this.#confirm(), managed.waitingInCluster()]);
     const found = managedStateOf(this.#member, waiting);
     return { ...found, clusterId: hex16(clusterId), isStale: !isCurrent };
@@ -39,6 +41,7 @@ export class ManagedService {
   async plan(size: number): Promise<ScalePlan> {
     const { managed } = this.#member;
     if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax) throw refuse("badClusterSize");
+    await this.#awaitFirstRecord();
     const isCurrent = await this.#confirm();
     const record = recordOf(this.#member);
     if (record === undefined) throw refuse(isCurrent || !managed.isEnabled ? "notManaged" : "noLeader");
@@ -57,6 +60,16 @@ export class ManagedService {
     if (!this.#member.managed.isEnabled) throw refuse("notManaged");
     await this.#member.managed.setPaused(isPaused);
     await this.#confirm();
+  }
+
+  /** A cluster that has just formed serves clients before its leader has created the record. It is managed already. */
+  async #awaitFirstRecord(): Promise<void> {
+    const member = this.#member;
+    if (member.options.managed?.formed === undefined) return;
+    for (let waitedMs = 0; waitedMs < member.requestTimeoutMs; waitedMs += recordPollMs) {
+      if (member.managed.record !== undefined || member.leader === noMember || member.stopping) return;
+      await member.pause(recordPollMs);
+    }
   }
 
   /** Waits until this member has applied all that is committed. False if no quorum confirms that in time. */
