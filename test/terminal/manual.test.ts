@@ -24,10 +24,14 @@ function blocksOf(page: string) {
 
 const usesEtcd = (text: string) => /(?:^ *|[|&(] *|until )etcd(?:ctl|utl) /m.test(text);
 
+/** `test/deploy` installs, scales and restores the chart with the real Helm. */
+const usesContainers = (text: string) => /^(?:docker|helm|kubectl) /m.test(text);
+
 /** Blocks that build the program cannot run with the program alone. */
 function runnable(page: string): string[] {
   return blocksOf(page)
     .filter(({ mark, text }) => marksRunHere.has(mark) && !text.startsWith("npm ") && !usesEtcd(text))
+    .filter(({ text }) => !usesContainers(text))
     .map(({ text }) => text);
 }
 
@@ -47,14 +51,14 @@ trap 'echo "failed: $BASH_COMMAND"' ERR
 set -eE
 keelson --data-dir default.keelson`;
 
-test.each(manualPages.filter((page) => runnable(page).length > 0))("%s", async (page) => {
+/** Returns the end of the output if a command fails, and otherwise "". */
+async function problemOf(texts: readonly string[]): Promise<string> {
   const ip = ensureDebianProgram("ip");
   const programs = manualPath([join(programFolder(), "keelson")]);
   const folder = scratchDir("manual");
   writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
-  const blocks = runnable(page).map((text) =>
-    text.replace(/\/(?:etc|var\/lib|var\/backups)\//g, `${folder}/`),
-  );
+  writeFileSync(join(folder, "s3-credentials"), manualBlock("S3 credentials"));
+  const blocks = texts.map((text) => text.replace(/\/(?:etc|var\/lib|var\/backups)\//g, `${folder}/`));
   writeFileSync(
     join(folder, ".page"),
     [
@@ -70,9 +74,21 @@ test.each(manualPages.filter((page) => runnable(page).length > 0))("%s", async (
     {},
     folder,
   );
-  expect(code === 0 && !out.includes("command not found") ? "" : `exit ${code}: ${out.slice(-2000)}`).toBe(
-    "",
-  );
+  return code === 0 && !out.includes("command not found") ? "" : `exit ${code}: ${out.slice(-2000)}`;
+}
+
+test.each(manualPages.filter((page) => runnable(page).length > 0))("%s", async (page) => {
+  expect(await problemOf(runnable(page))).toBe("");
+});
+
+test("the commands of managed mode work for a cluster of one, and those of its restore are accepted", async () => {
+  const problem = await problemOf([
+    manualBlock("managed start").replace("db-1,db-2,db-3", "localhost"),
+    manualBlock("managed scale").replaceAll(/scale \d/g, "scale 1"),
+    "cat /etc/keelson/secret > secret",
+    `${manualBlock("managed restore").trimEnd()} --name m1 --check`,
+  ]);
+  expect(problem).toBe("");
 });
 
 test("etcd's programs are needed only to make a directory for etcd", () => {
