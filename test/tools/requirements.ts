@@ -57,7 +57,7 @@ export function systemPlan(): string {
   const present = systemTools.filter((tool) => !missing.includes(tool));
   return [
     missing.length === 0 ? "Nothing has to be installed." : "Will be installed if a selected test needs it:",
-    ...missing.map(({ name, source }) => `  ${name.padEnd(24)}${source}`),
+    ...missing.map(({ name, source }) => `  ${name.padEnd(32)}${source}`),
     `Already installed: ${present.map(({ name }) => name).join(", ") || "nothing"}`,
     "",
     "Root is needed to:",

@@ -43,7 +43,7 @@ import {
   sessionLease,
   waitForTurn,
 } from "./queue";
-import type { Place } from "./queue";
+import type { QueueEntry } from "./queue";
 
 type ObserveStream = ServerStream<typeof LeaderRequestSchema, typeof LeaderResponseSchema>;
 
@@ -196,7 +196,7 @@ export class ElectionService {
     if (!stream.send(create(LeaderResponseSchema, { header, kv }))) await stream.drained();
   }
 
-  async #proclaim(place: Place, value: Uint8Array, lease: bigint, call: Call): Promise<TxnResponse> {
+  async #proclaim(place: QueueEntry, value: Uint8Array, lease: bigint, call: Call): Promise<TxnResponse> {
     const answer = await guarded(this.#kv, place, [putOp(place.key, value, lease)], [], call);
     if (!answer.succeeded) throw lockError("election: not leader");
     return answer;

@@ -74,7 +74,7 @@ export async function runLockCall<Result>(
 }
 
 /** A participant's place in the queue. */
-export interface Place {
+export interface QueueEntry {
   readonly key: Uint8Array;
   /** Serves as a fencing token: each holder of the lock has a higher create revision than the previous holder. */
   readonly createRevision: bigint;
@@ -121,7 +121,7 @@ export async function range(kv: KvBackend, request: RangeRequest, call: Call): P
  */
 export async function guarded(
   kv: KvBackend,
-  place: Place,
+  place: QueueEntry,
   then: readonly RequestOp[],
   otherwise: readonly RequestOp[],
   call: Call,
@@ -160,7 +160,7 @@ export function foundBy(response: TxnResponse, index: number): readonly KeyValue
 }
 
 /** Leaves the queue: deletes `place.key` if its create revision is still `place.createRevision`. */
-export async function leave(kv: KvBackend, place: Place, call: Call): Promise<TxnResponse> {
+export async function leave(kv: KvBackend, place: QueueEntry, call: Call): Promise<TxnResponse> {
   const remove = create(DeleteRangeRequestSchema, { key: place.key });
   const op = create(RequestOpSchema, { request: { case: "requestDeleteRange", value: remove } });
   return guarded(kv, place, [op], [], call);
@@ -170,7 +170,7 @@ export async function leave(kv: KvBackend, place: Place, call: Call): Promise<Tx
  * Removes the key of a canceled call from the queue. Returns false if the delete fails. The key then stays until its
  * lease expires.
  */
-export async function leaveQuietly(kv: KvBackend, place: Place, call: Call): Promise<boolean> {
+export async function leaveQuietly(kv: KvBackend, place: QueueEntry, call: Call): Promise<boolean> {
   const detached = new PlainCall(call.caller, undefined, call);
   try {
     await leave(kv, place, detached);
@@ -191,7 +191,7 @@ export async function waitForTurn(
   kv: KvBackend,
   watch: WatchBackend,
   prefix: Uint8Array,
-  place: Place,
+  place: QueueEntry,
   call: Call,
   lifeline: Lifeline,
 ): Promise<RangeResponse | undefined> {
