@@ -730,7 +730,7 @@ const flags = {
   "prevent-empty-start": backups(
     list,
     "",
-    "with --peers: form no empty cluster while one of these folders or s3://bucket/prefix holds backups",
+    "with --peers: do not form an empty cluster if one of these folders or s3://bucket/prefix URLs contains backups",
   ),
   "s3-endpoint": backups(text, "", "URL of the S3 server; unless given, AWS_ENDPOINT_URL or Amazon's"),
   "s3-region": backups(text, "", "region of the buckets; unless given, AWS_REGION or us-east-1"),

@@ -152,6 +152,7 @@ export function pruneLogBackups(log: string, rotation: LogRotation, wallMs: numb
     for (const name of remove) await files.remove(join(folder, name));
     for (const name of uncompressed) await compress(join(folder, name));
   };
+  // A failure must not stop logging. The next rotation tries again.
   last = last.then(prune).catch(() => {});
   return last;
 }

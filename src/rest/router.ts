@@ -70,7 +70,7 @@ export class Router {
     this.#app
       .onError(({ request, set, error }) => {
         const cause =
-          error instanceof NotFoundError ? new Problem("not-found", "This is no path of the API.") : error;
+          error instanceof NotFoundError ? new Problem("not-found", "API path not found.") : error;
         return respond(request, set, steps.refuse(routed(request).exchange, cause));
       })
       .get(documentPath, async () => new Response(await this.document(), { headers: jsonHeaders }), hidden);

@@ -28,7 +28,7 @@ export function exposureOf(
   const risks: string[] = [];
   const fixes: string[] = [];
   if (open !== undefined) {
-    risks.push(`Whoever reaches ${open.url} may read and write all keys.`);
+    risks.push(`Anyone who can reach ${open.url} may read and write all keys.`);
     fixes.push("Turn on authentication at /ui/users.");
   }
   if (plain !== undefined) {
@@ -39,7 +39,7 @@ export function exposureOf(
     risks.push(
       hasSecret
         ? `Data is replicated to ${peer.url} as plain text.`
-        : `Whoever reaches ${peer.url} can act as a member.`,
+        : `Anyone who can reach ${peer.url} can act as a member.`,
     );
     fixes.push(
       "Connect members over https with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file.",

@@ -108,7 +108,7 @@ export interface Listener {
   /** The URLs with the actual port numbers. */
   readonly urls: readonly string[];
   counts(): ListenerCounts;
-  /** Detects the protocol of an open connection again, after an exchange that precedes the real one. */
+  /** Repeats protocol detection on an open connection, for example after a peer has proved the cluster secret. */
   serveAgain(socket: Socket): void;
   /** Accepts no further connections. Open ones stay open. */
   stopAccepting(): void;

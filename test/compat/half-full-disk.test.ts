@@ -70,7 +70,7 @@ test.skipIf(calibrating)("it has no room for a copy, and needs none", async () =
     await Bun.sleep(100);
     job = (await (await fetch(`${first.clientUrl}/api/v1/jobs/${id}`)).json()) as typeof job;
   } while (job.state === "running");
-  expect(job.error).toContain("no room for a snapshot");
+  expect(job.error).toContain("not enough disk space for a snapshot");
 
   const second = await placeFor(cluster);
   await second.start({ begin: ["--name", second.name, "--join", first.clientUrl] }, 60_000);

@@ -82,7 +82,7 @@ async function everywhere(visitor: Visitor, path: string): Promise<Visited[]> {
   return [await visitor.get(path), await visitor.get(path), await visitor.get(path)];
 }
 
-/** The status with which each member answers a copy of a cookie. */
+/** Sends this cookie to each member directly, and returns the HTTP status codes. */
 function statusesOf(cookie: string): Promise<number[]> {
   const init = { headers: { cookie, host: new URL(origin).host }, redirect: "manual" } as const;
   return Promise.all(members.map(async ({ url }) => (await fetch(`${url}/ui/account`, init)).status));

@@ -148,7 +148,7 @@ export class SimulatedDatabases {
       const { database } = this.#entries.get(path) ?? {};
       check(database === undefined ? "the member stops" : closedBecause);
       // Some rows wait for disk space, and the stored position does not belong to them yet.
-      if (state.flushable) throw new DatabaseFullError("what was written last waits for room itself");
+      if (state.flushable) throw new DatabaseFullError("the last commit is waiting for disk space");
       return database!.serialize();
     };
     const flush = (): void => {

@@ -63,7 +63,7 @@ const benchFlags = {
   watchers: flag(count, "watch: watchers in all", { fallback: "100" }),
   "lease-ttl": flag(wholeNumber(1, 9e9), "lease-keepalive: time to live in seconds", { fallback: "60" }),
   "no-probe": flag(boolean, "do not look for stalls"),
-  "no-revision-check": flag(boolean, "do not check how far the revision advanced (others write too)"),
+  "no-revision-check": flag(boolean, "skip the final revision check; use it if other clients write too"),
   json: flag(boolean, "the same as --write-out json"),
   ...reportFlags,
   ...clientTlsFlags,

@@ -8,7 +8,7 @@ import { type Flag, flag, type Flags, type Offer, type ValuesOf } from "./flag";
 import { quote } from "./go-text";
 import type { IgnoredErrors } from "./output";
 
-/** Where top-level commands differ, because scripts rely on it. `program.ts` has the defaults. */
+/** Exit codes and output conventions that differ between commands for compatibility. `program.ts` has the defaults. */
 export interface Conventions {
   /**
    * In each syntax, flags and arguments may be mixed, and `--flag=value` and `--flag=false` are allowed.

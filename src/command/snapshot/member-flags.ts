@@ -23,7 +23,7 @@ export const memberFlags = {
   ),
   "mark-compacted": flag(
     boolean,
-    "tell watchers from before that history was compacted; needs --bump-revision",
+    "mark the new revision as compacted, which cancels earlier watches; needs --bump-revision",
   ),
 };
 

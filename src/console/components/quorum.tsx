@@ -57,7 +57,7 @@ export function QuorumChange({
         </NoticeBox>
       )}
       {after.voters.length > before.voters.length && after.voters.length % 2 === 0 && (
-        <p class="muted">{`${after.voters.length} voters survive no more failures than a cluster of ${after.voters.length - 1}. Go on to ${after.voters.length + 1}, or remove one afterwards.`}</p>
+        <p class="muted">{`${after.voters.length} voters survive no more failures than a cluster of ${after.voters.length - 1}. Increase the size to ${after.voters.length + 1}, or remove one afterwards.`}</p>
       )}
       {names.length > 0 && after.voters.length > 1 && (
         <p class="muted">{`Afterwards all of these have to answer for writes to go on: ${names.join(", ")}.`}</p>

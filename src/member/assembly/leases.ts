@@ -1,4 +1,4 @@
-/** Assembles the expiry and the renewal of leases. */
+/** Creates the components that expire and renew leases. */
 import type { Term } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { LeaseRenewals } from "../leases/lease-renewals";

@@ -15,7 +15,10 @@ export async function holdImage(parts: ImageParts, behindAllowed: boolean): Prom
   } catch (error) {
     if (parts.isStopped()) throw refuse("stopped");
     if (error instanceof DatabaseFullError) {
-      throw new StoreError(GrpcCode.resourceExhausted, `no room for a snapshot: ${error.message}`);
+      throw new StoreError(
+        GrpcCode.resourceExhausted,
+        `not enough disk space for a snapshot: ${error.message}`,
+      );
     }
     // An error other than DatabaseJobError means that a commit failed and its transaction is lost. The
     // process must end and apply the log again.

@@ -111,7 +111,7 @@ test("giving up and stopping end the work at once, and leave neither file nor pi
 
 test("no snapshot lacks what was applied: a commit without room refuses it, a failed one ends the process", async () => {
   Object.defineProperty(state, "commitRefused", { value: true });
-  expect(String(await failureOf(pinned.pin()))).toContain("no room for a snapshot");
+  expect(String(await failureOf(pinned.pin()))).toContain("not enough disk space for a snapshot");
   expect(fatal).toEqual([]);
   spyOn(state, "flush").mockImplementation(() => {
     throw new Error("disk I/O error");

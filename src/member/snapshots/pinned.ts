@@ -90,7 +90,7 @@ export class PinnedSnapshots {
     if (!state.commitRefused) return state.pin(beforeAll);
     throw new StoreError(
       GrpcCode.resourceExhausted,
-      "no room for a snapshot: what was written last waits for room itself",
+      "not enough disk space for a snapshot: the last commit is waiting for disk space",
     );
   }
 

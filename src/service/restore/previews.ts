@@ -143,6 +143,7 @@ export class Previews {
       try {
         await this.#receive(this.#piecesOf(info, partOf(job, 1, 2)), path);
       } finally {
+        // If this fails, the temporary snapshot expires a minute after its last read.
         await snapshots.remove(info.name).catch(() => {});
       }
     };

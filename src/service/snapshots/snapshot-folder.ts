@@ -55,13 +55,13 @@ export class SnapshotFolder {
         file.endsWith(".tmp") ||
         (file.endsWith(".snapshot") && !present.has(`${file.slice(0, -9)}.json`)) ||
         (file.endsWith(".json") && !present.has(`${file.slice(0, -5)}.snapshot`));
+      // If this fails, the next start tries again.
       if (unfinished) rm(join(this.#directory, file), { force: true }).catch(() => {});
     }
   }
 
   #path(name: string, ending: "snapshot" | "json" | "tmp"): string {
-    if (!isSnapshotName(name))
-      throw new StoreError(GrpcCode.invalidArgument, "this is no name of a snapshot");
+    if (!isSnapshotName(name)) throw new StoreError(GrpcCode.invalidArgument, "invalid snapshot name");
     return join(this.#directory, `${name}.${ending}`);
   }
 
@@ -94,7 +94,10 @@ export class SnapshotFolder {
       if (this.#member.stopping) throw refuse("stopped");
       const { code } = error as { code?: unknown };
       if (!(error instanceof DatabaseFullError) && !noSpaceCodes.has(String(code))) throw error;
-      throw new StoreError(GrpcCode.resourceExhausted, `no room for a snapshot: ${messageOf(error)}`);
+      throw new StoreError(
+        GrpcCode.resourceExhausted,
+        `not enough disk space for a snapshot: ${messageOf(error)}`,
+      );
     }
   }
 

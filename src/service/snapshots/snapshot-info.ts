@@ -38,6 +38,6 @@ export function isSnapshotName(name: string): boolean {
 /** Returns the member that stores a snapshot; the name starts with its id. Throws if the name is invalid. */
 export function snapshotOwner(name: string): MemberId {
   const found = namePattern.exec(name);
-  if (found === null) throw new StoreError(GrpcCode.invalidArgument, "this is no name of a snapshot");
+  if (found === null) throw new StoreError(GrpcCode.invalidArgument, "invalid snapshot name");
   return BigInt(`0x${found[1]}`);
 }

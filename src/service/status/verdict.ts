@@ -258,7 +258,7 @@ function judgeStarted({
     return verdict(
       "at-risk",
       "Can lose 0 of 1: one member keeps no copy elsewhere.",
-      growth("Two more members let the cluster lose one of them."),
+      growth("Add two members to tolerate the failure of one."),
     );
   }
   if (spare === 0) {

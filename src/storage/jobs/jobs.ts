@@ -144,7 +144,7 @@ class WorkerJobs implements DatabaseJobs {
       const outcome = await this.#pass();
       if (outcome.complete && this.state.flushedIndex >= wanted) return outcome;
       if (this.state.commitRefused && !behindAllowed) {
-        throw new DatabaseFullError("what was written last waits for room itself");
+        throw new DatabaseFullError("the last commit is waiting for disk space");
       }
       if (performance.now() >= deadlineMs) {
         throw new DatabaseJobError("readers keep the database file from being brought up to date; try again");

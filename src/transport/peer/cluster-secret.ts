@@ -35,7 +35,7 @@ export function readClusterSecrets(path: string): readonly Secret[] {
   try {
     const stats = statSync(path);
     if (!stats.isFile() || stats.size > fileBytesMax)
-      throw new Error("it is not a text file of at most 16 KiB");
+      throw new Error("expected a text file of at most 16 KiB");
     const lines = readFileSync(path, "latin1").split("\n");
     const secrets = lines.map((line) => line.trim()).filter((line) => line !== "");
     if (secrets.length === 0) throw new Error(`the file is empty; ${advice}`);
