@@ -24,6 +24,8 @@ export const recordsLevel = 4;
 export const readsWithTermLevel = 4;
 /** The level of release 0.3.0. `state/README.md` lists the commands that are applied differently from this level on. */
 export const hardeningLevel = 5;
+/** The level of release 0.4.0. `state/README.md` lists the commands that are applied differently from this level on. */
+export const accountingLevel = 6;
 
 /**
  * The format number that a database gets once its cluster has reached `hardeningLevel`. The schema is that of format 2.
@@ -33,7 +35,7 @@ export const hardeningLevel = 5;
 export const hardeningFormat = 3;
 
 /** The newest level that this build knows. */
-export const newestLevel = 5;
+export const newestLevel = 6;
 
 /**
  * The feature levels that a member can work with: from its cluster's current level to the newest it knows.

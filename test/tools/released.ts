@@ -10,6 +10,7 @@ import { cachedTool, repositoryDir, runToEnd, type Tool } from "./install";
 export const releases = {
   "0.1.0": { commit: "488421baa35f010216ac05e2df90f7da92ad182b", featureLevel: 1 },
   "0.2.0": { commit: "2c1b7407e2fbf306d428a589ae7b2d737a3f5424", featureLevel: 4 },
+  "0.3.0": { commit: "a00bda2d99efb68e639b509ec8690feca6508e39", featureLevel: 5 },
 } as const;
 
 export type Release = keyof typeof releases;
