@@ -21,7 +21,8 @@ async function keelson(...words: string[]): Promise<string> {
 }
 
 /** Waits until `member` reports this of all members. */
-function untilAll(member: ClusterMember, wanted: { state?: string; masterKeyId?: string }, problem?: string) {
+function untilAll(member: ClusterMember, facts: { state?: string; masterKeyId?: string }, problem?: string) {
+  const wanted = { masterKeyVerified: true, ...facts };
   return until(
     `all members report ${JSON.stringify([wanted, problem])}`,
     async () => {

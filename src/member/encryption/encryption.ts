@@ -80,7 +80,7 @@ export class Encryption {
     if (!isInUse && (this.#reportedState ?? "off") === "off") return;
     if (
       ring.hasMasterKey &&
-      (!ring.canEncrypt || clock.monotonicMs() >= this.#masterKeyAtMs + masterKeyIntervalMs)
+      (!ring.isMasterKeyVerified || clock.monotonicMs() >= this.#masterKeyAtMs + masterKeyIntervalMs)
     )
       this.#run("master key", () => this.#rewrap());
     this.#run("data key", async () => {
@@ -247,6 +247,7 @@ export class Encryption {
     const facts = {
       pending,
       masterKeyId: ring.masterKeyId,
+      masterKeyVerified: ring.isMasterKeyVerified,
       dataKey: active && {
         id: active.id,
         fingerprint: active.fingerprint,

@@ -25,8 +25,10 @@ export interface EncryptionStatus {
   /** From 0 to 1. It is 1 only in the states "off" and "encrypted". */
   readonly progress: number;
   readonly pending: readonly Pending[];
-  /** The master key that the next start needs. Every other one can be discarded. */
+  /** The master key that the next start needs. */
   readonly masterKeyId?: string | undefined;
+  /** Whether the stored key ring has been opened with that key alone. Only then can other keys be discarded. */
+  readonly masterKeyVerified: boolean;
   /** The active data key. `uses` is an upper bound. */
   readonly dataKey?:
     | {

@@ -30,6 +30,11 @@ const EncryptionShape = named("MemberEncryption", {
   masterKeyId: Type.Optional(
     Type.String({ description: "ID of the master key that the member requires at startup." }),
   ),
+  masterKeyVerified: Type.Optional(
+    Type.Boolean({
+      description: "Whether the member has opened its stored key ring with that master key alone.",
+    }),
+  ),
   dataKeyCreatedAt: Type.Optional(Time),
   problem: Type.Optional(Type.String({ description: "The reason why encryption is waiting or failing." })),
 });

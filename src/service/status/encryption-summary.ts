@@ -2,7 +2,7 @@
 import type { EncryptionReport } from "./encryption";
 import type { ClusterReport } from "./report";
 
-type Report = Pick<EncryptionReport, "state" | "progress" | "masterKeyId">;
+type Report = Pick<EncryptionReport, "state" | "progress" | "masterKeyId" | "masterKeyVerified">;
 
 export interface EncryptedMember<Known = Report> {
   readonly name: string;
@@ -53,7 +53,11 @@ export function masterKeysText(members: readonly EncryptedMember[]): string {
 
 export function otherKeysText(members: readonly EncryptedMember[]): string {
   const unknown = members.filter(({ isKnown }) => !isKnown).map(({ name }) => name);
-  return unknown.length === 0
+  if (unknown.length > 0) return `Do not discard old keys yet: no response from ${unknown.join(", ")}.`;
+  const unverified = members
+    .filter(({ encryption }) => encryption?.masterKeyId !== undefined && !encryption.masterKeyVerified)
+    .map(({ name }) => name);
+  return unverified.length === 0
     ? "No other master key is required."
-    : `Do not discard old keys yet: no response from ${unknown.join(", ")}.`;
+    : `Do not discard old keys yet: the current key is not verified on ${unverified.join(", ")}.`;
 }

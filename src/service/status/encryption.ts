@@ -10,18 +10,19 @@ export const EncryptionShape = Type.Object({
   progress: Type.Number(),
   pending: Type.Array(Type.Object({ kind: Type.String(), message: Type.String() })),
   masterKeyId: Type.Optional(Type.String()),
+  masterKeyVerified: Type.Optional(Type.Boolean()),
   dataKeyCreatedAtMs: Type.Optional(Type.Number()),
   problem: Type.Optional(Type.String()),
 });
 export type EncryptionReport = Readonly<Static<typeof EncryptionShape>>;
 
 export function encryptionReportOf(status: EncryptionStatus): EncryptionReport {
-  const { state, progress, pending, masterKeyId, dataKey, problem } = status;
+  const { state, progress, pending, masterKeyId, masterKeyVerified, dataKey, problem } = status;
   return {
     state,
     progress,
     pending: pending.map((kind) => ({ kind, message: pendingTexts[kind] })),
-    ...(masterKeyId !== undefined && { masterKeyId }),
+    ...(masterKeyId !== undefined && { masterKeyId, masterKeyVerified }),
     ...(dataKey && { dataKeyCreatedAtMs: dataKey.createdAtMs }),
     ...(problem !== undefined && { problem }),
   };

@@ -7,6 +7,7 @@ import { DataKeys, EncryptionKeyError } from "../../base/data-keys";
 import { systemDisk } from "../disk";
 import { wrapSyncs } from "../disk-wrap";
 import { KeyRing, type MasterKeys } from "./key-ring";
+import { type MasterKey, MasterKeyUnavailableError } from "./master-key";
 import { keyRingFileName } from "./ring-file";
 import { testMasterKey } from "./test-support";
 
@@ -125,4 +126,39 @@ test("a member without a master key keeps received keys, and wraps them once it 
   await ring.rewrap();
   expect([before.length, fingerprints(await open({ masterKey: first }))]).toEqual([1, before]);
   await expect(open({})).rejects.toThrow(EncryptionKeyError);
+});
+
+/** A source that, like many KMS plugins, has the same id for every key. */
+function sameId(key: () => MasterKey): MasterKey {
+  return {
+    source: "plugin",
+    currentId: async () => "kms:1",
+    wrap: async (material) => ({ ...(await key().wrap(material)), keyId: "kms:1" }),
+    unwrap: async (wrapped) =>
+      (await key().unwrap({ ...wrapped, keyId: await key().currentId() })) ??
+      Promise.reject(new MasterKeyUnavailableError("Decrypt failed")),
+  };
+}
+
+test("the ring is rewrapped if the old source opened it, even if both sources report the same id", async () => {
+  const [oldMasterKey, masterKey] = [sameId(() => first), sameId(() => second)];
+  await (await open({ masterKey: oldMasterKey })).begin(0);
+  const ring = await open({ masterKey, oldMasterKey });
+  const before = ring.isMasterKeyVerified;
+  expect([await ring.rewrap(), await ring.rewrap()]).toEqual([true, false]);
+  expect([before, ring.isMasterKeyVerified]).toEqual([false, true]);
+  expect(fingerprints(await open({ masterKey }))).toEqual(fingerprints(ring));
+});
+
+test("a source that no longer opens the stored ring is noticed, and the ring is rewrapped once it works", async () => {
+  let key = first;
+  const masterKey = sameId(() => key);
+  const ring = await open({ masterKey });
+  await ring.begin(0);
+  key = { ...second, unwrap: async () => undefined };
+  await expect(ring.rewrap()).rejects.toThrow("Decrypt failed");
+  expect(ring.isMasterKeyVerified).toBe(false);
+  key = second;
+  expect([await ring.rewrap(), ring.isMasterKeyVerified]).toEqual([true, true]);
+  expect(fingerprints(await open({ masterKey }))).toEqual(fingerprints(ring));
 });

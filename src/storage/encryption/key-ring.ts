@@ -45,6 +45,7 @@ export class KeyRing {
   readonly #options: KeyRingOptions;
   /** Undefined until one is needed. */
   #ringKey: RingKey | undefined;
+  #isVerified = false;
   #content = emptyContent;
   #isStored = false;
   #lastChange: Promise<unknown> = Promise.resolve();
@@ -66,11 +67,12 @@ export class KeyRing {
     if (isStored || options.oldMasterKey !== undefined) disk.syncDirectory(directory);
     if (!isStored) return ring;
     const { wrapped, sealedContent } = readRingFile(directory, disk);
-    const material = await unwrap(wrapped, options);
+    const { material, source } = await unwrap(wrapped, options);
     const cipher = material.length === keyBytes ? new Cipher(material, ring.keys.nonces) : undefined;
     const content = cipher && openContent(sealedContent, cipher);
     if (cipher === undefined || content === undefined) throw unreadableRing(directory, "it was modified");
     ring.#ringKey = { cipher, wrapped };
+    ring.#isVerified = options.masterKey === undefined || source === options.masterKey;
     // Anyone could forge a ring that no master key protects, so its keys must never be used to encrypt new data.
     ring.#use(wrapped.keyId === noMasterKeyId ? { ...content, activeId: plainKeyId } : content);
     return ring;
@@ -81,10 +83,18 @@ export class KeyRing {
     return this.#options.masterKey !== undefined;
   }
 
-  /** The id of the master key that the member needs in order to start. Every other master key can be discarded. */
+  /** The id of the master key that the member needs in order to start. */
   get masterKeyId(): string | undefined {
     const keyId = this.#isStored ? this.#ringKey?.wrapped.keyId : undefined;
     return keyId === noMasterKeyId ? undefined : keyId;
+  }
+
+  /**
+   * Whether the stored ring has been opened with a single source, so that every other master key can be discarded. The
+   * ids do not show this: two KMS plugins may report the same id for different keys.
+   */
+  get isMasterKeyVerified(): boolean {
+    return this.#isVerified;
   }
 
   get isStored(): boolean {
@@ -102,14 +112,23 @@ export class KeyRing {
   }
 
   /**
-   * Wraps the ring with the current master key, unless that key already wraps it. Resolves with true if the file was
-   * rewritten. `check` runs just before the change, and can throw to cancel it. Only this method and {@link open}
-   * contact the source of master keys.
+   * Wraps the ring with the current master key, unless that key already wraps it and still opens it. Resolves with
+   * true if the file was rewritten. `check` runs just before the change, and can throw to cancel it. Only this method
+   * and {@link open} contact the source of master keys.
    */
   async rewrap(check = (): void => {}): Promise<boolean> {
     const { masterKey } = this.#options;
-    if (masterKey === undefined || (await masterKey.currentId()) === this.#ringKey?.wrapped.keyId)
-      return false;
+    if (masterKey === undefined) return false;
+    const opens =
+      this.#isVerified &&
+      (await this.#openWith(masterKey).then(
+        () => true,
+        () => false,
+      ));
+    // This rejects during an outage of the source, which does not call the last verification into question.
+    const keyId = await masterKey.currentId();
+    this.#isVerified = opens;
+    if (opens && keyId === this.#ringKey?.wrapped.keyId) return false;
     // Generate a new ring key, because anyone with the old master key and an old copy of the file can recover the old
     // one.
     const material = this.#newKey();
@@ -117,12 +136,26 @@ export class KeyRing {
       cipher: new Cipher(material, this.keys.nonces),
       wrapped: await masterKey.wrap(material),
     };
-    return this.#inTurn(async () => {
+    const isRewritten = await this.#inTurn(async () => {
       check();
+      this.#isVerified = false;
       if (this.#isStored) await this.#store(this.#content, ringKey);
       this.#ringKey = ringKey;
       return this.#isStored;
     });
+    await this.#openWith(masterKey);
+    this.#isVerified = true;
+    return isRewritten;
+  }
+
+  /** Opens the stored ring as the next start would. If there is none, `wrap` has already tested the key. */
+  async #openWith(masterKey: MasterKey): Promise<void> {
+    const { directory, disk } = this.#options;
+    if (!this.#isStored) return;
+    const { wrapped, sealedContent } = readRingFile(directory, disk);
+    const material = await masterKey.unwrap(wrapped);
+    if (material?.length !== keyBytes || !openContent(sealedContent, new Cipher(material, this.keys.nonces)))
+      throw new MasterKeyUnavailableError(`${masterKey.source} cannot decrypt the key ring`);
   }
 
   /** Whether {@link rotate} is possible: {@link rewrap} has succeeded, or the ring was wrapped before. */
@@ -262,8 +295,11 @@ function withKey(keys: RingContent["keys"], material: Uint8Array, createdAtMs: n
   throw new EncryptionKeyError(`all ${keyIdCount} data key IDs are in use; wait for re-encryption to finish`);
 }
 
-async function unwrap(wrapped: WrappedKey, options: KeyRingOptions): Promise<Uint8Array> {
-  if (wrapped.keyId === noMasterKeyId) return wrapped.ciphertext;
+async function unwrap(
+  wrapped: WrappedKey,
+  options: KeyRingOptions,
+): Promise<{ readonly material: Uint8Array; readonly source?: MasterKey }> {
+  if (wrapped.keyId === noMasterKeyId) return { material: wrapped.ciphertext };
   const given: string[] = [];
   let unavailable: MasterKeyUnavailableError | undefined;
   for (const masterKey of [options.masterKey, options.oldMasterKey]) {
@@ -271,7 +307,7 @@ async function unwrap(wrapped: WrappedKey, options: KeyRingOptions): Promise<Uin
     let keyId: string;
     try {
       const material = await masterKey.unwrap(wrapped);
-      if (material !== undefined) return material;
+      if (material !== undefined) return { material, source: masterKey };
       keyId = await masterKey.currentId();
     } catch (error) {
       // The other source may have the key.

@@ -3,7 +3,7 @@ import type { ClusterReport } from "../report";
 import { examineEncryption } from "./encryption";
 
 const off = { state: "off", progress: 1, pending: [] };
-const done = { ...off, state: "encrypted", masterKeyId: "a" };
+const done = { ...off, state: "encrypted", masterKeyId: "a", masterKeyVerified: true };
 const [older, silent] = [undefined, null];
 
 function findingsOf(
@@ -29,6 +29,10 @@ test.each([
   [
     [done, silent],
     "unknown: Data directory: encrypted on m1; unknown on m2. Master key: a on m1. Do not discard old keys yet: no response from m2.",
+  ],
+  [
+    [done, { ...done, masterKeyVerified: false }],
+    "ok: Data directory: encrypted on m1, m2. Master key: a on m1, m2. Do not discard old keys yet: the current key is not verified on m2.",
   ],
   [[done, off, older], "warn: Data directory: encrypted on m1; not encrypted on m2, m3."],
   [[{ ...done, state: "encrypting", progress: 0.999 }], "warn: Data directory: encrypting (99 %) on m1."],
