@@ -14,14 +14,13 @@ import {
   type LeaseCheckpointRequest,
   type LeaseGrantRequest,
   type PutRequest,
-  type RequestOp,
-  type TxnRequest,
 } from "../proto/gen/etcd/rpc_pb";
 import type { AuthChange, Command, LeaseRevoke, RecordChange } from "../proto/gen/keelson/command_pb";
 import { applyDeleteRange, applyTxn } from "./txn/apply-txn";
 import type { AuthTable } from "./auth/auth-table";
 import { refusalOfOperation } from "./auth/authorize";
 import type { ClusterTable } from "./cluster-table";
+import { blockersOf } from "./commands";
 import type { StoredResults } from "./idempotency/stored-results";
 import type { LeaseTable } from "./lease/lease-table";
 import { type Migration, applyMigrationStep } from "./migration";
@@ -230,35 +229,13 @@ function forbiddenBy(
   { cluster, migration }: ApplyContext,
   operation: Command["operation"],
 ): RefusalName | undefined {
-  switch (operation.case) {
-    case "put":
-    case "putWithRollback":
-    case "leaseGrant":
-      if (migration.isRunning) return "movingIn";
-      if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
-      return cluster.isRaised(AlarmType.NOSPACE) ? "noSpace" : undefined;
-    case "txn":
-      if (migration.isRunning) return "movingIn";
-      if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
-      return cluster.isRaised(AlarmType.NOSPACE) && puts(operation.value) ? "noSpace" : undefined;
-    case "deleteRange":
-    case "compaction":
-    case "endRollback":
-    case "leaseRevoke":
-      if (migration.isRunning) return "movingIn";
-      return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;
-    case "moveIn":
-      return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;
-    default:
-      return undefined;
-  }
-}
-
-/** Whether any branch of a txn, nested ones too, puts something. */
-function puts({ success, failure }: TxnRequest): boolean {
-  const put = ({ request }: RequestOp): boolean =>
-    request.case === "requestPut" || (request.case === "requestTxn" && puts(request.value));
-  return success.some(put) || failure.some(put);
+  const isCorrupt = cluster.isRaised(AlarmType.CORRUPT);
+  const isFull = cluster.isRaised(AlarmType.NOSPACE);
+  if (!migration.isRunning && !isCorrupt && !isFull) return undefined;
+  const blockers = blockersOf(operation);
+  if (blockers.migration && migration.isRunning) return "movingIn";
+  if (blockers.corruptAlarm && isCorrupt) return "corrupt";
+  return blockers.noSpaceAlarm && isFull ? "noSpace" : undefined;
 }
 
 function put(context: ApplyContext, command: Command, request: PutRequest): ApplyResult {

@@ -6,6 +6,7 @@ import { toBinaryString } from "../../base/bytes";
 import type { LeaseId } from "../../base/ids";
 import type { PutRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import { workOf } from "../../state/commands";
 import { contentBytesOf } from "../../state/mvcc/content";
 import type { MvccStore } from "../../state/mvcc/store";
 import type { Meter } from "./meter";
@@ -35,19 +36,21 @@ export class DemandReader {
 
   /** Undefined for operations that no limit applies to, such as deletes, revocations and administration. */
   ofOperation(operation: Command["operation"]): Demands | undefined {
-    switch (operation.case) {
+    const work = workOf(operation);
+    if (work === undefined) return undefined;
+    switch (work.case) {
       case "put":
-        return this.#ofPut(operation.value, new Map());
-      case "putWithRollback":
-        return operation.value.put && this.#ofPut(operation.value.put, new Map());
+        return this.#ofPut(work.value, new Map());
       case "txn":
-        return isDelete(operation.value) ? undefined : this.ofTxn(operation.value);
+        return isDelete(work.value) ? undefined : this.ofTxn(work.value);
       case "leaseGrant": {
         const meter = this.meters.ofUser(this.user);
-        return meter && new Map([[meter, { bytes: 0, leases: new Set([operation.value.ID]) }]]);
+        return meter && new Map([[meter, { bytes: 0, leases: new Set([work.value.ID]) }]]);
       }
-      default:
+      case "deleteRange":
         return undefined;
+      default:
+        return work satisfies never;
     }
   }
 

@@ -8,6 +8,7 @@ import { hardeningLevel, writesForOthersLevel } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
 import { committedUnappliedMax } from "../../base/limits";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import { hasPortableResult } from "../../state/commands";
 import { decodeResult, encodeResult } from "../../state/idempotency/result-codec";
 import type { ApplyResult } from "../../state/results";
 import type { StateMachine } from "../../state/state-machine";
@@ -119,17 +120,6 @@ export class Writes {
     assert(encoded !== undefined, `a result of kind ${result.kind} cannot be encoded`);
     return encoded;
   }
-}
-
-/** Whether the leader can send the result of this operation to another member. */
-function hasPortableResult({ case: operation }: Command["operation"]): boolean {
-  return (
-    operation === "put" ||
-    operation === "deleteRange" ||
-    operation === "txn" ||
-    operation === "leaseGrant" ||
-    operation === "leaseRevoke"
-  );
 }
 
 /** Whether `operation` expires a lease or records its remaining TTL. Clearing a checkpoint does neither. */

@@ -5,6 +5,7 @@
 import { emptyBytes } from "../../base/bytes";
 import type { PutRequest, RequestOp, TxnRequest, TxnResponse } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import { workOf } from "../../state/commands";
 import type { ApplyResult } from "../../state/results";
 import { firstKeysOf } from "../../state/txn/first-keys";
 
@@ -32,16 +33,16 @@ export function sliceCostUs(tookMs: number, bytes: number): number {
 
 /** The size of a scheduled write. Deletes, comparisons and both branches count, because all of them enter the log. */
 export function writeBytesOf(operation: Command["operation"]): number {
-  switch (operation.case) {
+  const work = workOf(operation);
+  switch (work?.case) {
     case "put":
-      return putBytesOf(operation.value);
-    case "putWithRollback":
-      return operation.value.put === undefined ? operationBytes : putBytesOf(operation.value.put);
+      return putBytesOf(work.value);
     case "deleteRange":
-      return operationBytes + operation.value.key.length + operation.value.rangeEnd.length;
+      return operationBytes + work.value.key.length + work.value.rangeEnd.length;
     case "txn":
-      return txnBytesOf(operation.value);
-    default:
+      return txnBytesOf(work.value);
+    case "leaseGrant":
+    case undefined:
       return operationBytes;
   }
 }
@@ -90,22 +91,19 @@ function txnCostUs({ responses }: TxnResponse): number {
   return costUs;
 }
 
-/**
- * The key that decides a write's flow. Undefined for operations that are never delayed, such as lease revocations,
- * compactions, logins and changes of users or quotas.
- */
+/** The key that decides a write's flow. Undefined for operations that are never delayed. */
 export function scheduledKeyOf(operation: Command["operation"]): Uint8Array | undefined {
-  switch (operation.case) {
+  const work = workOf(operation);
+  if (work === undefined) return undefined;
+  switch (work.case) {
     case "put":
     case "deleteRange":
-      return operation.value.key;
-    case "putWithRollback":
-      return operation.value.put?.key ?? emptyBytes;
+      return work.value.key;
     case "txn":
-      return firstKeysOf(operation.value)?.key ?? emptyBytes;
+      return firstKeysOf(work.value)?.key ?? emptyBytes;
     case "leaseGrant":
       return emptyBytes;
     default:
-      return undefined;
+      return work satisfies never;
   }
 }

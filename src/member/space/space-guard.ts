@@ -4,11 +4,11 @@ import type { MemberId } from "../../base/ids";
 import { diskReserveBytes } from "../../base/limits";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import { needsWritableLog, spaceBytesOf } from "../../state/commands";
 import type { StateMachine } from "../../state/state-machine";
 import { emptyStateBytes } from "../../storage/sqlite";
 import type { Disk } from "../../ports";
 import type { Shortage } from "./shortage";
-import { isFromClient, operationCost } from "./write-cost";
 
 /** A write is stored three times: in the Raft log, in SQLite's WAL and, after a checkpoint, in the database file. */
 const copiesOfWrite = 3;
@@ -90,9 +90,9 @@ export class SpaceGuard {
    * waits for space.
    */
   admit(operation: Command["operation"]): void {
-    if ((this.#logIsFull || this.#options.restoreNeedsSpace()) && isFromClient(operation))
+    if ((this.#logIsFull || this.#options.restoreNeedsSpace()) && needsWritableLog(operation))
       throw refuse("noSpace");
-    const cost = operationCost(operation);
+    const cost = spaceBytesOf(operation);
     if (cost === 0) return;
     if (!this.#fitsQuota(cost)) {
       this.quotaRefusals++;
