@@ -60,7 +60,7 @@ test("finds files that a start would stumble over", () => {
   writeFileSync(tokens, "s3cret-s3cret-s3cret\nother-s3cret-s3cret\n");
   const logs = join(directory, "none", "k.log");
   for (const [flag, problem] of [
-    [`--admin-token-file=${tokens}`, `--admin-token-file: ${tokens}: the admin token must be a single line`],
+    [`--admin-token-file=${tokens}`, `--admin-token-file: ${tokens}: has several lines`],
     ["--peer-cert-file=/no/c --peer-key-file=/no/k", "cannot read /no/c (ENOENT)"],
     [`--log-outputs=stderr,${logs}`, `--log-outputs: directory ${dirname(logs)} does not exist`],
   ] as const) {

@@ -72,14 +72,16 @@ function checkFiles(options: ServerOptions): { problem?: string; warnings: reado
       warnings: [],
     };
   }
+  const warnings: string[] = [];
   try {
     if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"));
-    if (options.managed?.secretFile !== undefined) readClusterSecrets(options.managed.secretFile);
+    if (options.managed?.secretFile !== undefined)
+      readClusterSecrets(options.managed.secretFile, (warning) => warnings.push(warning));
     openApplyFile(options, process.env);
     // A command is not run, and a KMS is not called.
     for (const source of [options.encryption.key, options.encryption.oldKey])
       if (source?.kind === "file") readMasterKeyFile(source.value, source.flag);
-    return { warnings: certificateWarnings(options) };
+    return { warnings: [...warnings, ...certificateWarnings(options)] };
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };
   }

@@ -86,7 +86,7 @@ describe("with a token", () => {
       ["", "found only 0"],
       ["short", "found only 5"],
       ["with a space in its middle", '" "'],
-      ["two\nlines-of-a-token-file", "multiple lines"],
+      ["two\nlines-of-a-token-file", "several lines"],
       ["\u00fcmlaut-in-a-long-token", '"\u00fc"'],
     ] as const) {
       expect(() => tokenOf(file(text))).toThrow("admin token");
@@ -95,7 +95,7 @@ describe("with a token", () => {
   });
 
   test("however its file was saved, the token is the same", () => {
-    for (const text of [`\ufeff${token}\r\n`, `\n${token}\n\n`]) {
+    for (const text of [`\ufeff${token}\r\n`, `\n${token}\n\n`, `# For scripts\n${token}\n`]) {
       expect(tokenOf(Buffer.from(text))).toBe(token);
       expect(tokenOf(Buffer.from(text, "utf16le"))).toBe(token);
     }

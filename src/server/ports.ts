@@ -2,7 +2,6 @@
  * Binds the client ports and reads the admin token and `--apply-file`. This runs before the member starts, so that a failure here leaves
  * no member data on disk.
  */
-import { readFileSync } from "node:fs";
 import type { ServerOptions } from "../config/server-options";
 import type { Logger } from "../base/log";
 import { reservedFor } from "../transport/connection-limit";
@@ -14,6 +13,7 @@ import type { TlsAcceptorOptions } from "../transport/tls/tls-acceptor";
 import { ApplyFile } from "./apply-file";
 import type { ServerTls } from "./tls";
 import { messageOf } from "../base/errors";
+import { readSmallFile } from "../base/secret-file";
 
 /** `remote` is the client's address and port. */
 type RejectionListener = (cause: "tls" | "connection-limit", remote: string) => void;
@@ -107,7 +107,7 @@ export async function bindServerPorts(
 /** Reads the admin token. Throws an error with the file's name when the file has no token. */
 function tokenFrom(path: string): string {
   try {
-    return tokenOf(readFileSync(path));
+    return tokenOf(readSmallFile(path));
   } catch (error) {
     throw new Error(`--admin-token-file ${path}: ${messageOf(error)}`, {
       cause: error,

@@ -1,10 +1,9 @@
 /** Makes the RPCs of `--join`. If authentication is on, they need a login with the root role. */
-import { readFileSync } from "node:fs";
 import { GrpcClient, Unreachable } from "../client/grpc-client";
 import { names } from "../client/names";
 import type { ClientTls } from "../client/tls";
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
-import { readSavedText } from "../base/saved-text";
+import { onlySecretOf, readSmallFile } from "../base/secret-file";
 import type { JoinLogin } from "../config/server-options";
 import type { JoinIo } from "./join";
 
@@ -55,7 +54,7 @@ function passwordOf({ user, password, passwordFile }: JoinLogin): string {
     );
   }
   try {
-    return readSavedText(readFileSync(passwordFile)).replace(/[\r\n]+$/, "");
+    return onlySecretOf(readSmallFile(passwordFile), "password");
   } catch (error) {
     throw new Error(`--join-password-file: ${passwordFile}: ${messageOf(error)}`, { cause: error });
   }

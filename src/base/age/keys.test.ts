@@ -47,7 +47,7 @@ test.each<[string, () => unknown]>([
   ["is a public key", () => parseIdentities(recipient)],
   ["not a valid age private key", () => parseIdentities(`${key}Q`)],
   ["expected a file name", () => readIdentityFile(key)],
-  ["must not exceed 65536 bytes", () => readIdentityFile(fileWith(text.repeat(1_000)))],
+  ["is larger than 65536 bytes", () => readIdentityFile(fileWith(text.repeat(1_000)))],
 ])("a bad key is refused without quoting it: %s", (problem, read) => {
   let message = "";
   try {

@@ -1,15 +1,14 @@
 /** The X25519 keys of age: a recipient is a public key (`age1…`), and an identity is a private key. */
 import { randomBytes } from "node:crypto";
-import { closeSync, openSync, readSync } from "node:fs";
 import { messageOf } from "../errors";
 import { readSavedText } from "../saved-text";
+import { readSmallFile, secretLinesOf } from "../secret-file";
 import { AgeError } from "./age-error";
 import { decodeBech32, encodeBech32 } from "./bech32";
 import { keyBytes, publicKeyOf, sharedSecret } from "./primitives";
 
 const recipientsMax = 16;
 const identitiesMax = 64;
-const fileBytesMax = 64 * 1024;
 const recipientPrefix = "age";
 const identityPrefix = "age-secret-key-";
 export const identityAsPathProblem =
@@ -95,28 +94,15 @@ export function readRecipientsFile(path: string): string[] {
 }
 
 function keyLinesOf(text: string): string[] {
-  return text
-    .split("\n")
-    .map((line) => line.trim())
-    .filter((line) => line !== "" && !line.startsWith("#"));
+  return secretLinesOf(text).map((line) => line.trim());
 }
 
-/** The file may be a pipe, so that a key from a secret manager never touches the disk. */
 function readKeyFile<Keys>(path: string, parse: (text: string) => Keys): Keys {
   if (containsIdentity(path)) throw badKey(identityAsPathProblem);
   try {
-    const bytes = Buffer.alloc(fileBytesMax + 1);
-    let length = 0;
-    const file = openSync(path, "r");
-    try {
-      for (let read = -1; read !== 0 && length < bytes.length; length += read)
-        read = readSync(file, bytes, length, bytes.length - length, null);
-    } finally {
-      closeSync(file);
-    }
-    if (length > fileBytesMax) throw badKey(`a key file must not exceed ${fileBytesMax} bytes`);
+    const bytes = readSmallFile(path);
     const start = bytes.toString("latin1", 0, 32);
-    return parse(start.startsWith("age-encryption.org") ? start : readSavedText(bytes.subarray(0, length)));
+    return parse(start.startsWith("age-encryption.org") ? start : readSavedText(bytes));
   } catch (error) {
     throw badKey(`${path}: ${messageOf(error)}`);
   }

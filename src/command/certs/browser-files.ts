@@ -1,7 +1,8 @@
 /** Writes a client's certificate and key as `NAME.p12` for browsers. Its password is in `NAME.p12.password`. */
 import { randomBytes } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
-import { BadText, readSavedText } from "../../base/saved-text";
+import { existsSync } from "node:fs";
+import { BadText } from "../../base/saved-text";
+import { onlySecretOf, readSmallFile } from "../../base/secret-file";
 import { BadFolder, keyMode, type Output, readCertificate, readKeyOf, write } from "./files";
 import { writePkcs12 } from "./pkcs12";
 
@@ -39,8 +40,8 @@ export function ensureBrowserFiles(path: string, name: string, isRenewed: boolea
 function readPassword(path: string): string | undefined {
   if (!existsSync(path)) return undefined;
   try {
-    const password = readSavedText(readFileSync(path)).replace(/\n+$/, "");
-    if (/^.+$/.test(password)) return password;
+    const password = onlySecretOf(readSmallFile(path), "password");
+    if (password !== "") return password;
   } catch (error) {
     if (!(error instanceof BadText)) throw error;
   }

@@ -35,7 +35,7 @@ test("no secret is printed", () => {
   const save = (...flags: string[]) => snapshot("save", join(folder, "x.db"), ...flags);
   const lines = save("--token-file", tokens);
   expect(lines.error).toStartWith(`keelson snapshot: --token-file: ${tokens}: `);
-  expect(lines.error).toContain("found multiple lines");
+  expect(lines.error).toContain("has several lines");
   const url = save("--endpoint", "http://admin:s3cret@127.0.0.1:1");
   expect(url.error).toContain("http://***@127.0.0.1:1 cannot be reached");
   for (const { code, error } of [lines, url]) {

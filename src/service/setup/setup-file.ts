@@ -1,9 +1,9 @@
 /** Reads a setup from a YAML file, and its passwords from the files and variables that it names. */
-import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type Document, isMap, isScalar, isSeq } from "yaml";
 import { hasTypographicQuotes } from "../../base/typographic-quotes";
-import { BadText, readSavedText } from "../../base/saved-text";
+import { BadText } from "../../base/saved-text";
+import { onlySecretOf, readSmallFile } from "../../base/secret-file";
 import { BadUsage } from "../../config/bad-usage";
 import type { ServerOptions } from "../../config/server-options";
 import { isNothing, pairsOf, resolved, YamlFile } from "../../config/yaml-file";
@@ -18,7 +18,7 @@ const passwordFileBytesMax = 4_096;
 
 /** Throws {@link BadUsage} with the line and the fix. */
 export function openSetupFile(path: string, environment: Environment): Setup {
-  const bytes = readSmallFile(path, setupBytesMax, (problem) => {
+  const bytes = readOrRefuse(path, setupBytesMax, (problem) => {
     throw new BadUsage(problem);
   });
   return parseSetupFile(bytes, { name: path, directory: dirname(path), environment });
@@ -106,20 +106,14 @@ function yamlSource(file: YamlFile, document: Document, name: string): Source {
 }
 
 function passwordSources({ directory, environment }: Origin): PasswordSources {
-  const onlyLine = (text: string, field: Field, source: string): string => {
-    const password = text.replace(/[\r\n]+$/, "");
-    return /[\r\n]/.test(password)
-      ? field.refuse(`${source} has several lines; it must contain only the password`)
-      : password;
-  };
   return {
     fromFile(field) {
       const path = resolve(directory, field.text());
-      const bytes = readSmallFile(path, passwordFileBytesMax, (problem) => field.refuse(problem));
+      const bytes = readOrRefuse(path, passwordFileBytesMax, (problem) => field.refuse(problem));
       try {
-        return onlyLine(readSavedText(bytes), field, path);
+        return onlySecretOf(bytes, "password");
       } catch (error) {
-        if (error instanceof BadText) field.refuse(`${path} is not a text file; save the password as UTF-8`);
+        if (error instanceof BadText) field.refuse(`${path} ${error.message}`);
         throw error;
       }
     },
@@ -129,36 +123,25 @@ function passwordSources({ directory, environment }: Origin): PasswordSources {
       if (!/^[A-Za-z_]\w*$/.test(name))
         field.refuse('expected the name of an environment variable, without "$"');
       const value = Object.hasOwn(environment, name) ? environment[name] : undefined;
-      return onlyLine(
-        value ?? field.refuse(`environment variable ${name} is not set; export it`),
-        field,
-        name,
-      );
+      if (value === undefined) return field.refuse(`environment variable ${name} is not set; export it`);
+      const password = value.replace(/[\r\n]+$/, "");
+      return /[\r\n]/.test(password)
+        ? field.refuse(`${name} has several lines; it must contain only the password`)
+        : password;
     },
   };
 }
 
-/** Also reads pipes and devices, whose size is not known in advance. */
-function readSmallFile(path: string, bytesMax: number, refuse: (problem: string) => never): Uint8Array {
-  const buffer = Buffer.alloc(bytesMax + 1);
-  let length = 0;
+function readOrRefuse(path: string, bytesMax: number, refuse: (problem: string) => never): Uint8Array {
   try {
-    const descriptor = openSync(path, "r");
-    try {
-      for (let read = 1; read > 0 && length < buffer.length; length += read)
-        read = readSync(descriptor, buffer, length, buffer.length - length, null);
-    } finally {
-      closeSync(descriptor);
-    }
+    return readSmallFile(path, bytesMax);
   } catch (error) {
+    if (error instanceof BadText) return refuse(`${path} ${error.message}`);
     const { code } = error as NodeJS.ErrnoException;
-    refuse(
+    return refuse(
       code === "ENOENT"
         ? `${path} not found; create it, or correct the path`
         : `cannot read ${path} (${code})`,
     );
   }
-  return length > bytesMax
-    ? refuse(`${path} is larger than ${bytesMax} bytes; check the path`)
-    : buffer.subarray(0, length);
 }

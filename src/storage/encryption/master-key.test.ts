@@ -6,11 +6,13 @@ import { localMasterKey, parseMasterKey, readMasterKeyFile } from "./master-key"
 
 const key = Buffer.from(Array.from({ length: 32 }, (_, at) => 255 - at));
 
-test("a key is read in hexadecimal, in base64 or raw, with a newline, CRLF or a BOM", () => {
+test("a key is read in hexadecimal, in base64 or raw, with comments and in any encoding", () => {
   const texts = [key.toHex(), key.toHex().toUpperCase(), key.toBase64(), key.toString("base64url")];
   for (const text of texts) {
     for (const content of [text, `${text}\n`, `${text}\r\n`, `\uFEFF${text}\r\n`])
       expect(parseMasterKey(Buffer.from(content), "test").toHex()).toBe(key.toHex());
+    for (const encoding of ["utf8", "utf16le"] as const)
+      expect(parseMasterKey(Buffer.from(`# Key\n${text}\n`, encoding), "test").toHex()).toBe(key.toHex());
   }
   expect(parseMasterKey(key, "test")).toEqual(key);
 });

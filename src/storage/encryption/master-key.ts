@@ -1,10 +1,11 @@
 /** Master keys, which wrap the key of the key ring. This file has the interface, and keys that Keelson holds itself. */
 import { hkdfSync } from "node:crypto";
-import { closeSync, openSync, readSync } from "node:fs";
 import { utf8Text } from "../../base/bytes";
 import { Cipher, keyBytes, Nonces, Place, positionOf } from "../../base/cipher";
 import { EncryptionKeyError } from "../../base/data-keys";
 import { messageOf } from "../../base/errors";
+import { BadText } from "../../base/saved-text";
+import { onlySecretOf, readSmallFile } from "../../base/secret-file";
 
 export interface WrappedKey {
   /** Identifies the master key in messages and in the status. It is not secret. */
@@ -33,9 +34,6 @@ export function quotable(text: string): string {
   return text.replaceAll(/[\w+/=-]{40,}/g, "[hidden]").slice(0, 300);
 }
 
-/** A key file is much shorter. The limit keeps a wrong path, such as /dev/zero, from being read for ever. */
-const fileBytesMax = 1_024;
-
 /** A master key whose bytes this process has. Its id depends only on those bytes. */
 export function localMasterKey(material: Uint8Array, source: string, nonces = new Nonces()): MasterKey {
   const derive = (purpose: string, bytes: number) =>
@@ -52,36 +50,35 @@ export function localMasterKey(material: Uint8Array, source: string, nonces = ne
 }
 
 /**
- * Parses 32 bytes in hexadecimal, in base64 or raw. Text may have a byte-order mark and surrounding white space.
+ * Parses 32 bytes in hexadecimal, in base64 or raw.
  * @throws {EncryptionKeyError} that never quotes the content.
  */
 export function parseMasterKey(content: Uint8Array, source: string): Uint8Array {
-  const text = utf8Text(content)?.trim();
-  if (text !== undefined && /^[\da-f]{64}$/i.test(text)) return Uint8Array.fromHex(text);
-  if (text !== undefined && /^[\w+/-]{43}=?$/.test(text)) return Buffer.from(text, "base64");
   // Random bytes are almost never valid UTF-8, and a password of 32 characters must not pass as a key.
-  if (text === undefined && content.length === keyBytes) return content;
+  if (content.length === keyBytes && utf8Text(content) === undefined) return content;
+  let cause = "";
+  try {
+    const text = onlySecretOf(content, "key").trim();
+    if (/^[\da-f]{64}$/i.test(text)) return Uint8Array.fromHex(text);
+    if (/^[\w+/-]{43}=?$/.test(text)) return Buffer.from(text, "base64");
+  } catch (error) {
+    if (!(error instanceof BadText)) throw error;
+    // Raw bytes of the wrong length need no advice about text encodings.
+    if (utf8Text(content) !== undefined) cause = ` (${error.message})`;
+  }
   throw new EncryptionKeyError(
-    `${source}: invalid key: expected ${keyBytes} random bytes, as 64 hexadecimal digits, base64 or raw bytes`,
+    `${source}: invalid key: expected ${keyBytes} random bytes, as 64 hexadecimal digits, base64 or raw bytes${cause}`,
   );
 }
 
 /** Reads a key file once. `flag` is the flag that names it. @throws {EncryptionKeyError} */
 export function readMasterKeyFile(path: string, flag: string): MasterKey {
   const source = `${flag} ${path}`;
-  const content = new Uint8Array(fileBytesMax);
-  let length = 0;
+  let content: Uint8Array;
   try {
-    const file = openSync(path, "r");
-    try {
-      // The file may be a pipe, which delivers its content in pieces.
-      for (let read = 1; read > 0 && length < fileBytesMax; length += read)
-        read = readSync(file, content, length, fileBytesMax - length, null);
-    } finally {
-      closeSync(file);
-    }
+    content = readSmallFile(path);
   } catch (error) {
     throw new EncryptionKeyError(`${source}: cannot read the key: ${messageOf(error)}`);
   }
-  return localMasterKey(parseMasterKey(content.subarray(0, length), source), source);
+  return localMasterKey(parseMasterKey(content, source), source);
 }

@@ -6,7 +6,7 @@
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import { readSavedText } from "../../base/saved-text";
+import { onlySecretOf } from "../../base/secret-file";
 import { admin, type Caller, unauthenticated } from "../../api/caller";
 import { bearerOf, type HttpLogins } from "../../service/auth/http-logins";
 import { Problem } from "./problem";
@@ -92,7 +92,7 @@ function digest(text: string): Buffer {
  * Throws with the reason when it is not a valid token.
  */
 export function tokenOf(file: Uint8Array): string {
-  const token = readSavedText(file).trim();
+  const token = onlySecretOf(file, "admin token").trim();
   const problem = tokenProblem(token);
   if (problem === undefined) return token;
   throw new Error(
@@ -101,7 +101,6 @@ export function tokenOf(file: Uint8Array): string {
 }
 
 function tokenProblem(token: string): string | undefined {
-  if (token.includes("\n")) return "found multiple lines";
   if (token.length < tokenCharactersMin) return `found only ${token.length}`;
   const odd = /[^\x21-\x7e]/.exec(token)?.[0];
   return odd === undefined ? undefined : `found the character ${JSON.stringify(odd)}`;

@@ -203,24 +203,64 @@ describe("requests of managed mode", () => {
 });
 
 describe("the secret file", () => {
-  const read = (content: string) => {
+  const read = (content: string | Buffer, warn?: (warning: string) => void) => {
     writeFileSync(join(directory, "secret"), content);
-    return readClusterSecrets(join(directory, "secret"));
+    return readClusterSecrets(join(directory, "secret"), warn);
   };
+  const accepts = (secrets: readonly Secret[], [dialer]: readonly Secret[]): boolean =>
+    secrets.some((secret) => secret.verifies("dialer", hello, dialer!.prove("dialer", hello)));
+  const header = "# This file is managed by the deployment tool.";
 
   test("has one secret per line, and its line ends do not matter", () => {
-    const [first, second] = read(`${right}\r\n\n${other}`);
-    expect(first!.prove("dialer", hello)).toEqual(new Secret(right).prove("dialer", hello));
-    expect(second!.verifies("listener", hello, new Secret(other).prove("dialer", hello))).toBe(false);
+    const secrets = read(`${right}\r\n\n${other}`);
+    expect(accepts([new Secret(right)], secrets)).toBe(true);
+    expect(accepts(secrets, [new Secret(other)])).toBe(true);
+    expect(secrets.some((one) => one.verifies("listener", hello, one.prove("dialer", hello)))).toBe(false);
+  });
+
+  test("a comment is not a secret", () => {
+    expect(accepts(read(`${header}\n${right}`), read(`${header}\n${other}`))).toBe(false);
+    expect(accepts(read(`${right}\n${header}`), [new Secret(header)])).toBe(false);
+  });
+
+  test("gives the same secret in every encoding", () => {
+    const files = [right, `\ufeff${right}\r\n`, `\ufeff# é\r\n ${right}`].flatMap((text) => [
+      read(text),
+      read(Buffer.from(text, "utf16le")),
+    ]);
+    for (const listener of files) for (const dialer of files) expect(accepts(listener, dialer)).toBe(true);
+  });
+
+  test.each([
+    ["a byte-order mark", Buffer.from(`\ufeff${right}`)],
+    ["a leading #", Buffer.from(`#${right}`)],
+    ["letters outside ASCII", Buffer.from(`${right} voilà`)],
+    ["raw bytes", Buffer.from(Array.from({ length: 32 }, (_, at) => (at * 37) % 256))],
+  ])("a secret with %s is the same as in release 0.3.0", (_, content) => {
+    const warnings: string[] = [];
+    const secrets = read(content, (warning) => warnings.push(warning));
+    const released = [new Secret(content.toString("latin1").trim())];
+    expect([accepts(secrets, released), accepts(released, secrets), warnings]).toEqual([true, true, []]);
+  });
+
+  test("a warning says what to do before a rolling upgrade if release 0.3.0 uses another secret", () => {
+    const warnings: string[] = [];
+    const files = [`${header}\n${right}`, `${right}\n${header}`, Buffer.from(right, "utf16le")];
+    for (const content of files) read(content, (warning) => warnings.push(warning));
+    expect(warnings).toEqual([
+      expect.stringContaining("move the comments below it"),
+      expect.stringContaining("restart all members at the same time"),
+    ]);
   });
 
   test.each([
     [" \n", "is empty"],
+    [header, "only comments"],
     [right.slice(0, 31), "too weak"],
     ["ab".repeat(30), "too weak"],
     ["changeme1".repeat(4), "too weak"],
     [`${right}\nshort`, "too weak"],
-    [right.repeat(300), "at most 16 KiB"],
+    [right.repeat(300), "larger than 16384 bytes"],
   ])("is refused: %#", (content, message) => {
     expect(() => read(content)).toThrow(message);
   });

@@ -1,13 +1,16 @@
 /** The secret that the members of a managed cluster share (`--cluster-secret-file`). */
 import { createHmac, timingSafeEqual } from "node:crypto";
-import { readFileSync, statSync } from "node:fs";
 import { messageOf } from "../../base/errors";
+import { BadText, readSavedText } from "../../base/saved-text";
+import { readSmallFile, secretLinesOf } from "../../base/secret-file";
 
 const charactersMin = 32;
 /** Rejects secrets such as "aaaa…". Random hexadecimal digits practically never have fewer. */
 const distinctCharactersMin = 8;
 const secretsMax = 4;
 const fileBytesMax = 16 * 1024;
+/** The byte-order mark of UTF-8, read as Latin-1. */
+const mark = "\xef\xbb\xbf";
 const advice = "create one with: openssl rand -hex 32";
 
 /** A proof is valid for one side only, so it cannot be sent back to its author. */
@@ -30,25 +33,55 @@ export class Secret {
   }
 }
 
-/** Reads one secret per line. A member uses the first and accepts all. Errors never contain the file's content. */
-export function readClusterSecrets(path: string): readonly Secret[] {
+/**
+ * Reads one secret per line. A member uses the first and accepts all. Errors never contain the file's content.
+ * `warn` is called if release 0.3.0 uses another secret from the same file.
+ */
+export function readClusterSecrets(path: string, warn?: (warning: string) => void): readonly Secret[] {
   try {
-    const stats = statSync(path);
-    if (!stats.isFile() || stats.size > fileBytesMax)
-      throw new Error("expected a text file of at most 16 KiB");
-    const lines = readFileSync(path, "latin1").split("\n");
-    const secrets = lines.map((line) => line.trim()).filter((line) => line !== "");
-    if (secrets.length === 0) throw new Error(`the file is empty; ${advice}`);
+    const content = readSmallFile(path, fileBytesMax);
+    const secrets = secretsIn(content);
+    if (secrets.length === 0) throw new Error(`the file is empty or has only comments; ${advice}`);
     if (secrets.length > secretsMax)
       throw new Error(`the file has more than ${secretsMax} secrets (one per line)`);
     if (secrets.some(isWeak))
       throw new Error(
         `the secret is too weak: each line requires at least ${charactersMin} random characters; ${advice}`,
       );
-    return secrets.map((secret) => new Secret(secret));
+    // Release 0.3.0 takes every line as a secret, byte for byte. Its form with a byte-order mark is as secret as the
+    // plain one, so it stays valid. A comment is not secret, so it is never accepted.
+    const oldSecrets = content
+      .toString("latin1")
+      .split("\n")
+      .flatMap((line) => line.trim() || []);
+    const keys = secrets.flatMap((secret) => [secret, mark + secret]);
+    const own = keys.slice(0, 2).find((key) => key === oldSecrets[0]);
+    if (own === undefined && oldSecrets.length <= secretsMax && !oldSecrets.some(isWeak))
+      warn?.(`--cluster-secret-file ${path}: ${upgradeWarning(oldSecrets.includes(secrets[0]!))}`);
+    return [...new Set([own ?? keys[0]!, ...keys])].map((key) => new Secret(key));
   } catch (error) {
     throw new Error(`--cluster-secret-file ${path}: ${messageOf(error)}`, { cause: error });
   }
+}
+
+function upgradeWarning(isComment: boolean): string {
+  return isComment
+    ? "release 0.3.0 uses the leading comment as the secret; before a rolling upgrade from it, check that " +
+        "all members have the same secret, move the comments below it, and restart each member"
+    : "release 0.3.0 reads another secret from this file's encoding; to upgrade from it, restart all " +
+        "members at the same time";
+}
+
+/** A secret that is not ASCII text, such as raw random bytes, is taken byte for byte. */
+function secretsIn(content: Buffer): string[] {
+  const linesOf = (text: string): string[] => secretLinesOf(text).map((line) => line.trim());
+  try {
+    const lines = linesOf(readSavedText(content));
+    if (lines.every((line) => /^[\t -~]+$/.test(line))) return lines;
+  } catch (error) {
+    if (!(error instanceof BadText)) throw error;
+  }
+  return linesOf(content.toString("latin1").replace(new RegExp(`^${mark}`), ""));
 }
 
 function isWeak(secret: string): boolean {
