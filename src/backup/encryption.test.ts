@@ -109,6 +109,64 @@ test("each change of recipients takes a backup, and retention removes the unencr
   expect(cluster.warnings).toEqual([expect.stringContaining("no longer encrypted")]);
 });
 
+test.each([
+  ["another key", [first], [second]],
+  ["no key", [first], []],
+  ["a key", [], [second]],
+])(
+  "after a change of recipients to %s and back, a new backup is taken before the status is healthy",
+  async (_, current, passing) => {
+    for (const isLeaderChanged of [false, true]) {
+      const { cluster, runner } = await backedUp(current.map(({ recipient }) => recipient));
+      for (const keys of [passing, current]) {
+        cluster.recipients = keys.map(({ recipient }) => recipient);
+        cluster.put("a");
+        await runner.archive(false);
+        expect(cluster.health()).toMatchObject({ failing: true, overdue: false });
+      }
+      await (isLeaderChanged ? cluster.elect({ logInterval: "1s" }) : runner).tick();
+      expect(cluster.health()).toMatchObject({ failing: false, newest: { revision: 5 } });
+      expect(await restoredRevision(cluster, current)).toBe(5);
+    }
+  },
+);
+
+test.each(["its leader", "the next leader"])(
+  "a backup during which the recipients change and change back is repeated when %s records it",
+  async (recorder) => {
+    const { cluster, runner } = await backedUp();
+    cluster.nowMs += 3_600_000;
+    cluster.step = async (what) => {
+      if (!/^write .*json$/.test(what)) return;
+      cluster.step = () => {};
+      cluster.recipients = [second.recipient];
+      cluster.put("a");
+      await runner.archive(false);
+      cluster.recipients = [first.recipient];
+      if (recorder === "the next leader") cluster.term++;
+    };
+    await runner.tick();
+    const next = cluster.elect({ logInterval: "1s" });
+    if (recorder === "the next leader") await next.tick();
+    expect(cluster.health()).toMatchObject({ failing: true, newest: { revision: 3 } });
+    await next.tick();
+    expect(cluster.health().failing).toBe(false);
+    expect(await restoredRevision(cluster, [first])).toBe(4);
+  },
+);
+
+test("a backup of an earlier release, whose log may have other recipients, is followed by a new one", async () => {
+  const { cluster, runner } = await backedUp();
+  const { name, takenAtMs, revision, bytes, tookMs, recipients } = cluster.progress!.newest!;
+  cluster.progress = {
+    ...cluster.progress!,
+    newest: { name, takenAtMs, revision, bytes, tookMs, recipients },
+  };
+  await runner.tick();
+  await runner.tick();
+  expect((await cluster.contents()).backups.map((one) => one.revision)).toEqual([3, 2]);
+});
+
 test("an unencrypted upload stops when recipients are set, and a blocked leader uploads nothing", async () => {
   const cluster = Object.assign(new TestCluster(), { uploadProblem: "upgrade" as string | undefined });
   await cluster.elect().tick();

@@ -69,6 +69,20 @@ export function lossOf({ lost, newest }: Progress): string | undefined {
   return lost?.name === newest?.name ? lost?.problem : undefined;
 }
 
+/**
+ * Whether the newest backup or the log after it may be encrypted to other recipients than the current ones, or not at
+ * all. A segment gets the recipients that apply after its last entry, so only a backup from before a change is affected.
+ */
+export function hasOtherRecipients(
+  { newest }: Progress,
+  recipients: readonly string[],
+  recipientChanges: number,
+): boolean {
+  if (newest === undefined) return false;
+  const isChanged = (newest.recipientChanges ?? recipientChanges) !== recipientChanges;
+  return isChanged || (newest.recipients ?? []).join() !== recipients.join();
+}
+
 function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): number {
   const maxAgeMs = parseDurationMs(maxAge);
   if (maxAgeMs !== undefined) return newestAtMs + maxAgeMs;
@@ -99,7 +113,7 @@ export function healthByDestination(records: Records, nowMs: number): Destinatio
 function readHealth(records: Records, nowMs: number): DestinationHealth[] {
   const stored = storedSchedule(records);
   if (stored?.schedule === undefined) return [];
-  const { schedule, setAtMs } = stored;
+  const { schedule, setAtMs, recipients = [], recipientChanges = 0 } = stored;
   return schedule.to.map((destination) => {
     const progress = storedProgress(records, destination);
     const newest = progress?.newest;
@@ -108,7 +122,11 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
     const unrestorable = restoreProblem !== undefined;
     const writeProblem =
       progress?.backupProblem ?? (schedule.logInterval === "off" ? undefined : progress?.archiveProblem);
-    const failure = [...new Set([restoreProblem, writeProblem])]
+    const recipientProblem =
+      progress !== undefined && hasOtherRecipients(progress, recipients, recipientChanges)
+        ? "no backup has finished since the recipients changed; keep any previous identity until then"
+        : undefined;
+    const failure = [...new Set([restoreProblem, writeProblem, recipientProblem])]
       .filter((one) => one !== undefined)
       .join("; ");
     return {

@@ -52,6 +52,8 @@ export interface Leader {
   pin(): Promise<SnapshotSource>;
   /** The cluster's age recipients, sorted. Without any, files are not encrypted. */
   recipients(): readonly string[];
+  /** How often the recipients have changed. */
+  recipientChanges(): number;
   /** Returns the reason why this member must not upload anything now, or undefined if it may upload. */
   uploadProblem(): string | undefined;
   progress(): Progress | undefined;

@@ -51,6 +51,8 @@ const ManifestShape = Type.Object({
       hashkv: Type.Optional(Type.String()),
     }),
   ),
+  /** How often the cluster's recipients had changed when the backup started. Absent before release 0.4.0. */
+  recipientChanges: Type.Optional(Count),
   /** The series that this one was restored from or has replaced, nearest first. Absent before release 0.3.0. */
   ancestors: Type.Optional(Type.Array(AncestorShape)),
 });

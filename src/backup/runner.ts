@@ -8,7 +8,7 @@ import { BackupError } from "./backup-error";
 import { type Catalog, orphansOf } from "./catalog";
 import { withEnds } from "./chain";
 import { Checker, checkIntervalMs } from "./checker";
-import { clockErrorMs, dueAtMs, lossOf, verificationOf } from "./health";
+import { clockErrorMs, dueAtMs, hasOtherRecipients, lossOf, verificationOf } from "./health";
 import type { Leader } from "./leader";
 import type { Backup } from "./manifest";
 import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
@@ -153,10 +153,10 @@ export class Runner {
   }
 
   #needsBackup(progress: Progress): boolean {
-    // A change of recipients needs a new backup, so that the new identity alone can restore the newest state.
-    const { newest } = progress;
-    if (newest !== undefined && (newest.recipients ?? []).join() !== this.leader.recipients().join())
-      return true;
+    const { leader } = this;
+    if (hasOtherRecipients(progress, leader.recipients(), leader.recipientChanges())) return true;
+    // Earlier releases do not count changes of recipients, so the log after their backup may need any identity.
+    if (progress.newest !== undefined && progress.newest.recipientChanges === undefined) return true;
     // A failed backup outside the schedule is repeated too. Otherwise its error would stay until the next run.
     return (this.#due(progress) ?? lossOf(progress) ?? progress.backupProblem) !== undefined;
   }
@@ -188,7 +188,7 @@ export class Runner {
         backup.name !== lost,
     );
     const backup = finished ?? (await this.#upload(survey, dueMs));
-    const { name, takenAtMs, revision, bytes, tookMs } = backup;
+    const { name, takenAtMs, revision, bytes, tookMs, recipientChanges } = backup;
     const recipients = backup.encryption?.recipients;
     const wasEncrypted = leader.progress()?.newest?.recipients !== undefined;
     const after = await this.#series.survey();
@@ -196,7 +196,15 @@ export class Runner {
     if (segments === undefined) return this.#take(await this.#series.survey(), this.#due(leader.progress()!));
     // Recorded before retention runs. Otherwise the record could name a backup that was removed.
     await this.#series.update(series, {
-      newest: { name, takenAtMs, revision, bytes, tookMs, ...(recipients && { recipients }) },
+      newest: {
+        name,
+        takenAtMs,
+        revision,
+        bytes,
+        tookMs,
+        recipientChanges,
+        ...(recipients && { recipients }),
+      },
       ...(dueMs !== undefined && { doneUntilMs: Math.max(dueMs, takenAtMs) }),
       mountPoint,
       lost: undefined,

@@ -15,6 +15,7 @@ import { type DestinationHealth, healthByDestination } from "./health";
 import type { Leader, Origin } from "./leader";
 import {
   backupScheduleKind,
+  changedSchedule,
   type Progress,
   type Records,
   type StoredSchedule,
@@ -37,7 +38,10 @@ export class TestCluster {
   origin: Origin = { member: "1", directory: "original" };
   readonly warnings: string[] = [];
   progress: Progress | undefined;
-  recipients: readonly string[] = [];
+  #stored: StoredSchedule = {
+    schedule: checkSchedule({ when: "1h", to: ["/memory"], logInterval: "1s" }),
+    setAtMs: 0,
+  };
   uploadProblem: string | undefined;
   /** Runs before each access to the destination or the cluster. */
   step: (what: string) => unknown = () => {};
@@ -71,6 +75,14 @@ export class TestCluster {
     this.state = StateMachine.open(database);
   }
 
+  get recipients(): readonly string[] {
+    return this.#stored.recipients ?? [];
+  }
+
+  set recipients(recipients: readonly string[]) {
+    this.#stored = changedSchedule(this.#stored, { recipients }, 0);
+  }
+
   /** A cluster with the same log and the same destination, as after a copy of the whole disk. */
   clone(): TestCluster {
     const copy = new TestCluster(this.files);
@@ -78,7 +90,8 @@ export class TestCluster {
       copy.term = term;
       copy.#append(data.length === 0 ? undefined : decodeCommand(data));
     }
-    return Object.assign(copy, { nowMs: this.nowMs, progress: this.progress, recipients: this.recipients });
+    copy.#stored = this.#stored;
+    return Object.assign(copy, { nowMs: this.nowMs, progress: this.progress });
   }
 
   async *#read(path: string): AsyncIterable<Uint8Array> {
@@ -90,11 +103,7 @@ export class TestCluster {
 
   /** What every member reports about the destination. */
   health(): DestinationHealth {
-    const stored = {
-      schedule: checkSchedule({ when: "1h", to: ["/memory"], logInterval: "1s" }),
-      setAtMs: 0,
-    };
-    return healthByDestination(recordsOf(stored, this.progress), this.nowMs)[0]!;
+    return healthByDestination(recordsOf(this.#stored, this.progress), this.nowMs)[0]!;
   }
 
   contents() {
@@ -154,6 +163,7 @@ export class TestCluster {
         };
       },
       recipients: () => this.recipients,
+      recipientChanges: () => this.#stored.recipientChanges ?? 0,
       uploadProblem: () => this.uploadProblem,
       progress: () => this.progress,
       save: async (progress) => {

@@ -29,6 +29,7 @@ export async function uploadBackup(
   // Read the recipients before the snapshot begins, so that no later log segment is encrypted to older recipients than
   // the snapshot is.
   const recipients = leader.recipients();
+  const recipientChanges = leader.recipientChanges();
   const snapshot = await leader.pin();
   // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
   const takenAtMs = leader.wallMs();
@@ -82,6 +83,7 @@ export async function uploadBackup(
     alarms: snapshot.alarms.map(({ memberID, alarm }) => ({ member: hex16(memberID), type: alarm })),
     bytes,
     sha256,
+    recipientChanges,
     ...(recipients.length === 0
       ? hashkv && { hashkv }
       : { encryption: await encryptionOf(recipients, hashkv) }),

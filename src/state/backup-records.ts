@@ -34,6 +34,8 @@ const StoredScheduleShape = Type.Object({
    * ignore them.
    */
   recipients: optional(Type.Array(Type.String())),
+  /** How often `recipients` has changed. Comparing the keys would miss a change that was undone. */
+  recipientChanges: optional(Type.Number()),
   /** Like `flags`, for `recipients`. */
   recipientFlags: optional(Type.String()),
 });
@@ -87,6 +89,8 @@ const ProgressShape = Type.Object({
       tookMs: Type.Number(),
       /** Absent if the backup is not encrypted. */
       recipients: optional(Type.Array(Type.String())),
+      /** The schedule's `recipientChanges` when the backup started. Absent before release 0.4.0. */
+      recipientChanges: optional(Type.Number()),
     }),
   ),
   /** If the newest backup is encrypted: how many older ones of the series are not. */
@@ -125,6 +129,21 @@ export function storedSchedule(records: Records): StoredSchedule | undefined {
 
 export function storedRecipients(records: Records): readonly string[] {
   return storedSchedule(records)?.recipients ?? [];
+}
+
+export function storedRecipientChanges(records: Records): number {
+  return storedSchedule(records)?.recipientChanges ?? 0;
+}
+
+/** The schedule's record after a change. */
+export function changedSchedule(
+  before: StoredSchedule | undefined,
+  change: Partial<StoredSchedule>,
+  nowMs: number,
+): StoredSchedule {
+  const after = { ...before, ...change, setAtMs: nowMs };
+  if ((after.recipients ?? []).join() === (before?.recipients ?? []).join()) return after;
+  return { ...after, recipientChanges: (before?.recipientChanges ?? 0) + 1 };
 }
 
 export function storedProgress(records: Records, destination: string): Progress | undefined {

@@ -1,6 +1,7 @@
 /** Computes the records that a change of the backup schedule writes. */
 import {
   backupProgressKind,
+  changedSchedule,
   type Progress,
   type Records,
   type StoredSchedule,
@@ -24,7 +25,7 @@ export function scheduleWrites(
   nowMs: number,
 ): ScheduleWrites {
   const before = storedSchedule(records);
-  const stored: StoredSchedule = { ...before, ...change, setAtMs: nowMs };
+  const stored = changedSchedule(before, change, nowMs);
   const added = (stored.schedule?.to ?? []).filter((to) => !before?.schedule?.to.includes(to));
   const restarts = added.flatMap((to) => {
     const record = records.get(backupProgressKind, to);

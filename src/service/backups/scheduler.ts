@@ -10,6 +10,7 @@ import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
 import {
   backupProgressKind,
   storedProgress,
+  storedRecipientChanges,
   storedRecipients,
   storedSchedule,
 } from "../../state/backup-records";
@@ -185,6 +186,7 @@ export class Scheduler {
         return pin();
       },
       recipients: () => storedRecipients(state.namedRecords),
+      recipientChanges: () => storedRecipientChanges(state.namedRecords),
       uploadProblem: () => this.parts.uploadProblem?.(),
       progress: () => storedProgress(state.namedRecords, destination),
       async save(progress) {
