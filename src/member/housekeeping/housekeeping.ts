@@ -24,6 +24,7 @@ import { scratchName } from "../data-directory";
 import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "../space/space-guard";
 import { WriteDelay } from "../write-delay";
+import { holdsLogForArchive } from "./archive-hold";
 import { type CompactingMember, compactionTargetOf, startAutoCompaction } from "./auto-compaction";
 import { Checkpoints } from "./checkpoints";
 import { CommitRetries } from "./commit-retries";
@@ -63,8 +64,8 @@ interface HousekeepingParts {
 export class Housekeeping {
   readonly compaction: Compaction;
   readonly defragmentation: Defragmentation;
-  /** The log keeps all entries after this index, because they are not archived yet. */
-  keepForArchive: LogIndex | undefined;
+  /** The last entry that is known to be archived at every backup destination. */
+  archivedIndex: LogIndex = 0;
   readonly #parts: HousekeepingParts;
   readonly #retries: CommitRetries;
   readonly #commits: Commits;
@@ -214,6 +215,13 @@ export class Housekeeping {
       write();
       this.#commits.schedule();
     });
+  }
+
+  /** The log keeps all entries after this index, because they are not archived yet. */
+  get keepForArchive(): LogIndex | undefined {
+    const { member, log } = this.#parts;
+    const holds = holdsLogForArchive(member.state.namedRecords, log.sizeBytes, member.space.isShort);
+    return holds ? this.archivedIndex : undefined;
   }
 
   /** Truncates the log up to `index` soon, without the usual margin for followers that are behind. */

@@ -6,6 +6,7 @@ import { Destinations } from "../../backup/destinations";
 import { backupScheduleKind, scheduleName } from "../../state/backup-records";
 import { checkSchedule } from "../../backup/schedule";
 import { silentLogger } from "../../base/log";
+import type { Member } from "../../member/member";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { SeededRng } from "../../base/rng";
 import { RecordService } from "../records";
@@ -28,6 +29,8 @@ test("a follower keeps the entries that the leader has not archived", () => {
       },
     ),
   );
+  // The leader holds nothing, which shows that the writes are enough for a truncation.
+  leader.housekeeping.archivedIndex = Infinity;
   let archivedIndex = 20;
   answerAsLeader(leader, async () => [{ destination: "/unused", archivedIndex }]);
   const destinations = new Destinations({
@@ -53,4 +56,30 @@ test("a follower keeps the entries that the leader has not archived", () => {
   archivedIndex = leader.state.appliedIndex;
   writeAndCheckpoint();
   expect(member.log.firstIndex).toBeGreaterThan(40);
+});
+
+test("the log is held for the archive before a starting member runs its scheduler", () => {
+  const cluster = new Cluster(1, 1, { catchupEntries: 1, logSegmentBytes: 64 * 1024 }).start();
+  const { clock } = cluster;
+  const setLogInterval = (logInterval: string): void => {
+    const record = { schedule: checkSchedule({ when: "1h", to: ["/unused"], logInterval }), setAtMs: 0 };
+    const records = new RecordService(cluster.leader());
+    clock.settle(records.put(backupScheduleKind, scheduleName, record, { caller: thisMember }));
+  };
+  // As the conversion to another data key does.
+  const firstIndexAfterTruncation = (member: Member): number => {
+    member.housekeeping.truncateLogTo(member.state.appliedIndex);
+    clock.run(65_000);
+    return member.log.firstIndex;
+  };
+  setLogInterval("1m");
+  const value = create(PutRequestSchema, { key: Uint8Array.of(1), value: new Uint8Array(20_000) });
+  for (let at = 0; at < 20; at++) clock.settle(cluster.leader().write({ case: "put", value }));
+  const node = cluster.node(cluster.leader().id);
+  cluster.crash(node);
+  const restarted = cluster.open(node);
+  cluster.until(() => restarted.isLeader);
+  expect(firstIndexAfterTruncation(restarted)).toBe(1);
+  setLogInterval("off");
+  expect(firstIndexAfterTruncation(restarted)).toBeGreaterThan(10);
 });

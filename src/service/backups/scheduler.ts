@@ -27,11 +27,6 @@ import { type Activity, type Ask, askLeader } from "./leader-calls";
 const tickMs = 1_000;
 const askIntervalMs = 5_000;
 const clockPollMs = 20;
-/**
- * A member retains unarchived Raft log entries only while its log is smaller than this. If the log reaches this size
- * while a backup destination is failing, the entries are dropped. That destination's archive then has a gap.
- */
-const heldLogBytesMax = 1024 ** 3;
 
 export interface SchedulerParts {
   readonly member: Member;
@@ -49,7 +44,6 @@ export class Scheduler {
   readonly #runners = new Map<string, Runner>();
   readonly #overdue = new Set<string>();
   #cancelTimer: CancelTimer | undefined;
-  #archivedIndex = 0;
   #askedAtMs = -Infinity;
 
   constructor(
@@ -68,7 +62,7 @@ export class Scheduler {
       log.warn("cannot run the backup schedule", { error: messageOf(error) });
     try {
       const schedule = storedSchedule(member.state.namedRecords)?.schedule;
-      this.#holdLog(schedule !== undefined && schedule.logInterval !== "off");
+      if (schedule !== undefined && schedule.logInterval !== "off") this.#learnArchivedIndex();
       for (const [destination, { leader }] of this.#runners) {
         if (!leader.isCurrent() || !schedule?.to.includes(destination)) this.#runners.delete(destination);
       }
@@ -115,17 +109,16 @@ export class Scheduler {
     );
   }
 
-  #holdLog(archives: boolean): void {
+  #learnArchivedIndex(): void {
     const { member, clock } = this.parts;
-    const holds = archives && !member.space.isShort && member.log.sizeBytes < heldLogBytesMax;
-    member.housekeeping.keepForArchive = holds ? this.#archivedIndex : undefined;
-    const isBehind = this.#archivedIndex < member.state.appliedIndex;
-    if (!archives || !isBehind || clock.monotonicMs() - this.#askedAtMs < askIntervalMs) return;
+    const { housekeeping } = member;
+    const isBehind = housekeeping.archivedIndex < member.state.appliedIndex;
+    if (!isBehind || clock.monotonicMs() - this.#askedAtMs < askIntervalMs) return;
     this.#askedAtMs = clock.monotonicMs();
     askLeader(member, "activity").then(
       (all) => {
         if (all.length > 0)
-          this.#archivedIndex = Math.min(...all.map(({ archivedIndex = 0 }) => archivedIndex));
+          housekeeping.archivedIndex = Math.min(...all.map(({ archivedIndex = 0 }) => archivedIndex));
       },
       // A failure is harmless: more of the log is retained until the leader answers.
       () => {},
