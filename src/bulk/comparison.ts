@@ -8,6 +8,7 @@ import { refuse } from "../base/errors";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { remember } from "../service/auth/remember";
 import { type ChangeKind, prefixBounds, type Progress } from "../service/browse/key-scanner";
+import { isSame, pairsOf } from "../service/restore/revert";
 import type { ApiServices } from "../service/services";
 import { type PointContext, resolvePoint, resolveReadablePoint } from "../transport/http/history-point";
 import { Problem } from "../transport/http/problem";
@@ -179,37 +180,29 @@ async function continued(
 ): Promise<Merge> {
   const [counts, items] = [{ ...merge.counts }, [...merge.items]];
   const rest = { ...prefixRange(prefix), key: merge.resumeAt };
-  const [olds, news] = [keysAt(access, before, rest), keysAt(access, after, rest)];
   let { keysRead } = merge;
   // A resumable comparison is cached, so it must hold no values. Starting above the limit ensures that.
   let heldBytes = effortMs === Infinity ? 0 : Infinity;
   const pace = pacer();
-  try {
-    let [old, now] = [(await olds.next()).value, (await news.next()).value];
-    const untilMs = performance.now() + effortMs;
-    const untilKeys = keysRead + effortMs * keysPerEffortMs;
-    while (old !== undefined || now !== undefined) {
-      const order = old === undefined ? 1 : now === undefined ? -1 : Buffer.compare(old.key, now.key);
-      const { key } = (order < 0 ? old : now)!;
-      if (keysRead >= untilKeys || (keysRead > merge.keysRead && performance.now() >= untilMs)) {
-        return { ...merge, keysRead, counts, items, resumeAt: new Uint8Array(key) };
+  const untilMs = performance.now() + effortMs;
+  const untilKeys = keysRead + effortMs * keysPerEffortMs;
+  for await (const { key, before: old, after: now } of pairsOf(
+    keysAt(access, before, rest),
+    keysAt(access, after, rest),
+  )) {
+    if (keysRead >= untilKeys || (keysRead > merge.keysRead && performance.now() >= untilMs))
+      return { ...merge, keysRead, counts, items, resumeAt: new Uint8Array(key) };
+    keysRead++;
+    if (!isSame(old, now)) {
+      const kind = now === undefined ? "deleted" : old === undefined ? "created" : "changed";
+      const text = toBinaryString(key);
+      counts[kind]++;
+      if (text >= start && items.length <= rowsMax) {
+        const holds = old !== undefined && (heldBytes += old.value.length) <= heldBytesMax;
+        items.push({ key: text, kind, old: holds ? old : undefined });
       }
-      keysRead++;
-      if (order !== 0 || old!.lease !== now!.lease || Buffer.compare(old!.value, now!.value) !== 0) {
-        const kind = order < 0 ? "deleted" : order > 0 ? "created" : "changed";
-        const text = toBinaryString(key);
-        counts[kind]++;
-        if (text >= start && items.length <= rowsMax) {
-          const holds = order <= 0 && (heldBytes += old!.value.length) <= heldBytesMax;
-          items.push({ key: text, kind, old: holds ? old : undefined });
-        }
-      }
-      if (order <= 0) old = (await olds.next()).value;
-      if (order >= 0) now = (await news.next()).value;
-      await pace();
     }
-  } finally {
-    await Promise.all([olds.return(undefined), news.return(undefined)]);
+    await pace();
   }
   return { ...merge, done: true, share: 1, keysRead, counts, items };
 }

@@ -1,8 +1,9 @@
 /** Plans the writes that copy keys, rename them, or undo their changes. */
 import { pacer } from "../api/pacer";
 import { fromBinaryString, toBinaryString } from "../base/bytes";
+import { protectedAmong, sizeOf, type Write } from "../service/kv/batches";
+import { revertOf } from "../service/restore/revert";
 import { Problem } from "../transport/http/problem";
-import { sizeOf, type Write } from "./batch";
 import { differencesOf, keyAt, oldOf, type Sides } from "./comparison";
 import { countSelected, selectedKeys, selectedKeysMax, type Selection, tooManyKeys } from "./selection";
 import { getKey, prefixRange, type ServiceAccess } from "./store";
@@ -75,39 +76,26 @@ export async function planUndo(
       await pace();
       const old = await oldOf(access, sides.before, item);
       const base = (await keyAt(access, sides.after, key))?.modRevision ?? 0n;
-      const lease = old?.lease ?? 0n;
+      const revert = await revertOf({ key, old, base }, (id) =>
+        services.browser.leases.may(id, "write", call),
+      );
       if (((await getKey(access, key)).kv?.modRevision ?? 0n) !== base) modifiedSince++;
-      // Skip a key whose lease is gone. If a lock or service registration were restored without a lease, it would
-      // never expire.
-      else if (lease !== 0n && !services.browser.leases.may(lease, "write", call)) withoutLease++;
-      else yield { key, value: old && new Uint8Array(old.value), lease, base };
+      else if (revert === "expired") withoutLease++;
+      else yield revert;
     }
   }
   const plan = await planWrites(access, wanted(), true);
   return { ...plan, modifiedSince, withoutLease };
 }
 
-/**
- * Returns the protected prefixes under which `writes` would delete a key. These need a confirmation even for a single
- * key, although the store itself requires it only for range deletes.
- */
-export async function protectedAmong(
+/** Returns the protected prefixes under which `writes` would delete a key. All such keys must start with `prefix`. */
+export function guardsOf(
   { services }: ServiceAccess,
   prefix: Uint8Array,
   writes: readonly Write[],
 ): Promise<string[]> {
-  const { key: start, rangeEnd } = prefixRange(prefix);
-  const guards = services.protection.covering(start, rangeEnd);
-  let untouched = guards;
-  const pace = pacer();
-  for (const { key, value, source } of writes) {
-    if (untouched.length === 0) break;
-    if (value !== undefined && source === undefined) continue;
-    const deleted = toBinaryString(source?.key ?? key);
-    untouched = untouched.filter((guard) => !deleted.startsWith(guard));
-    await pace();
-  }
-  return guards.filter((guard) => !untouched.includes(guard));
+  const { key, rangeEnd } = prefixRange(prefix);
+  return protectedAmong(services.protection.covering(key, rangeEnd), writes);
 }
 
 export const sizeOfAll = (writes: readonly Write[]): number =>

@@ -1,19 +1,19 @@
 /** Applies planned writes in a background job. */
 import { refuse } from "../base/errors";
+import type { TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { JobView } from "../service/jobs";
+import { Tally, type Write, writeAll } from "../service/kv/batches";
 import { plainLine } from "../values/visible";
-import { BatchWriter, type Write } from "./batch";
 import type { ServiceAccess } from "./store";
 
 const kind = "write keys";
-const listedConflictsMax = 20;
 
 export interface WriteJobResult {
   readonly written: number;
   /** The number of keys that were skipped because they changed after the plan was made. */
   readonly conflicts: number;
   readonly firstConflicts: readonly string[];
-  /** The number of keys that the plan left out, if the response to the request does not report it. */
+  /** The number of keys that the plan left out, unless the response reports them, or whose lease has expired since. */
   readonly skipped?: number;
   readonly revision: string;
 }
@@ -24,19 +24,18 @@ export function startWriteJob(
   skipped?: number,
 ): JobView {
   return services.jobs.start(kind, call, async (context): Promise<WriteJobResult> => {
-    const writer = new BatchWriter({ services, call: context });
-    for (const write of writes) {
+    const tally = new Tally();
+    const commit = async (txn: TxnRequest): Promise<boolean> => {
       if (context.canceled) throw refuse("canceled");
-      await writer.add(write);
-      context.progress(writer.written, writes.length);
-    }
-    const { written, conflicts } = await writer.finish();
-    context.progress(written, writes.length);
+      return (await services.browser.writeInOneStep(txn, context)).response.succeeded;
+    };
+    context.progress(0, writes.length);
+    await writeAll(writes, commit, tally, () => context.progress(tally.written, writes.length));
     return {
-      written,
-      conflicts: conflicts.length,
-      firstConflicts: conflicts.slice(0, listedConflictsMax).map((key) => plainLine(key)),
-      ...(skipped !== undefined && { skipped }),
+      written: tally.written,
+      conflicts: tally.modified,
+      firstConflicts: tally.firstModified.map((key) => plainLine(key)),
+      ...((skipped !== undefined || tally.expired > 0) && { skipped: (skipped ?? 0) + tally.expired }),
       revision: String(services.store.revision),
     };
   });

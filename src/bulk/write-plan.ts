@@ -2,9 +2,9 @@
 import { pacer } from "../api/pacer";
 import { bytesOf, written } from "../base/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
+import { singleWrites, sizeOf, type Write } from "../service/kv/batches";
 import { Problem } from "../transport/http/problem";
 import { plainLine } from "../values/visible";
-import { singleWrites, sizeOf, type Write } from "./batch";
 import { getKey, type ServiceAccess } from "./store";
 
 export const planBytesMax = 64 * 1024 * 1024;
@@ -40,7 +40,7 @@ export interface WritePlan {
  * A requested write. It succeeds only if the key's mod revision is still `base`.
  * If `base` is absent, `planWrites` uses the key's current mod revision.
  */
-type Wanted = Omit<Write, "base"> & { readonly base?: bigint };
+type Wanted = Omit<Write, "base"> & { readonly base?: bigint | undefined };
 
 interface PlanOptions {
   /** How many keys the plan lists. */

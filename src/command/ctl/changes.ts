@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isatty } from "node:tty";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import { txnOf, type Write } from "../../service/kv/batches";
+import { type Revert, revertOf, withoutLeaseWarning } from "../../service/restore/revert";
 import { brokenSyntax, describeFault } from "../../values/broken-syntax";
 import { bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
@@ -17,8 +19,7 @@ import { badArguments, errorText } from "./failure";
 import { pointAt } from "./history-point";
 import { type Session, warn } from "./session";
 import { showDryRun } from "./steps";
-import { putOperation, unchanged } from "./txn";
-import { undo } from "./undo";
+import { hasLease, undo } from "./undo";
 
 const newline = 0x0a;
 
@@ -26,17 +27,17 @@ async function read(session: Session, key: Uint8Array): Promise<KeyValue | undef
   return (await session.call("range", { key })).kvs[0];
 }
 
-/**
- * Sets the key's value and keeps its lease. Throws if the key has changed since `current` was read. Returns the new
- * revision, or undefined if the key already had this value.
- */
-async function replace(session: Session, key: Uint8Array, current: KeyValue | undefined, value: Uint8Array) {
+/** The write that sets a key's value and keeps its lease. Undefined if the key already has this value. */
+function replacing(key: Uint8Array, current: KeyValue | undefined, value: Uint8Array): Write | undefined {
   if (current !== undefined && Buffer.compare(current.value, value) === 0) return undefined;
-  const { succeeded, header } = await session.call("txn", {
-    compare: [unchanged(key, current?.modRevision ?? 0n)],
-    success: [putOperation({ key, value, lease: current?.lease ?? 0n })],
-  });
-  if (!succeeded) throw new Error(`${quote(key)} was changed by another client; nothing was written`);
+  return { key, value, lease: current?.lease ?? 0n, base: current?.modRevision ?? 0n };
+}
+
+/** Returns the new revision, if there is a write. Throws if the key has changed since it was read. */
+async function commit(session: Session, write: Write | undefined): Promise<bigint | undefined> {
+  if (write === undefined) return undefined;
+  const { succeeded, header } = await session.call("txn", txnOf([write]));
+  if (!succeeded) throw new Error(`${quote(write.key)} was changed by another client; nothing was written`);
   return header!.revision;
 }
 
@@ -74,10 +75,19 @@ export async function restore(session: Session): Promise<void> {
     throw new Error(
       `${quote(key)} did not exist at revision ${point.revision}; run "keelson ctl history" to list its versions`,
     );
-  if (!line.isOn("dry-run"))
-    return showWrite(session, key, "Restored", await replace(session, key, current, past.value));
-  const isSame = current !== undefined && Buffer.compare(current.value, past.value) === 0;
-  showDryRun(session, isSame ? [] : [{ key, value: past.value, base: current?.modRevision ?? 0n }]);
+  const recreation =
+    current === undefined
+      ? ((await revertOf({ key, old: past, base: 0n }, (id) => hasLease(session, id), true)) as Revert)
+      : undefined;
+  const write = recreation ?? replacing(key, current, past.value);
+  if (line.isOn("dry-run")) showDryRun(session, write ? [write] : []);
+  else showWrite(session, key, "Restored", await commit(session, write));
+  if (recreation?.dropsLease) warn(withoutLeaseWarning);
+  else if (current !== undefined && current.lease !== past.lease)
+    warn(
+      `the key had ${past.lease === 0n ? "no" : "a different"} lease at revision ${point.revision}, and ` +
+        `${current.lease === 0n ? "remains without one" : "keeps its current one"}; to restore the lease as well, pass --rev ${line.text("rev")}..`,
+    );
 }
 
 async function runEditor(path: string): Promise<void> {
@@ -125,7 +135,7 @@ export async function edit(session: Session): Promise<void> {
   try {
     do await runEditor(path);
     while (await editsAgain(before, edited()));
-    if (!edited().equals(before)) revision = await replace(session, key, current, edited());
+    if (!edited().equals(before)) revision = await commit(session, replacing(key, current, edited()));
   } catch (error) {
     if (!edited().equals(before))
       throw new Error(`${errorText(session.explained(error))}; your changes are saved in ${path}`, {

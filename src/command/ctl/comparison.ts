@@ -1,6 +1,7 @@
 /** Compares keys at two points in history, reading both page by page in key order. */
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import { isSame, pairsOf } from "../../service/restore/revert";
 import { bytesOf } from "../framework/byte-text";
 import { bytesIn } from "../json-bytes";
 import { badArguments } from "./failure";
@@ -22,8 +23,8 @@ export interface Scope {
 export interface Change {
   readonly type: "added" | "changed" | "deleted";
   readonly key: Uint8Array;
-  readonly before?: Pair;
-  readonly after?: Pair;
+  readonly before: Pair | undefined;
+  readonly after: Pair | undefined;
 }
 
 interface MomentPage {
@@ -99,37 +100,23 @@ export async function* keysAt(
   }
 }
 
-/** Yields the keys that were added, deleted or changed. With `comparesLeases`, a new lease also counts as a change. */
+/** Yields the keys that were added or deleted, or whose value or lease has changed. */
 export async function* changesBetween(
   session: Session,
   scope: Scope,
   [from, to]: readonly [Point, Point],
-  {
-    report,
-    comparesLeases = false,
-  }: { report: (done: number, total: number) => void; comparesLeases?: boolean },
+  report: (done: number, total: number) => void,
 ): AsyncGenerator<Change, undefined> {
   let [done, total] = [0, 0];
-  const [older, newer] = [from, to].map((point) =>
-    keysAt(session, scope, point, (count) => (total += count)),
-  );
-  // The keys of a moment are not counted in advance, so they do not count as progress.
-  const next = async (keys: typeof older, { moment }: Point): Promise<Pair | undefined> => {
-    const { value } = await keys!.next();
-    if (value !== undefined && moment === undefined && ++done % reportedKeys === 0) report(done, total);
-    return value;
-  };
-  let [before, after] = [await next(older, from), await next(newer, to)];
-  while (before !== undefined || after !== undefined) {
-    const order = before === undefined ? 1 : after === undefined ? -1 : Buffer.compare(before.key, after.key);
-    if (order < 0) yield { type: "deleted", key: before!.key, before: before! };
-    else if (order > 0) yield { type: "added", key: after!.key, after: after! };
-    else if (
-      Buffer.compare(before!.value, after!.value) !== 0 ||
-      (comparesLeases && before!.lease !== after!.lease)
-    )
-      yield { type: "changed", key: after!.key, before: before!, after: after! };
-    if (order <= 0) before = await next(older, from);
-    if (order >= 0) after = await next(newer, to);
+  async function* counted(point: Point): AsyncGenerator<Pair, undefined> {
+    for await (const pair of keysAt(session, scope, point, (count) => (total += count))) {
+      // The keys of a moment are not counted in advance, so they do not count as progress.
+      if (point.moment === undefined && ++done % reportedKeys === 0) report(done, total);
+      yield pair;
+    }
+  }
+  for await (const pair of pairsOf(counted(from), counted(to))) {
+    if (!isSame(pair.before, pair.after))
+      yield { type: !pair.before ? "added" : !pair.after ? "deleted" : "changed", ...pair };
   }
 }

@@ -1,26 +1,26 @@
 /** The ctl commands `copy` and `rename`. They read and write page by page, so a prefix may have any size. */
-import { countOf, plural } from "../../base/format";
+import { plural } from "../../base/format";
 import { pagesOf } from "../../client/pages";
+import { inBatches, singleWrites, Tally, type Write } from "../../service/kv/batches";
 import { bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
-import { withProgress } from "../framework/progress";
 import { type Pair, rangeOf } from "./comparison";
-import { badArguments, errorText } from "./failure";
+import { badArguments } from "./failure";
 import { notBoth } from "./keys";
 import { matcherOf } from "./search";
 import type { Session } from "./session";
-import { applyStep, readAll, showDryRun, stepsOf, type Write } from "./steps";
+import { applyAll, checkProtection, readAll, showDryRun } from "./steps";
 
 type Verb = "copy" | "rename";
 
-/** The writes for each source key that is not skipped. */
+/** The write for each source key that is not skipped. */
 async function writesOf(
   session: Session,
   verb: Verb,
   sources: readonly Pair[],
   from: string,
   to: string,
-): Promise<Write[][]> {
+): Promise<Write[]> {
   const { line } = session;
   const keys = sources.map(({ key }) => Buffer.concat([bytesOf(to), key.subarray(bytesOf(from).length)]));
   const skips = line.isOn("skip-existing");
@@ -31,14 +31,7 @@ async function writesOf(
       return [];
     const base = existing === undefined && line.isOn("overwrite") ? undefined : (target?.modRevision ?? 0n);
     const put = { key: keys[at]!, value, base };
-    return [
-      verb === "copy"
-        ? [put]
-        : [
-            { ...put, lease },
-            { key, value: undefined, base: modRevision },
-          ],
-    ];
+    return verb === "copy" ? put : { ...put, lease, source: { key, base: modRevision } };
   });
 }
 
@@ -52,42 +45,46 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
   if (line.isOn("overwrite") && line.isOn("skip-existing")) throw notBoth("overwrite", "skip-existing");
   if (verb === "rename" && isPrefix && (from.startsWith(to) || to.startsWith(from)))
     throw badArguments("the source and destination prefixes overlap; rename to a temporary prefix first");
-  const [taken] = (
-    await session.call("range", { ...rangeOf({ name: to, isPrefix }), keysOnly: true, limit: 1n })
-  ).kvs;
+  const {
+    kvs: [taken],
+    header,
+  } = await session.call("range", { ...rangeOf({ name: to, isPrefix }), keysOnly: true, limit: 1n });
   if (taken !== undefined && !line.isOn("overwrite") && !line.isOn("skip-existing"))
     throw new Error(`${quote(taken.key)} already exists; pass --overwrite or --skip-existing`);
   const participle = verb === "copy" ? "copied" : "renamed";
-  const planned: Write[] = [];
-  let [total, read, selected, done, revision] = [0, 0, 0, 0, 0n];
-  await withProgress(async (report) => {
-    for await (const { kvs, count } of pagesOf(
-      await session.client(),
-      rangeOf({ name: from, isPrefix }),
-      session.limited,
-    )) {
-      total ||= Number(count);
-      for (const step of stepsOf(matches === undefined ? kvs : kvs.filter(matches))) {
-        const writes = await writesOf(session, verb, step, from, to);
-        // The preview needs no values.
-        if (line.isOn("dry-run"))
-          planned.push(
-            ...writes
-              .flat()
-              .map((write) => ({ ...write, key: Buffer.from(write.key), value: write.value && bytesOf("") })),
-          );
-        else if (writes.length > 0) revision = await applyStep(session, writes.flat());
-        selected += step.length;
-        done += writes.length;
-      }
-      report((read += kvs.length), total);
+  const range = { ...rangeOf({ name: from, isPrefix }), revision: header!.revision };
+  let selected = 0;
+  async function* writes(): AsyncGenerator<Write> {
+    selected = 0;
+    for await (const { kvs } of pagesOf(await session.client(), range, session.limited)) {
+      const [sources, page] = [matches === undefined ? kvs : kvs.filter(matches), [] as Write[]];
+      await inBatches(
+        sources,
+        async (batch) => void page.push(...(await writesOf(session, verb, batch, from, to))),
+      );
+      selected += sources.length;
+      yield* page;
     }
-  }).catch((error: unknown) => {
-    if (revision === 0n) throw error;
-    throw new Error(
-      `${errorText(error)}; ${countOf(done)} of ${plural(total, "key")} were ${participle}; run the command again with --skip-existing or --overwrite to continue`,
-    );
-  });
+  }
+  const [planned, tally] = [[] as Write[], new Tally()];
+  let revision = 0n;
+  if (line.isOn("dry-run")) {
+    // The preview needs no values, and copies the keys so that they do not keep their page in memory.
+    for await (const { key, base, source } of writes())
+      planned.push({
+        key,
+        value: bytesOf(""),
+        base,
+        ...(source && { source: { ...source, key: Buffer.from(source.key) } }),
+      });
+  } else {
+    const total = Number((await session.call("range", { ...range, countOnly: true })).count);
+    if (verb === "rename" && isPrefix && total > 0)
+      await checkProtection(session, rangeOf({ name: from, isPrefix }), writes());
+    const advice = "; run the command again with --skip-existing or --overwrite to continue";
+    revision = await applyAll(session, writes(), tally, { total, verb: participle, advice });
+  }
+  const done = planned.length + tally.written;
   if (selected === 0)
     throw new Error(
       isPrefix
@@ -95,7 +92,7 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
         : `key ${quote(from)} not found`,
     );
   const skipped = selected - done;
-  if (line.isOn("dry-run")) return showDryRun(session, planned, { skipped });
+  if (line.isOn("dry-run")) return showDryRun(session, singleWrites(planned), { skipped });
   session.show({
     json: { [participle]: done, revision, ...(line.isOn("skip-existing") && { skipped }) },
     simple: () => [

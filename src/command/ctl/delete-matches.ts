@@ -1,12 +1,13 @@
 /** `del --find` and `del --dry-run`: lists the keys first, and deletes only those that have not changed since. */
 import { plural } from "../../base/format";
 import { pagesOf } from "../../client/pages";
+import { Tally, type Write } from "../../service/kv/batches";
 import { withProgress } from "../framework/progress";
 import { badArguments } from "./failure";
 import { deleteRequest, notBoth } from "./keys";
 import { matcherOf } from "./search";
 import type { Session } from "./session";
-import { applyAll, checkProtection, confirmWrites, showDryRun, type Write } from "./steps";
+import { applyAll, checkProtection, confirmWrites, showDryRun } from "./steps";
 
 export async function deleteMatches(session: Session): Promise<void> {
   const { line } = session;
@@ -29,9 +30,9 @@ export async function deleteMatches(session: Session): Promise<void> {
   });
   if (line.isOn("dry-run")) return showDryRun(session, writes);
   if (writes.length > 0) {
-    await checkProtection(session, { key: start, rangeEnd });
+    await checkProtection(session, { key: start, rangeEnd }, writes);
     await confirmWrites(session, writes, `Delete ${plural(writes.length, "key")}?`);
   }
-  await applyAll(session, writes, "deleted");
+  await applyAll(session, writes, new Tally(), { total: writes.length, verb: "deleted" });
   session.show({ json: { deleted: writes.length }, simple: () => [String(writes.length)] });
 }

@@ -16,19 +16,21 @@ export async function diff(session: Session): Promise<void> {
   // Delay printing the start of the JSON until keys have been read. If a revision is unreadable, nothing is printed.
   let opening = `{"from":${points[0].revision},"to":${points[1].revision},"changes":[`;
   const show = async (change: Change): Promise<void> => {
-    const { type, key } = change;
+    const { type, key, before, after } = change;
+    // Only values are shown, so a change of the lease alone is left out.
+    if (before && after && Buffer.compare(before.value, after.value) === 0) return;
     if (isJson) print((opening || ",") + goJson(keysOnly ? { type, key } : change));
     else
       printLines([
         paint("bold", `${type} ${session.bytes(key)}`),
-        ...(keysOnly ? [] : await differenceLines(session, change.before?.value, change.after?.value)),
+        ...(keysOnly ? [] : await differenceLines(session, before?.value, after?.value)),
       ]);
     opening = "";
   };
   let reportToBar: Report | undefined;
   const report = (done: number, total: number) =>
     reportToBar?.(done, total, `${Math.floor((100 * done) / total)} % compared`);
-  const changes = changesBetween(session, scope, points, { report });
+  const changes = changesBetween(session, scope, points, report);
   const withBar = <Result>(work: () => Promise<Result>, isHidden: boolean) =>
     isHidden ? work() : withProgress((own) => ((reportToBar = own), work()));
   // A progress bar would garble output on the same terminal. There it is shown only while no difference is printed.

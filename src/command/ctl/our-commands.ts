@@ -84,7 +84,8 @@ export const ourCommands: Readonly<Record<string, Command>> = {
     summary: "restore a key or a prefix to an earlier revision",
     usage: "<key> --rev <A[..B]>",
     details:
-      `${points} The value is written as a new revision, and the key keeps its current lease. With ` +
+      `${points} The value is written as a new revision, and an existing key keeps its current lease. A deleted key ` +
+      "gets its earlier lease, or none if that has expired. With " +
       "--prefix or A..B, all changes since A are undone: added keys are deleted and leases are restored. " +
       "A key is skipped if it was modified after B or its lease has expired; the exit code is then 3. " +
       "Restoring a prefix requires confirmation and uses transactions of up to 64 keys.",
@@ -128,11 +129,12 @@ export const ourCommands: Readonly<Record<string, Command>> = {
   rename: {
     summary: "move a value and its lease to another key",
     usage: "<key> <new_key>",
-    details: "A prefix is renamed in transactions of up to 64 keys.",
+    details:
+      "A prefix is renamed in transactions of up to 64 keys. Moving keys out of a protected prefix requires --confirm.",
     offers: ["key", "key"],
     isOurs: true,
     examples: ["% app/color app/theme", "% --prefix app/ shop/"],
-    flags: copyFlags,
+    flags: { ...copyFlags, confirm },
     run: copies("rename"),
   },
 };

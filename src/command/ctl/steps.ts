@@ -1,6 +1,10 @@
-/** Writes many keys in transactions that fit the server's default limits. */
+/** Previews, confirms and applies the writes of the commands that change many keys. */
+import { refusals, StoreError } from "../../base/errors";
 import { countOf, plural } from "../../base/format";
-import type { RangeResponse } from "../../proto/gen/etcd/rpc_pb";
+import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
+import { protectedAmong, type Tally, withinRate, type Write, writeAll } from "../../service/kv/batches";
+import { confirmationOf, confirmedBy } from "../../state/safeguards/protected-prefixes";
+import { bytesOf } from "../framework/byte-text";
 import { confirm } from "../framework/confirm";
 import { complain } from "../framework/output";
 import { quote } from "../framework/go-text";
@@ -9,41 +13,11 @@ import type { Pair } from "./comparison";
 import { errorText } from "./failure";
 import { confirmation } from "./keys";
 import type { Session } from "./session";
-import { deleteOperation, putOperation, unchanged } from "./txn";
+import { deleteOperation, unchanged } from "./txn";
 
-const stepKeysMax = 64;
-const stepBytesMax = 512 * 1024;
 const previewedKeysMax = 20;
 
-export interface Write {
-  readonly key: Uint8Array;
-  /** Undefined deletes the key. */
-  readonly value: Uint8Array | undefined;
-  readonly lease?: bigint;
-  /** The mod revision that the key must still have; 0 if it must not exist. Undefined writes unconditionally. */
-  readonly base: bigint | undefined;
-}
-
-export function* stepsOf<Item extends Pick<Write, "key" | "value">>(
-  items: readonly Item[],
-): Generator<Item[]> {
-  let step: Item[] = [];
-  let bytes = 0;
-  for (const item of items) {
-    // A renamed key appears four times in the transaction: its old and new names are each compared and written.
-    const size = 4 * item.key.length + (item.value?.length ?? 0);
-    if (step.length === stepKeysMax || (step.length > 0 && bytes + size > stepBytesMax)) {
-      yield step;
-      step = [];
-      bytes = 0;
-    }
-    step.push(item);
-    bytes += size;
-  }
-  if (step.length > 0) yield step;
-}
-
-/** Reads keys in one transaction. They must fit into one batch of {@link stepsOf}. */
+/** Reads one batch of keys in one transaction. */
 export async function readAll(
   session: Session,
   keys: readonly Uint8Array[],
@@ -52,38 +26,40 @@ export async function readAll(
   const success = keys.map((key) => ({
     request: { case: "requestRange" as const, value: { key, keysOnly } },
   }));
-  const { responses } = await session.call("txn", { success });
+  const { responses } = await withinRate(() => session.call("txn", { success }));
   return responses.map(({ response }) => (response.value as RangeResponse).kvs[0]);
 }
 
-/** Applies the writes in one transaction, and returns its revision. */
-export async function applyStep(session: Session, writes: readonly Write[]): Promise<bigint> {
-  const { succeeded, header } = await session.call("txn", {
-    compare: writes.flatMap(({ key, base }) => (base === undefined ? [] : [unchanged(key, base)])),
-    success: writes.map(({ key, value, lease = 0n }) =>
-      value === undefined ? deleteOperation({ key }) : putOperation({ key, value, lease }),
-    ),
-  });
-  if (!succeeded) throw new Error("another client changed one of the keys");
-  return header!.revision;
-}
-
-/** Applies all writes, with a progress bar. Returns the last revision. An error says how many keys were written. */
-export function applyAll(session: Session, writes: readonly Write[], verb: string): Promise<bigint> {
-  return withProgress(async (report) => {
-    let [done, revision] = [0, 0n];
-    for (const step of stepsOf(writes)) {
-      revision = await applyStep(session, step).catch((cause: unknown) => {
-        if (done === 0) throw cause;
-        throw new Error(
-          `${errorText(cause)}; ${countOf(done)} of ${plural(writes.length, "key")} were ${verb} before this error`,
-          { cause },
-        );
-      });
-      report((done += step.length), writes.length);
-    }
-    return revision;
-  });
+/**
+ * Applies the writes with a progress bar, and returns the last revision. An error says how many keys were written. A key
+ * that another client has changed is skipped if `skipsModified` is set, and is an error otherwise.
+ */
+export function applyAll(
+  session: Session,
+  writes: Iterable<Write> | AsyncIterable<Write>,
+  tally: Tally,
+  {
+    total,
+    verb,
+    skipsModified = false,
+    advice = "",
+  }: { total: number; verb: string; skipsModified?: boolean; advice?: string },
+): Promise<bigint> {
+  let revision = 0n;
+  const commit = async (txn: TxnRequest): Promise<boolean> => {
+    const { succeeded, header } = await session.call("txn", txn);
+    if (succeeded) revision = header!.revision;
+    else if (!skipsModified) throw new Error("another client changed one of the keys");
+    return succeeded;
+  };
+  return withProgress((report) => writeAll(writes, commit, tally, () => report(tally.written, total))).then(
+    () => revision,
+    (cause: unknown) => {
+      if (tally.written === 0) throw cause;
+      const done = `${countOf(tally.written)} of ${plural(total, "key")} were ${verb}`;
+      throw new Error(`${errorText(cause)}; ${done}${advice || " before this error"}`, { cause });
+    },
+  );
 }
 
 const actionOf = ({ value, base }: Write): string =>
@@ -110,15 +86,30 @@ export function showDryRun(session: Session, writes: readonly Write[], figures: 
 }
 
 /**
- * Throws if the range overlaps a protected prefix that was not confirmed. The server checks only range deletes, so this
- * sends one, in a transaction whose condition is always false.
+ * Throws if `writes` would delete a key under a protected prefix that was not confirmed. The server checks only range
+ * deletes. So this sends one for `range`, in a transaction whose condition is always false, and the error lists the
+ * protected prefixes.
  */
 export async function checkProtection(
   session: Session,
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
+  writes: Iterable<Write> | AsyncIterable<Write>,
 ): Promise<void> {
   const probe = { compare: [unchanged(range.key, -1n)], success: [deleteOperation(range)] };
-  await session.call("txn", probe, { ...session.limited, ...confirmation(session.line) });
+  const start = `${refusals.protectedPrefix.text}: `;
+  try {
+    await withinRate(() => session.call("txn", probe, { ...session.limited, ...confirmation(session.line) }));
+  } catch (error) {
+    if (!(error instanceof StoreError) || !error.message.startsWith(start)) throw error;
+    const listed = error.message
+      .slice(start.length)
+      .split(",")
+      .map((one) => [...confirmedBy(one)].at(-1)!);
+    const needed = await protectedAmong(listed, writes);
+    const given = new Set(session.line.all("confirm").map((prefix) => bytesOf(prefix).toString("latin1")));
+    if (needed.some((prefix) => !given.has(prefix)))
+      throw new StoreError(error.code, start + confirmationOf(needed));
+  }
 }
 
 /** Shows the first writes on standard error, and prompts unless `--yes` was passed. */

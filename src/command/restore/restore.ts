@@ -8,6 +8,7 @@ import { boolean } from "../../config/flag-types";
 import type { JobJson } from "../../rest/operations/maintenance";
 import type { PreviewJson } from "../../rest/operations/restore";
 import type { Copied } from "../../service/restore/copy-back";
+import { withoutLeaseWarning } from "../../service/restore/revert";
 import { clusterFlags, destinationTimeoutMs, nonEmpty } from "../backup/common";
 import { type CallWith, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
@@ -229,8 +230,7 @@ class Session {
       `  ${undoCommand(plan)}`,
     ]);
     const { say } = this.call;
-    if (copied.withoutLease === true)
-      say("warning: the key's lease has expired, so the key was restored without one and will not expire");
+    if (copied.withoutLease === true) say(`warning: ${withoutLeaseWarning}`);
     if (expired > 0) say(`skipped ${plural(expired, "key")} whose lease has expired`);
     if (conflicts > 0)
       say(

@@ -173,12 +173,17 @@ function field(result: unknown, name: string): unknown {
 }
 
 function resultFacts(result: unknown): Html {
-  const [written, revision, sound, problem] = ["written", "revision", "sound", "problem"].map((name) =>
-    field(result, name),
-  );
+  const [written, skipped, revision, sound, problem] = [
+    "written",
+    "skipped",
+    "revision",
+    "sound",
+    "problem",
+  ].map((name) => field(result, name));
   return (
     <>
       {typeof written === "number" && <Fact label="Keys written">{countOf(written)}</Fact>}
+      {typeof skipped === "number" && <Fact label="Keys skipped">{countOf(skipped)}</Fact>}
       {typeof revision === "string" && <Fact label="Revision">{revision}</Fact>}
       {typeof sound === "boolean" && (
         <Fact label="Result">

@@ -4,8 +4,8 @@ import { Gate } from "../../api/gate";
 import { rulesOf } from "../../api/methods";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { txnOf } from "../../bulk/batch";
-import { fitsOneTransaction, planCopy, planUndo, protectedAmong } from "../../bulk/rewrites";
+import { txnOf } from "../../service/kv/batches";
+import { fitsOneTransaction, planCopy, planUndo, guardsOf } from "../../bulk/rewrites";
 import type { Selection } from "../../bulk/selection";
 import type { ServiceAccess } from "../../bulk/store";
 import { startWriteJob } from "../../bulk/write-job";
@@ -91,7 +91,7 @@ async function apply(
   isDryRun = false,
 ): Promise<Answer> {
   if (plan.forbidden !== undefined) throw refuse("permissionDenied");
-  const guards = await protectedAmong(access, prefix, plan.writes);
+  const guards = await guardsOf(access, prefix, plan.writes);
   if (!isDryRun && !new Set(guards).isSubsetOf(confirmedBy(access.call.confirm ?? ""))) {
     throw new Problem("protected", "The request would delete keys under a protected prefix.", {
       fix: `To confirm, send the header Keelson-Confirm: ${confirmationOf(guards)}`,

@@ -1,22 +1,17 @@
 /** Copies keys from a snapshot into the running store. Uses ordinary transactions, with the caller's permissions. */
-import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
-import { decodeAnswer } from "../../api/call";
+import { fromBinary } from "@bufbuild/protobuf";
 import { PlainCall } from "../../api/plain-call";
 import { fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import {
-  Compare_CompareTarget as Target,
-  type RequestOpSchema,
-  TxnRequestSchema,
-  TxnResponseSchema,
-} from "../../proto/gen/etcd/rpc_pb";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../storage/jobs/comparison";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import type { JobContext } from "../jobs";
+import { Tally, type Write, writeAll } from "../kv/batches";
 import type { KvService } from "../kv/kv";
+import { revertOf } from "./revert";
 
 export interface CopyOrder {
   readonly kind: "key" | "prefix";
@@ -33,10 +28,7 @@ export interface CopyOrder {
 export interface Copied {
   written: number;
   deleted: number;
-  /**
-   * How many keys were skipped because their lease no longer exists. They are not copied without the lease, because a
-   * key that represents a lock would then never expire.
-   */
+  /** How many keys were skipped because their lease no longer exists. */
   expired: number;
   /** Set if a single key was written without its lease, which no longer exists. */
   withoutLease?: true;
@@ -54,49 +46,53 @@ export interface CopyForecast extends Pick<Copied, "expired" | "withoutLease"> {
 
 interface CopyParts {
   readonly snapshot: OpenedSnapshot;
-  readonly kv: Pick<KvService, "txn">;
+  readonly kv: Pick<KvService, "txnResponse">;
   readonly hasLease: (id: LeaseId) => boolean;
 }
 
-interface Write {
-  readonly key: Uint8Array;
-  /** The mod revision that the key must still have. */
-  readonly base: Revision;
-  readonly dropsLease?: boolean;
-  readonly request: NonNullable<MessageInitShape<typeof RequestOpSchema>["request"]>;
-}
-
-/**
- * The most keys and bytes per transaction, well below the defaults of --max-txn-ops and --max-request-bytes.
- */
-const batchKeysMax = 64;
-const batchBytesMax = 512 * 1024;
-const namedConflictsMax = 10;
 /** Equals the maximum number of rows in a comparison, so that the preview can mark every listed key that is skipped. */
 const namedExpiredMax = 1_000;
-const forecastKeysMax = 1_024;
+const pageKeysMax = 256;
+const pageBytesMax = 512 * 1024;
 
 export function boundsOf({ kind, name }: Pick<CopyOrder, "kind" | "name">): Bounds {
   return { low: name, high: kind === "key" ? `${name}\0` : prefixEndOf(name) };
 }
 
-/** Finds the differing keys whose lease has expired. `snapshot` must already have been compared with the store. */
-export async function findExpired(
+/** Yields each differing key with what restores it, and the revision at which the store last wrote it. */
+async function* revertsOf(
   { snapshot, hasLease }: Omit<CopyParts, "kv">,
   order: Pick<CopyOrder, "kind" | "name">,
-): Promise<CopyForecast> {
-  const found: CopyForecast = { expired: 0, firstExpired: [] };
+) {
   for (let bounds = boundsOf(order); ;) {
-    const differences = await snapshot.differences(bounds, forecastKeysMax, batchBytesMax);
-    if (differences.length === 0) return found;
-    for (const { key, record } of differences) {
-      const lease = record === undefined ? 0n : fromBinary(KeyValueSchema, record).lease;
-      if (lease === 0n || hasLease(lease)) continue;
-      if (order.kind === "key") found.withoutLease = true;
-      else if (found.expired++ < namedExpiredMax) found.firstExpired.push(key);
+    const differences = await snapshot.differences(bounds, pageKeysMax, pageBytesMax);
+    if (differences.length === 0) return;
+    for (const { key: name, record, existsNow, writtenAt } of differences) {
+      const [key, old] = [fromBinaryString(name), record && fromBinary(KeyValueSchema, record)];
+      const base = BigInt(existsNow ? writtenAt : 0);
+      yield {
+        name,
+        key,
+        writtenAt,
+        revert: await revertOf({ key, old, base }, hasLease, order.kind === "key"),
+      };
     }
     bounds = { ...bounds, low: `${differences.at(-1)!.key}\0` };
   }
+}
+
+/** Finds the differing keys whose lease has expired. `snapshot` must already have been compared with the store. */
+export async function findExpired(
+  parts: Omit<CopyParts, "kv">,
+  order: Pick<CopyOrder, "kind" | "name">,
+): Promise<CopyForecast> {
+  const found: CopyForecast = { expired: 0, firstExpired: [] };
+  for await (const { name, revert } of revertsOf(parts, order)) {
+    if (revert === "expired") {
+      if (found.expired++ < namedExpiredMax) found.firstExpired.push(name);
+    } else if (revert.dropsLease) found.withoutLease = true;
+  }
+  return found;
 }
 
 /**
@@ -104,64 +100,35 @@ export async function findExpired(
  * the store up to `order.seenRevision`. `total` is the number of differing keys, for progress reports.
  */
 export async function copyBack(
-  { snapshot, kv, hasLease }: CopyParts,
+  parts: CopyParts,
   order: CopyOrder,
   total: number,
   job: JobContext,
 ): Promise<Copied> {
-  const copied: Copied = { written: 0, deleted: 0, expired: 0, conflicts: 0, firstConflicts: [] };
-  const conflict = (key: Uint8Array): void => {
-    if (copied.conflicts++ < namedConflictsMax) copied.firstConflicts.push(Buffer.from(key).toString());
-  };
   const call = Object.assign(new PlainCall(job.caller, undefined, job), { isRestore: true });
   job.onCancel(() => call.cancel());
-  const commit = async (writes: readonly Write[]): Promise<boolean> => {
-    const txn = create(TxnRequestSchema, {
-      compare: writes.map(({ key, base }) => ({
-        key,
-        target: Target.MOD,
-        targetUnion: { case: "modRevision" as const, value: BigInt(base) },
-      })),
-      success: writes.map(({ request }) => ({ request })),
-    });
-    const { succeeded } = decodeAnswer(TxnResponseSchema, await kv.txn(txn, call));
-    if (succeeded)
-      for (const { request, dropsLease } of writes) {
-        copied[request.case === "requestPut" ? "written" : "deleted"]++;
-        if (dropsLease === true) copied.withoutLease = true;
-      }
-    return succeeded;
-  };
-  for (let bounds = boundsOf(order), done = 0; ;) {
-    if (job.canceled) throw refuse("canceled");
-    const differences = await snapshot.differences(bounds, batchKeysMax, batchBytesMax);
-    if (differences.length === 0) return copied;
-    const writes: Write[] = [];
-    for (const { key: name, record, existsNow, writtenAt } of differences) {
-      if (record === undefined && !order.deleteAdded) continue;
-      const key = fromBinaryString(name);
-      const base = existsNow ? writtenAt : 0;
-      if (writtenAt > order.seenRevision) conflict(key);
-      else if (record === undefined)
-        writes.push({ key, base, request: { case: "requestDeleteRange", value: { key } } });
+  const tally = new Tally();
+  let [done, dropsLease] = [0, false];
+  async function* writes(): AsyncGenerator<Write> {
+    for await (const { key, writtenAt, revert } of revertsOf(parts, order)) {
+      if (job.canceled) throw refuse("canceled");
+      job.progress(Math.min(++done, total), total);
+      if (revert !== "expired" && revert.value === undefined && !order.deleteAdded) continue;
+      if (writtenAt > order.seenRevision) tally.skip(key, "modified");
+      else if (revert === "expired") tally.skip(key, revert);
       else {
-        const { value, lease } = fromBinary(KeyValueSchema, record);
-        const hasExpired = lease !== 0n && !hasLease(lease);
-        if (hasExpired && order.kind === "prefix") copied.expired++;
-        else
-          writes.push({
-            key,
-            base,
-            dropsLease: hasExpired,
-            request: { case: "requestPut", value: { key, value, lease: hasExpired ? 0n : lease } },
-          });
+        dropsLease ||= revert.dropsLease;
+        yield revert;
       }
     }
-    if (writes.length > 0 && !(await commit(writes))) {
-      for (const write of writes) if (!(await commit([write]))) conflict(write.key);
-    }
-    done += differences.length;
-    job.progress(Math.min(done, total), total);
-    bounds = { ...bounds, low: `${differences.at(-1)!.key}\0` };
   }
+  await writeAll(writes(), async (txn) => (await parts.kv.txnResponse(txn, call)).succeeded, tally);
+  return {
+    written: tally.puts,
+    deleted: tally.deletes,
+    expired: tally.expired,
+    conflicts: tally.modified,
+    firstConflicts: tally.firstModified.map((key) => Buffer.from(key).toString()),
+    ...(dropsLease && tally.puts > 0 && { withoutLease: true }),
+  };
 }

@@ -1,7 +1,7 @@
 /**
  * Compares a snapshot with the running store. The keys of both go into a sorted scratch database, with a 64-bit hash of
- * each value. Key versions are read in write order, so a refresh only needs to read the running store's newer writes.
- * Keys are passed as binary strings.
+ * each value and lease. Key versions are read in write order, so a refresh only needs to read the running store's newer
+ * writes. Keys are passed as binary strings.
  */
 import { Database } from "bun:sqlite";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
@@ -133,9 +133,11 @@ export class Comparison {
         const page = rows.page(last, pageRows).filter(({ sequence }) => sequence < nextSequence);
         if (page.length === 0) return;
         for (const { sequence, main, record } of page) {
-          const { keyStart, keyEnd, valueStart, valueEnd, version } = parseRecord(record, fields);
+          const { keyStart, keyEnd, valueStart, valueEnd, version, lease } = parseRecord(record, fields);
           const hash =
-            version === 0 ? null : BigInt.asIntN(64, Bun.hash.xxHash3(record.slice(valueStart, valueEnd)));
+            version === 0
+              ? null
+              : BigInt.asIntN(64, Bun.hash.xxHash3(record.slice(valueStart, valueEnd)) ^ lease);
           save.run(record.slice(keyStart, keyEnd), hash, side === "old" ? sequence : main);
           last = sequence;
         }

@@ -11,7 +11,7 @@ import {
   sideOf,
   type Sides,
 } from "../../../bulk/comparison";
-import { planUndo, protectedAmong } from "../../../bulk/rewrites";
+import { planUndo, guardsOf } from "../../../bulk/rewrites";
 import { Problem } from "../../../transport/http/problem";
 import { plainLine } from "../../../values/visible";
 import { Empty } from "../../components/boxes";
@@ -25,8 +25,6 @@ import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page
 import { address } from "../../query";
 import { StaleNotice } from "./banners";
 import { bytesParameter, commands, confirmFlags, ctl, curl, joined, option, tokenOption } from "./commands";
-import { prefixRange } from "../../../bulk/store";
-import { protectedIn } from "./confirmations";
 import { briefDifferences, ChangeTag } from "./difference";
 import { PrefixField, WhenField } from "./fields";
 import { effortMs, Scanning, scanRevision } from "./following";
@@ -259,18 +257,17 @@ export const previewUndo: Action = {
     const plan = await planUndo(request, sides, keys);
     const { modifiedSince: newer, withoutLease: expired } = plan;
     const restore = `restore${revOption(request, sides)}`;
-    // The command requires confirmation for every protected prefix in its range.
-    const confirmed = plan.deleted > 0 ? confirmFlags(protectedIn(request, [prefixRange(prefix)])) : "";
+    const guards = await guardsOf(request, prefix, plan.writes);
     const commandWith = (flags: string) =>
       keys === undefined
-        ? ctl(request, `${restore} --prefix${confirmed}${flags}`, prefix)
+        ? ctl(request, `${restore} --prefix${confirmFlags(guards)}${flags}`, prefix)
         : joined(keys.map((key) => ctl(request, restore, key)));
     const left = [
       newer > 0 && `${plural(newer, "key")} modified after revision ${after.revision}`,
       expired > 0 && `${plural(expired, "key")} with an expired or inaccessible lease`,
     ].filter(Boolean);
     const content = planContent(request, plan, {
-      guards: await protectedAmong(request, prefix, plan.writes),
+      guards,
       command: commandWith(""),
       script: commandWith(" --yes")?.text,
       verb: "Undo changes to",

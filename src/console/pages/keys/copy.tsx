@@ -2,7 +2,7 @@
 /** Copies and renames keys by replacing their prefix. */
 import { emptyBytes, toBinaryString } from "../../../base/bytes";
 import { isRefusal } from "../../../base/errors";
-import { type CopyOptions, planCopy, protectedAmong } from "../../../bulk/rewrites";
+import { type CopyOptions, planCopy, guardsOf } from "../../../bulk/rewrites";
 import { countSelected, type Selection } from "../../../bulk/selection";
 import { Problem } from "../../../transport/http/problem";
 import { Empty } from "../../components/boxes";
@@ -15,7 +15,7 @@ import { plural } from "../../../base/format";
 import { fieldText, plainLine } from "../../../values/visible";
 import { StaleNotice } from "./banners";
 import { keyHref, prefixHref } from "./list-url";
-import { ctl, joined, searchOptions } from "./commands";
+import { confirmFlags, ctl, joined, searchOptions } from "./commands";
 import { changesSelection, maySome, readsSelection } from "./rights";
 import { selectionOf, selectionQuery, selectionText } from "./selection";
 import { planContent } from "./write";
@@ -113,6 +113,7 @@ function copyCommand(
   request: PageRequest,
   { prefix, search, ticked = { keys: [], prefixes: [prefix] } }: Selection,
   { to, renames, overwrite }: CopyOptions,
+  guards: readonly string[],
 ): Command | undefined {
   const command = `${renames ? "rename" : "copy"} ${overwrite ? "--overwrite" : "--skip-existing"}`;
   const targetOf = (source: Uint8Array) => Buffer.concat([to, source.subarray(prefix.length)]);
@@ -123,7 +124,7 @@ function copyCommand(
   if (renames && ticked.prefixes.some(isNested)) return undefined;
   return joined([
     ...ticked.prefixes.map((one) =>
-      ctl(request, `${command} --prefix${searchOptions(search)}`, one, targetOf(one)),
+      ctl(request, `${command} --prefix${searchOptions(search)}${confirmFlags(guards)}`, one, targetOf(one)),
     ),
     ...ticked.keys.map((key) => ctl(request, command, key, targetOf(key))),
   ]);
@@ -149,9 +150,10 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
     throw error;
   }
   if (plan instanceof Problem) return refused(`${plan.message} ${plan.details.fix ?? ""}`.trim());
+  const guards = await guardsOf(request, prefix, plan.writes);
   const content = planContent(request, plan, {
-    guards: await protectedAmong(request, prefix, plan.writes),
-    command: copyCommand(request, selection, options),
+    guards,
+    command: copyCommand(request, selection, options, guards),
     verb,
     done: `${verb === "Copy" ? "copied" : "renamed"} from ${plainLine(prefix, 80) || "the empty prefix"} to ${plainLine(to, 80)}`,
     ...(verb === "Copy" ? {} : { to: isOneKey(selection) ? keyHref(to) : prefixHref(to) }),

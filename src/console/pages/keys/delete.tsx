@@ -39,7 +39,7 @@ import {
 import { confirming } from "../../../service/safeguards/protection";
 import { pacer } from "../../../api/pacer";
 import { Query } from "../../query";
-import type { Write } from "../../../bulk/batch";
+import type { Write } from "../../../service/kv/batches";
 import { CountField, isCountTyped, isConfirmed, ProtectedFields, protectedIn } from "./confirmations";
 import { changesKey, changesSelection } from "./rights";
 import { hitsOf, rangesOf, type Selection, type Targets } from "../../../bulk/selection";

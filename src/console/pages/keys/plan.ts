@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { Problem } from "../../../transport/http/problem";
 import type { ConsoleServices } from "../../page";
-import type { Write } from "../../../bulk/batch";
+import type { Write } from "../../../service/kv/batches";
 import { planBytesMax, type WritePlan } from "../../../bulk/write-plan";
 import type { Command } from "../../components/values";
 import type { Html } from "../../html";

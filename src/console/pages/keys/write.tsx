@@ -18,7 +18,7 @@ import { plainLine } from "../../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { fitsOneTransaction, sizeOfAll } from "../../../bulk/rewrites";
 import { startWriteJob } from "../../../bulk/write-job";
-import { singleWrites, txnOf, type Write } from "../../../bulk/batch";
+import { singleWrites, txnOf, type Write } from "../../../service/kv/batches";
 import { ctl, curlTxn, keelson } from "./commands";
 import { type About, plansOf, type Work } from "./plan";
 import type { WritePlan } from "../../../bulk/write-plan";

@@ -22,6 +22,7 @@ import { curlJson } from "../curl-json";
 import { commands } from "../keys/commands";
 import { HiddenSecret } from "../keys/banners";
 import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/list-url";
+import { isSame as isSameVersion } from "../../../service/restore/revert";
 import { getKey, kubernetesPart } from "../../../bulk/store";
 import { LevelTable } from "./browse";
 import { keysCommand } from "./commands";
@@ -63,7 +64,7 @@ export const snapshotKeyPage: Page = {
     const present = now !== undefined && <a href={keyHref(key)}>Show the current value</a>;
     if (old === undefined)
       return { ...head, body: <p class="lead">This key did not exist at that revision. {present}</p> };
-    const isSame = now !== undefined && Buffer.from(now.value).equals(old.value);
+    const isSame = isSameVersion(now, old);
     return {
       ...head,
       actions: (

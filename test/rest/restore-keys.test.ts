@@ -1,0 +1,223 @@
+/** Runs the same histories through every way of restoring keys. */
+import { afterAll, beforeAll, beforeEach, describe, expect, spyOn, test } from "bun:test";
+import type { JobJson } from "../../src/rest/operations/maintenance";
+import { until } from "../tools/until";
+import { runCommand } from "./commands";
+import { at, RestHarness } from "./harness";
+
+let store: RestHarness;
+let prefix: string;
+let histories = 0;
+beforeAll(async () => {
+  store = await RestHarness.start(["--max-txn-ops=4", "--max-request-bytes=20000"]);
+});
+beforeEach(() => void (prefix = `h${++histories}/`));
+afterAll(() => store.stop());
+
+const run = (line: string) => runCommand(store.url, line.split(" "));
+const put = (key: string, body: string, lease?: string) =>
+  store.ask("PUT", `/kv/${prefix}${key}${lease ? `?lease=${lease}` : ""}`, { body });
+const remove = (key: string) => store.ask("DELETE", `/kv/${prefix}${key}`);
+const grant = async () => at((await store.ask("POST", "/leases", { body: { ttl: 900 } })).json, "id");
+const revoke = (lease: string) => store.ask("DELETE", `/leases/${lease}`);
+const ok = async (line: string) => expect(await run(line)).toMatchObject({ code: 0 });
+
+/** Saves the point to return to, as a moment and as a revision. */
+async function mark() {
+  const moment = `before-${histories}`;
+  await ok(`moment create ${moment} --prefix ${prefix}`);
+  return { moment, revision: store.server.member.revision };
+}
+type Point = Awaited<ReturnType<typeof mark>>;
+
+/** The values under the prefix, each followed by its lease if it has one. */
+async function contents(): Promise<Record<string, string>> {
+  const { keys } = (await store.ask("GET", `/keys?prefix=${prefix}`)).json as {
+    keys: { key: string; value: string; lease?: string }[];
+  };
+  return Object.fromEntries(
+    keys.map(({ key, value, lease }) => [key.slice(prefix.length), lease ? `${value} ${lease}` : value]),
+  );
+}
+
+/** Runs `interfere` after the restore has compared the keys, just before its first put. */
+function beforeFirstPut(interfere: () => Promise<unknown>): void {
+  const { member } = store.server;
+  const write = member.write.bind(member);
+  const spy = spyOn(member, "write").mockImplementation((async (operation, kind, author) => {
+    if (operation.case === "txn" && operation.value.success.some((op) => op.request.case === "requestPut")) {
+      spy.mockRestore();
+      await interfere();
+    }
+    return write(operation, kind, author);
+  }) as typeof write);
+}
+
+type Outcome = "restored" | "skipped some" | "rejected";
+
+async function command(line: string): Promise<Outcome> {
+  const { code } = await run(`${line} --prefix ${prefix} --yes`);
+  expect([0, 1, 3]).toContain(code);
+  return code === 0 ? "restored" : code === 3 ? "skipped some" : "rejected";
+}
+
+async function undo({ revision }: Point): Promise<Outcome> {
+  const { status, json } = await store.ask("POST", "/keys/undo", { body: { prefix, from: `${revision}` } });
+  if (status >= 400) return "rejected";
+  let result = json as { skipped?: string | number; conflicts?: number } | undefined;
+  if (status === 202) {
+    const job = async () => (await store.ask("GET", `/jobs/${at(json, "id")}`)).json as JobJson;
+    await until("the job has ended", async () => (await job()).state !== "running");
+    result = (await job()).result as typeof result;
+  }
+  if (result === undefined) return "rejected";
+  return Number(result.skipped) + (result.conflicts ?? 0) > 0 ? "skipped some" : "restored";
+}
+
+const ways: Record<string, (point: Point) => Promise<Outcome>> = {
+  "ctl restore": ({ revision }) => command(`ctl restore --rev ${revision}`),
+  undo,
+  restore: ({ revision }) => command(`restore --to-revision ${revision}`),
+  "moment restore": ({ moment }) => command(`moment restore ${moment}`),
+};
+
+describe.each(Object.keys(ways))("%s", (way) => {
+  async function restore(point: Point): Promise<Outcome> {
+    const outcome = await ways[way]!(point);
+    await ok(`moment delete ${point.moment} --yes`);
+    return outcome;
+  }
+
+  /** Writes more keys and bytes than fit into one transaction, and returns them. */
+  async function putMany(value: string): Promise<Record<string, string>> {
+    const pairs = Array.from({ length: 12 }, (_, index) => [`many/${index}`, value.repeat(6_000)] as const);
+    for (const [key, text] of pairs) await put(key, text);
+    return Object.fromEntries(pairs);
+  }
+
+  test("restores values and leases, and deletes added keys", async () => {
+    const [first, second] = [await grant(), await grant()];
+    for (const key of ["changed", "gained"]) await put(key, "1");
+    for (const key of ["deleted", "lost", "moved"]) await put(key, "1", first);
+    const [point, before] = [await mark(), await contents()];
+    for (const key of ["changed", "added"]) await put(key, "2");
+    for (const key of ["gained", "moved"]) await put(key, "1", second);
+    await put("lost", "1");
+    await remove("deleted");
+    expect([await restore(point), await contents()]).toEqual(["restored", before]);
+  });
+
+  test("skips keys whose lease has expired", async () => {
+    const [expired, alive] = [await grant(), await grant()];
+    for (const key of ["gone", "renewed"]) await put(key, "1", expired);
+    await put("plain", "1");
+    const point = await mark();
+    await revoke(expired);
+    await put("renewed", "1", alive);
+    await put("plain", "2");
+    expect([await restore(point), await contents()]).toEqual([
+      "skipped some",
+      { plain: "1", renewed: `1 ${alive}` },
+    ]);
+  });
+
+  test("stays within the member's limits on transactions", async () => {
+    const before = await putMany("1");
+    const point = await mark();
+    await putMany("2");
+    expect([await restore(point), await contents()]).toEqual(["restored", before]);
+  });
+
+  test("skips a key that is modified, or whose lease expires, during the restore", async () => {
+    const lease = await grant();
+    await put("leased", "1", lease);
+    const before = await putMany("1");
+    const point = await mark();
+    await put("leased", "2");
+    await putMany("2");
+    beforeFirstPut(() => Promise.all([put("many/3", "theirs"), revoke(lease)]));
+    expect([await restore(point), await contents()]).toEqual([
+      "skipped some",
+      { ...before, leased: "2", "many/3": "theirs" },
+    ]);
+  });
+
+  test(`${way === "undo" ? "writes nothing" : "writes the other keys"} after a conflict in a small restore`, async () => {
+    for (const key of ["a", "b"]) await put(key, "1");
+    const point = await mark();
+    for (const key of ["a", "b"]) await put(key, "2");
+    beforeFirstPut(() => put("b", "theirs"));
+    expect([await restore(point), await contents()]).toEqual(
+      way === "undo" ? ["rejected", { a: "2", b: "theirs" }] : ["skipped some", { a: "1", b: "theirs" }],
+    );
+  });
+
+  const obeysQuotas = way === "ctl restore" || way === "undo";
+  test(`${obeysQuotas ? "is" : "is not"} rejected by a quota on keys`, async () => {
+    for (const key of ["a", "b"]) await put(key, "1");
+    const point = await mark();
+    await remove("b");
+    await ok(`quota set --prefix ${prefix} --keys 1`);
+    expect([await restore(point), await contents()]).toEqual(
+      obeysQuotas ? ["rejected", { a: "1" }] : ["restored", { a: "1", b: "1" }],
+    );
+  });
+
+  test("completes under a limit on the write rate", async () => {
+    const before = await putMany("1");
+    const point = await mark();
+    await putMany("2");
+    await ok(`quota set --prefix ${prefix} --write-bytes-per-second 50000`);
+    expect([await restore(point), await contents()]).toEqual(["restored", before]);
+  });
+
+  test("is rejected by a protected prefix only if it would delete a key there", async () => {
+    await ok(`protect add ${prefix}vault/`);
+    await put("vault/a", "1");
+    const point = await mark();
+    for (const key of ["vault/a", "vault/added", "added"]) await put(key, "2");
+    const changed = await contents();
+    expect([await ways[way]!(point), await contents()]).toEqual(["rejected", changed]);
+    await remove("vault/added");
+    expect([await restore(point), await contents()]).toEqual(["restored", { "vault/a": "1" }]);
+  });
+});
+
+describe.each(["ctl restore --rev", "restore --yes --to-revision"])("%s with one key", (start) => {
+  const restore = (revision: number) =>
+    run(`${start} ${revision} ${start.startsWith("ctl") ? "" : "--only-key "}${prefix}a`);
+
+  test("recreates the key with its lease, or warns that the lease has expired", async () => {
+    const lease = await grant();
+    await put("a", "1", lease);
+    const { revision } = store.server.member;
+    await remove("a");
+    expect([(await restore(revision)).code, await contents()]).toEqual([0, { a: `1 ${lease}` }]);
+    await revoke(lease);
+    expect(await restore(revision)).toMatchObject({
+      code: 0,
+      error: expect.stringContaining("will not expire"),
+    });
+    expect(await contents()).toEqual({ a: "1" });
+  });
+});
+
+test("ctl restore of one key warns that it keeps a lease that the key has gained", async () => {
+  await put("a", "1");
+  const { revision } = store.server.member;
+  await put("a", "1", await grant());
+  expect((await run(`ctl restore ${prefix}a --rev ${revision}`)).error).toContain(`--rev ${revision}..`);
+  await ok(`ctl restore ${prefix}a --rev ${revision}..`);
+  expect(await contents()).toEqual({ a: "1" });
+});
+
+test("ctl rename --prefix requires confirmation for the protected prefixes that it takes keys from", async () => {
+  for (const name of ["vault", "unused"]) await ok(`protect add ${prefix}old/${name}/`);
+  for (const key of ["a", "b", "c", "vault/a"]) await put(`old/${key}`, "1");
+  const [rename, before] = [`ctl rename --prefix ${prefix}old/ ${prefix}new/`, await contents()];
+  const { code, error } = await run(rename);
+  expect([code, await contents()]).toEqual([1, before]);
+  expect(error).toEndWith(`again with --confirm ${prefix}old/vault/\n`);
+  await ok(`${rename} --confirm ${prefix}old/vault/`);
+  expect(Object.keys(await contents())).toEqual(["new/a", "new/b", "new/c", "new/vault/a"]);
+});
