@@ -27,7 +27,7 @@ export function serverFlags(): Flags {
   return {
     "config-file": flag(
       file,
-      "YAML or JSON file with the settings below; all other flags and environment variables are then ignored",
+      "YAML or JSON file with the settings below; etcd's flags and environment variables are then ignored",
     ),
     check: flag(boolean, "validate and print the effective settings and their sources, then exit"),
     version: flag(boolean, "print the version"),

@@ -6,6 +6,7 @@
 import type { Endpoint, InitialMember, ServerOptions } from "./server-options";
 import { withoutRepetition } from "./endpoint";
 import { isUnspecified } from "./server-options";
+import { isSecure } from "../client/server-address";
 import type { ClientTls } from "../client/tls";
 import { ClientTlsSettings } from "./client-tls";
 import type { FlagName, FlagValues } from "./flags";
@@ -170,6 +171,13 @@ export function readJoinTls(
     insecureSkipTlsVerify: values["insecure-skip-tls-verify"] || undefined,
   };
   const urls = values.join.map(({ url }) => url);
+  // --certs-dir sets --cacert, also if only peers use TLS.
+  const asksForTls =
+    flags.cert ?? flags.key ?? flags.insecureSkipTlsVerify ?? (!values["certs-dir"] && flags.cacert);
+  if (asksForTls && urls.length > 0 && !urls.some(isSecure))
+    throw new BadUsage(
+      "--cacert, --cert, --key and --insecure-skip-tls-verify require an https URL in --join",
+    );
   return new ClientTlsSettings(flags, environment).for(urls, (line) => warnings.push(line));
 }
 

@@ -139,6 +139,18 @@ export function buildOptions(
     refuse,
     warnings,
   });
+  const allowedNames = settings.byFlag.get("client-cert-allowed-cn");
+  // etcd has this setting only in a block of its file, and ignores it without TLS.
+  if (allowedNames?.text && !allowedNames.shownAs.startsWith("client-transport-security") && !tls.clientTls)
+    refuse(
+      "client-cert-allowed-cn",
+      "requires client TLS; set --cert-file, --trusted-ca-file and an https URL",
+    );
+  if (
+    settings.byFlag.has("audit-log-rotation-config-json") &&
+    /^(?:off|stdout|stderr)$/.test(values["audit-log"])
+  )
+    warnings.push(`${shown("audit-log-rotation-config-json")} has no effect: the audit log is not a file`);
   const advertiseClientUrls = advertisedClientUrls(settings, values, listenClient, refuse);
   const urls = (endpoints: readonly Endpoint[]): string[] => endpoints.map(({ url }) => url);
   const lists: Lists = {

@@ -291,7 +291,7 @@ describe("text that would be misread", () => {
     ["backup-schedule: @daily", "F:1: a value that starts with @ must be enclosed in quotes"],
     ["backup-schedule: */5 * * * *", "quote values that start with a special character"],
     ["cors: *", "F:1: a value that starts with * or & must be enclosed in quotes"],
-    ["ETCD_NAME=m1\n", "F:1: expected key-value pairs in YAML or JSON"],
+    ["ETCD_NAME=m1\n", "F is an environment file"],
     ["listen-peer-urls: http://${IP}:2380", "(environment variables are not expanded"],
   ])("%j is rejected with the fix", (content, fix) => {
     expect(start(content)).toContain(fix);

@@ -984,3 +984,27 @@ const bootstrapFlags =
 export function isBootstrapFlag(name: FlagName): boolean {
   return bootstrapFlags.test(name);
 }
+
+const ownFlagFamilies = /^(?:admin|apply|audit|backup|cluster|encryption|join|rest|restore|s3)(?:-|$)/;
+const otherOwnFlags: ReadonlySet<FlagName> = new Set<FlagName>([
+  "cacert",
+  "cert",
+  "certs-dir",
+  "client-cert-allowed-cn",
+  "compression",
+  "fair-scheduling",
+  "force-new-cluster-on",
+  "http-client-cert-auth",
+  "insecure-skip-tls-verify",
+  "key",
+  "leader-priority",
+  "peers",
+  "prevent-empty-start",
+  "quota-compaction-keep",
+  "wait-cluster-ready-timeout",
+]);
+
+/** Whether etcd has no flag of this name. */
+export function isOwnFlag(name: string): boolean {
+  return isFlagName(name) && (ownFlagFamilies.test(name) || otherOwnFlags.has(name));
+}

@@ -4,10 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { usualCiphers } from "./cipher-suites";
-import { flagNames, flagOf } from "./flags";
+import { flagNames, flagOf, isOwnFlag } from "./flags";
 import { oldNames } from "./old-names";
 import { parseCommandLine } from "./parse";
 import type { ServerOptions } from "./server-options";
+import { flagBehind } from "./settings";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-command-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -857,6 +858,12 @@ describe("the table of flags", () => {
   test("holds every flag of etcd 3.6, under its present or an old name", () => {
     const names = new Set<string>([...flagNames, ...oldNames.keys()]);
     for (const name of words(etcdFlags.trim().replaceAll(/\s+/g, " "))) expect(names).toContain(name);
+  });
+
+  test("marks exactly the flags that etcd lacks as Keelson's own, and implements each of them", () => {
+    const ofEtcd = new Set<string | undefined>(etcdFlags.split(/\s+/).map(flagBehind));
+    expect(flagNames.filter(isOwnFlag)).toEqual(flagNames.filter((name) => !ofEtcd.has(name)));
+    for (const name of flagNames.filter(isOwnFlag)) expect(flagOf(name).status.kind).toBe("implemented");
   });
 
   test.each([...flagNames])("the default of %s is a value that it takes", (name) => {

@@ -2,9 +2,10 @@
 import { readArguments } from "./arguments";
 import { buildOptions, refuseMissingFeatures } from "./complete-options";
 import { openConfigFile } from "./config-file";
+import { isOwnFlag } from "./flags";
 import type { ServerOptions } from "./server-options";
 import { BadUsage, type Setting, type Settings } from "./settings";
-import { mergeFlagsOverVariables, readVariables } from "./variables";
+import { mergeFlagsOverVariables, type ReadVariables, readVariables } from "./variables";
 
 /**
  * The result of parsing a command line. Parsing starts nothing, prints nothing and
@@ -85,26 +86,41 @@ function parseServer(argv: readonly string[], environment: Environment): ParsedC
   if (wants === "version") return { kind: "version", json: isJson(writeOut) };
   if (wants === "help") return { kind: "help" };
   if (writeOut !== undefined && wants !== "check") return refusal(`${writeOut.shownAs} requires --check`);
-  // Refuse flags that ask for an unsupported feature, even if a configuration file overrides all flags.
+  // Refuse flags that ask for an unsupported feature, even if a configuration file overrides them.
   refuseMissingFeatures(fromFlags);
   const fromVariables = readVariables(environment);
   const configFile = [fromFlags.configFile, fromVariables.configFile].find((one) => one?.text);
   const settings =
     configFile === undefined
       ? mergeFlagsOverVariables(fromFlags, fromVariables.settings())
-      : readOnlyConfigFile(configFile, [...fromFlags.byFlag.values(), ...fromVariables.given]);
+      : withConfigFile(configFile, fromFlags, fromVariables);
   const warnings = [...settings.warnings];
   const options = buildOptions(settings, warnings, environment);
   if (wants === "check") return { kind: "check", options, warnings, json: isJson(writeOut) };
   return { kind: "server", options, warnings };
 }
 
-/** As in etcd, a configuration file replaces all flags and variables. A warning names the ignored ones. */
-function readOnlyConfigFile(configFile: Setting, others: readonly Setting[]): Settings {
-  const settings = openConfigFile(configFile);
-  const warnings = [...settings.warnings];
-  for (const { shownAs } of others) {
-    warnings.push(`${shownAs} is ignored because the configuration file ${configFile.text} takes precedence`);
-  }
-  return { byFlag: settings.byFlag, warnings };
+/**
+ * As in etcd, a configuration file replaces all of etcd's flags and variables, and a warning names each. Keelson's own
+ * settings apply unless the file sets them.
+ */
+function withConfigFile(configFile: Setting, fromFlags: Settings, fromVariables: ReadVariables): Settings {
+  const fromFile = openConfigFile(configFile);
+  const inFile = new Set<string>(
+    [...fromFile.byFlag].flatMap(([name, { text }]) => (text === "" ? [] : name)),
+  );
+  const applies = (name: string): boolean => isOwnFlag(name) && !inFile.has(name);
+  const own = mergeFlagsOverVariables(
+    { ...fromFlags, byFlag: new Map([...fromFlags.byFlag].filter(([name]) => applies(name))) },
+    fromVariables.settings(applies),
+  );
+  const ignored = [...fromFlags.byFlag, ...fromVariables.given].flatMap(([name, { shownAs }]) =>
+    applies(name)
+      ? []
+      : `${shownAs} is ignored because the configuration file ${configFile.text} takes precedence`,
+  );
+  return {
+    byFlag: new Map([...fromFile.byFlag, ...own.byFlag]),
+    warnings: [...fromFile.warnings, ...ignored, ...own.warnings],
+  };
 }

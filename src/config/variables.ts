@@ -18,12 +18,12 @@ function variableName(prefix: string, name: string): string {
  */
 const ofService = /_SERVICE_(?:HOST|PORT)(?:_|$)|_PORT(?:_\d+_(?:TCP|UDP)(?:_|$)|$)/;
 
-interface ReadVariables {
+export interface ReadVariables {
   readonly configFile: Setting | undefined;
-  /** The environment variables that are set and correspond to a flag. */
-  readonly given: readonly Setting[];
-  /** Parses the variables, and throws if one is invalid. Not called when a configuration file is used instead. */
-  settings(): Settings;
+  /** The variables that are set, by the current or old name of their flag. */
+  readonly given: ReadonlyMap<string, Setting>;
+  /** Parses the variables that `isWanted` selects, and throws if one is invalid. */
+  settings(isWanted?: (name: string) => boolean): Settings;
 }
 
 /** Reads all variables. Empty ones count as not set. */
@@ -58,18 +58,25 @@ export function readVariables(environment: Readonly<Record<string, string | unde
     if (prefix === undefined || used.has(variable) || value === undefined || ofService.test(variable))
       continue;
     const name = variable.slice(prefix.length).toLowerCase().replaceAll("_", "-");
-    const nearest = nearestName(name, allNames);
-    const hint = nearest === undefined ? "" : `; did you mean ${variableName(prefix, nearest)}?`;
+    const hint = hintFor(prefix, name, allNames);
     gatherer.warnings.push(`ignoring unknown environment variable ${variable}${hint}`);
   }
   return {
     configFile,
-    given: [...found.values()],
-    settings() {
-      for (const [name, setting] of found) gatherer.take(name, setting);
+    given: found,
+    settings(isWanted = () => true) {
+      for (const [name, setting] of found) if (isWanted(name)) gatherer.take(name, setting);
       return gatherer.finish();
     },
   };
+}
+
+function hintFor(prefix: string, name: string, names: readonly string[]): string {
+  // Some etcd images enable authentication with this variable, so users expect it to protect their data.
+  if (name === "root-password")
+    return "; it does not enable authentication: to do so, define the user root in --apply-file";
+  const nearest = nearestName(name, names);
+  return nearest === undefined ? "" : `; did you mean ${variableName(prefix, nearest)}?`;
 }
 
 /** Combines both sources. Flags take precedence, and a warning names each variable that is ignored. */

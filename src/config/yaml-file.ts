@@ -13,6 +13,7 @@ import {
   type YAMLMap,
 } from "yaml";
 import { BadText, readSavedText } from "../base/saved-text";
+import { isEnvironmentFile } from "../base/secret-file";
 import { unknownAliasText, tagProblem, yamlErrorText } from "../base/yaml-errors";
 import { BadUsage } from "./bad-usage";
 
@@ -34,6 +35,11 @@ export class YamlFile {
     } catch (error) {
       if (error instanceof BadText) throw new BadUsage(`${path}: ${error.message}`, { cause: error });
       throw error;
+    }
+    if (isEnvironmentFile(text)) {
+      throw new BadUsage(
+        `${path} is an environment file (NAME=value), not YAML; load it with EnvironmentFile= or docker run --env-file`,
+      );
     }
     this.#refuseForeignLines(text);
     this.#text = withPlainBlanks(text);

@@ -256,6 +256,7 @@ describe("the secret file", () => {
   test.each([
     [" \n", "is empty"],
     [header, "only comments"],
+    [`\x1b[1m${header}\n${right}`, "control character"],
     [right.slice(0, 31), "too weak"],
     ["ab".repeat(30), "too weak"],
     ["changeme1".repeat(4), "too weak"],

@@ -1,5 +1,6 @@
 /** The secret that the members of a managed cluster share (`--cluster-secret-file`). */
 import { createHmac, timingSafeEqual } from "node:crypto";
+import { utf8Text } from "../../base/bytes";
 import { messageOf } from "../../base/errors";
 import { BadText, readSavedText } from "../../base/saved-text";
 import { readSmallFile, secretLinesOf } from "../../base/secret-file";
@@ -79,7 +80,8 @@ function secretsIn(content: Buffer): string[] {
     const lines = linesOf(readSavedText(content));
     if (lines.every((line) => /^[\t -~]+$/.test(line))) return lines;
   } catch (error) {
-    if (!(error instanceof BadText)) throw error;
+    // Control characters in a text could hide the "#" of a comment.
+    if (!(error instanceof BadText) || utf8Text(content) !== undefined) throw error;
   }
   return linesOf(content.toString("latin1").replace(new RegExp(`^${mark}`), ""));
 }
