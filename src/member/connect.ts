@@ -1,7 +1,7 @@
 /** Connects a member to the peer transport. The transport gets the member's identity and its message handlers. */
 import { newestLevel } from "../base/feature-level";
 import type { BriefStatus } from "../consensus/raft";
-import { type ClusterId, hexId, type MemberId } from "../base/ids";
+import { type ClusterId, hexId, type MemberId, noMember } from "../base/ids";
 import type { ManagedCluster } from "./managed/managed-cluster";
 import { foundingTerm } from "./membership/bootstrap";
 import type { MemberOptions } from "./options";
@@ -32,7 +32,7 @@ interface ConnectParts {
   readonly incarnation: bigint;
   readonly opened: Pick<PeerHandler, "compressor">;
   readonly directory: PeerDirectory;
-  readonly managed: Pick<ManagedCluster, "isEnabled" | "rolledBack">;
+  readonly managed: Pick<ManagedCluster, "isEnabled" | "isReportedRemoved" | "rolledBack">;
   readonly receive: (message: PeerMessage) => void;
   /** Called when other members report that this one was removed. */
   readonly removed: () => void;
@@ -75,7 +75,12 @@ export function connect(
             restore.files.readPiece(name, offset, bytesMax) ??
             transfers.sender.readPiece(from, name, offset, bytesMax)),
       isRemoved: (id) => state.isRemovedMember(id),
-      removed,
+      removed(by) {
+        // A peer that was forced into a cluster of its own says the same, while this cluster still works.
+        if (by === member.leader) removed();
+        else if (managed.isEnabled) managed.isReportedRemoved = true;
+        else if (member.leader === noMember) removed();
+      },
       hasLived: (id) => state.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0),
       lostData(by) {
         // A peer reports that this member has lost its data, because the member had no entries from a leader at the

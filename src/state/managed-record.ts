@@ -58,6 +58,18 @@ const JoinShape = Type.Object({
 /** A member on its way to become a voter, after a repair or because the cluster grows. */
 export type Join = JsonOf<typeof JoinShape>;
 
+export const ForkShape = Type.Object({
+  /** Random. */
+  id: Id,
+  /** The id of the forced recovery before this one. */
+  previous: optional(Id),
+  /** The last log entry that the forced member had. */
+  index: Type.Integer(),
+  term: Type.Integer(),
+});
+/** A forced recovery. The members that it removed may have later writes. */
+export type Fork = JsonOf<typeof ForkShape>;
+
 const RecordShape = Type.Object({
   /** The intended number of voters. */
   size: Type.Integer({ minimum: 1 }),
@@ -74,6 +86,8 @@ const RecordShape = Type.Object({
   departed: Type.Array(Type.String()),
   /** Recent repairs by member name, for the back-off. */
   repairs: Type.Array(Type.Object({ name: Type.String(), count: Type.Integer(), atMs: Type.Number() })),
+  /** The latest forced recovery. */
+  fork: optional(ForkShape),
   /** The most recent steps, oldest first. */
   steps: Type.Array(StepShape),
 });

@@ -91,7 +91,11 @@ export class Controller {
   /** What the leader waits for, and why members that have asked to join must wait. */
   waiting(): Waiting[] {
     const applicants = this.#recentApplicants().map(([member, { waiting }]) => ({ ...waiting, member }));
-    return this.#waiting === undefined ? applicants : [this.#waiting, ...applicants];
+    const { self, state } = this.#parts;
+    const notices = state
+      .members()
+      .flatMap(({ ID }) => (ID === self ? [] : (this.#probes.answerOf(ID)?.notices ?? [])));
+    return [...(this.#waiting === undefined ? [] : [this.#waiting]), ...applicants, ...notices];
   }
 
   /** Takes the steps that are due. A step that fails is decided again at the next call. */
@@ -267,6 +271,7 @@ export class Controller {
 
   async #admit(request: JoinRequest): Promise<JoinAnswer> {
     const { member, state } = this.#parts;
+    await this.#recordFork();
     let admission = decideAdmission(request, this.#facts());
     if (admission.kind === "begin") {
       await this.#probes.refresh();
@@ -288,7 +293,16 @@ export class Controller {
     }
     const members = state.members().map(({ ID, peerURLs }) => ({ id: hexId(ID), peerUrls: peerURLs }));
     const others = members.filter(({ id }) => id !== request.memberId);
-    return { kind: "admitted", clusterId: hexId(member.clusterId), members: others };
+    const { fork } = this.#facts().record;
+    return { kind: "admitted", clusterId: hexId(member.clusterId), members: others, ...(fork && { fork }) };
+  }
+
+  /** A forced member is alone until its first admission, so every later member finds the fork in the record. */
+  async #recordFork(): Promise<void> {
+    const { fork } = this.#options;
+    const { record, members } = this.#facts();
+    if (fork !== undefined && fork.id !== record.fork?.id && members.length === 1)
+      await this.#write({ record: { ...record, fork } });
   }
 
   /** Writes even if nothing changes: only a commit proves that this member still leads. */

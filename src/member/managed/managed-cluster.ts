@@ -62,6 +62,10 @@ export const lostQuorum: Waiting = {
 export class ManagedCluster {
   /** Set by the process while `--peers` leads only to another cluster. It explains why there is no leader. */
   otherCluster: Waiting | undefined;
+  /** Set by the process: what only an operator can fix on this member. The leader reports it too. */
+  notices: readonly Waiting[] = [];
+  /** Set when a peer other than the leader says that this member was removed. The process verifies and clears it. */
+  isReportedRemoved = false;
   readonly #parts: ManagedParts;
   readonly #trouble = Promise.withResolvers<Trouble>();
   readonly #listeners = new Set<(step: ManagedStep) => void>();
@@ -82,7 +86,7 @@ export class ManagedCluster {
     calls.answer(probeMethod, async (_from, body) =>
       encodeJson(this.#probe(decodeJson(AcknowledgedShape, body))),
     );
-    calls.answer(waitingMethod, async () => encodeJson(this.#leading().waiting()));
+    calls.answer(waitingMethod, async () => encodeJson([...this.#leading().waiting(), ...this.notices]));
     calls.answer(requestMethod, async (from, body) =>
       encodeJson(await this.#leading().answer(from, decodeJson(LeaderRequestShape, body))),
     );
@@ -111,7 +115,11 @@ export class ManagedCluster {
   get waiting(): Waiting[] {
     if (!this.isEnabled) return [];
     const own = [this.isLeaderless ? (this.otherCluster ?? lostQuorum) : undefined, this.#damageWaiting];
-    return [...own.filter((one) => one !== undefined), ...(this.#controller?.waiting() ?? [])];
+    return [
+      ...own.filter((one) => one !== undefined),
+      ...(this.#controller?.waiting() ?? []),
+      ...this.notices,
+    ];
   }
 
   /** True if no leader has been known for several seconds. */
@@ -296,7 +304,8 @@ export class ManagedCluster {
     if (managed !== undefined) this.verify(acknowledged);
     if (this.#isRolledBack) throw refuse("stopped");
     const isHealthy = member.damage.current === undefined && !member.isStuck;
-    return { ...(managed && { size: managed.size }), isHealthy, appliedIndex: state.appliedIndex };
+    const notices = [...this.notices];
+    return { ...(managed && { size: managed.size }), isHealthy, appliedIndex: state.appliedIndex, notices };
   }
 
   /** Resolves with undefined if the leader agrees. */

@@ -1,5 +1,6 @@
 /** The requests and answers of managed mode that reach the leader, and the reasons for which it waits. */
 import { type Static, Type } from "@sinclair/typebox";
+import { type Fork, ForkShape } from "../../state/managed-record";
 import { HexId, oneOf } from "../requests/peer-json";
 
 /** The largest size that can be requested. */
@@ -71,6 +72,7 @@ export const JoinAnswerShape = Type.Union([
     clusterId: HexId,
     /** The other members. */
     members: Type.Array(Type.Object({ id: HexId, peerUrls: Type.Array(Type.String()) })),
+    fork: Type.Optional(ForkShape),
   }),
   /** Ask again with this value of `replaces`. */
   Type.Object({ kind: Type.Literal("replaces"), id: Type.Optional(HexId) }),
@@ -115,6 +117,8 @@ export const ProbeShape = Type.Object({
   /** False if its database is damaged or its disk is full. */
   isHealthy: Type.Boolean(),
   appliedIndex: Type.Integer(),
+  /** What only an operator can fix on that member. */
+  notices: Type.Optional(Type.Array(WaitingShape)),
 });
 export type Probe = Static<typeof ProbeShape>;
 
@@ -123,6 +127,8 @@ export interface ManagedOptions {
   readonly size: number;
   /** Present if this member formed its cluster in managed mode. */
   readonly formed?: { readonly size: number; readonly isRestored: boolean } | undefined;
+  /** The latest forced recovery that this member's data descends from. */
+  readonly fork?: Fork | undefined;
   /** What the leader remembered of this member just before the start. */
   readonly acknowledged?: Acknowledged | undefined;
 }

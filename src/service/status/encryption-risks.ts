@@ -61,8 +61,8 @@ const leftovers = [
     "The directory is deleted after the repair; you can also delete it now.",
   ],
   [
-    /^previous-/,
-    "the data from before a restore or migration",
+    /^previous-|^set-aside-\d+-kept$/,
+    "the data from before a restore, migration or recovery",
     "Delete the directory when you no longer need it.",
   ],
 ] as const;

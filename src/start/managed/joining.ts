@@ -5,11 +5,13 @@ import { printable } from "../../member/managed/admission";
 import { idOf } from "../../member/managed/facts";
 import { JoinAnswerShape, type JoinRequest, type Waiting } from "../../member/managed/protocol";
 import { writeJoinPlan, type JoinPlan } from "../../member/membership/join-plan";
+import type { Fork } from "../../state/managed-record";
 import { createLog } from "../../storage/wal/open-log";
+import { containsLog } from "./forcing";
 import { notListed } from "./forming";
 import type { NodeIo, NodeOptions } from "./io";
 import { ask, type Survey } from "./survey";
-import type { Volume, VolumeNote } from "./volume";
+import { isKept, type Volume, type VolumeNote } from "./volume";
 
 /** The leader removes the old id and adds the new one before it answers. */
 const joinTimeoutMs = 10_000;
@@ -56,6 +58,13 @@ export class Joining {
         `--peers, or empty ${options.dataDirectory} to join that cluster`;
       return { reason: "other-cluster", message };
     }
+    const leaders = wanted.filter(({ isLeader }) => isLeader);
+    if (leaders.some(({ forkId }) => forkId !== leaders[0]!.forkId)) {
+      const message =
+        `a forced recovery has split the cluster, which has leaders at ${leaders.map(({ url }) => url).join(" and ")}; ` +
+        "stop the members of one side and empty their data directories";
+      return { reason: "other-cluster", message };
+    }
     if (clusterId === undefined) {
       if (wanted.length < running.length)
         return {
@@ -68,8 +77,7 @@ export class Joining {
       );
       if (!isListed) return notListed(options);
     }
-    const { url, voterUrls } =
-      wanted.find(({ isLeader }) => isLeader) ?? wanted[io.rng.below(wanted.length)]!;
+    const { url, voterUrls } = leaders[0] ?? wanted[io.rng.below(wanted.length)]!;
     if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });
     const memberId = (this.#memberId ??= hexId(io.rng.bits64()));
     const request: JoinRequest = {
@@ -98,14 +106,14 @@ export class Joining {
         const members = answer.members.map(({ id, peerUrls }) => ({ id: idOf(id), peerUrls }));
         const ids = { clusterId: idOf(answer.clusterId), memberId: idOf(memberId) };
         // The leader promotes the learner, so that the pause switch holds that too.
-        await this.#begin({ ...ids, name: options.name, members, promote: false }, reason);
+        await this.#begin({ ...ids, name: options.name, members, promote: false }, answer.fork, reason);
         return undefined;
       }
     }
   }
 
   /** Sets the old data aside, and creates the log of the new learner. */
-  async #begin(plan: JoinPlan, reason: string): Promise<void> {
+  async #begin(plan: JoinPlan, fork: Fork | undefined, reason: string): Promise<void> {
     const { dataDirectory, logSegmentBytes: segmentBytes } = this.#options;
     const { disk } = this.#io;
     const volume = this.#volume;
@@ -113,9 +121,15 @@ export class Joining {
       volumeId: volume.note.volumeId,
       member: memberNote(plan, this.#options),
       wasAdmitted: true,
+      ...(fork && { fork }),
     };
+    const { member: old, fork: own } = volume.note;
+    // Without the old ids, the data may be that of any cluster.
+    const isSameHistory = old !== undefined && own?.id === fork?.id;
+    const keeps = !isSameHistory && (old === undefined || !containsLog(fork, own, volume.logEnd()));
+    if (!isSameHistory) volume.keepSetAside();
     const hasData = volume.hasLog() || volume.hasDatabase();
-    await volume.store(hasData ? { ...note, settingAside: volume.nextSetAside() } : note);
+    await volume.store(hasData ? { ...note, settingAside: volume.nextSetAside(keeps) } : note);
     await this.finishSettingAside();
     await writeJoinPlan(dataDirectory, disk, plan);
     this.#memberId = undefined;
@@ -130,8 +144,7 @@ export class Joining {
     if (settingAside === undefined) return;
     const folder = await this.#volume.moveAside(settingAside);
     await this.#volume.store(rest);
-    this.#io.log("warn", "managed mode: the old data is retained until this member is promoted again", {
-      folder,
-    });
+    const until = isKept(folder) ? "you delete it" : "this member is promoted again";
+    this.#io.log("warn", `managed mode: the old data is retained until ${until}`, { folder });
   }
 }

@@ -41,6 +41,9 @@ export const RequestShape = Type.Union([
 ]);
 export type ManagedRequest = Static<typeof RequestShape>;
 
+const LogEndShape = Type.Object({ index: Type.Integer(), term: Type.Integer() });
+export type LogEnd = Static<typeof LogEndShape>;
+
 export const HelloShape = Type.Object({
   /** Differs for each process. */
   incarnation: HexId,
@@ -55,6 +58,8 @@ export const HelloShape = Type.Object({
   founded: Type.Optional(FormationShape),
   /** The member on its volume, if that was removed from its cluster. */
   removed: Type.Optional(Type.Object({ clusterId: HexId, memberId: HexId })),
+  /** True while it is about to run the member on its volume. */
+  isStarting: Type.Optional(Type.Boolean()),
   /** Present while its member runs. */
   cluster: Type.Optional(
     Type.Object({
@@ -62,6 +67,10 @@ export const HelloShape = Type.Object({
       isLeader: Type.Boolean(),
       /** The first peer URL of each voter. */
       voterUrls: Type.Array(Type.String()),
+      /** Absent in release 0.3.0. */
+      logEnd: Type.Optional(LogEndShape),
+      /** The id of the latest forced recovery that its data descends from, or "". */
+      forkId: Type.String({ default: "" }),
       /** These two concern the `memberId` of the request. */
       isRemoved: Type.Boolean(),
       acknowledged: Type.Optional(AcknowledgedShape),

@@ -73,7 +73,7 @@ class Site {
 
   /** A peer that runs a member, and makes every applicant wait. */
   runCluster(host: string, id: string, voters: readonly string[]): void {
-    const cluster = { id, isLeader: true, voterUrls: voters.map(urlOf), isRemoved: false };
+    const cluster = { id, isLeader: true, voterUrls: voters.map(urlOf), isRemoved: false, forkId: "" };
     const identity = { incarnation: id, volumeId: id.padStart(32, "0"), name: host, peerUrls: [urlOf(host)] };
     const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
     const wait = { kind: "wait", waiting: { reason: "no-place", message: "no place" } };
@@ -253,8 +253,9 @@ test("--force-new-cluster-on is refused while the cluster has a leader, and for 
   site.clock.run(10_000);
   expect(refused.waiting?.message).toContain("would split the cluster");
 
+  site.answerers.delete(urlOf("c"));
   const { node } = site.start("a", { disk, forceNewCluster: true });
-  site.clock.run(5_000);
+  site.clock.run(15_000);
   expect(node.waiting).toBeUndefined();
   site.clock.settle(node.failed(new Error("bad checksum"), true));
   void node.prepare();

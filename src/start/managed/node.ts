@@ -20,14 +20,16 @@ import { RolledBackError } from "../../member/managed/rollback";
 import { removeJoinPlan } from "../../member/membership/join-plan";
 import type { Member, MemberOptions } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import type { Fork } from "../../state/managed-record";
 import { LogFullError } from "../../storage/wal/errors";
 import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
+import { forceDelay, forceRefusal } from "./forcing";
 import { Forming } from "./forming";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { Joining, memberNote } from "./joining";
-import { type Formation, foundingFor, type Hello, RequestShape } from "./messages";
-import { removed, supervise } from "./supervision";
+import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
+import { removalClaims, removed, supervise } from "./supervision";
 import { incompleteness, survey, type Survey } from "./survey";
 import { Volume, type VolumeNote } from "./volume";
 
@@ -59,6 +61,8 @@ export class ManagedNode {
   #sawLeaderAtMs: number | undefined;
   /** Lasts until the process exits, or the next election would lift it. */
   #forceRefusal: Waiting | undefined;
+  /** Set when the peers are first asked whether this member may be forced. */
+  #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   #waiting: Waiting | undefined;
   #isClosed = false;
   #wake = () => {};
@@ -158,7 +162,7 @@ export class ManagedNode {
    */
   async supervise(member: Member): Promise<Trouble | undefined> {
     this.#member = member;
-    const trouble = await supervise(member, this.#volume, this.#io);
+    const trouble = await supervise(member, this.#volume, this.#options, this.#io);
     this.#member = undefined;
     if (trouble === undefined) return undefined;
     await this.#retire(trouble);
@@ -174,7 +178,7 @@ export class ManagedNode {
 
   #hello(member: Member | undefined, about: string | undefined): Hello {
     const { name, peerUrls, size } = this.#options;
-    const { volumeId, promise, founded, member: held, retired } = this.#volume.note;
+    const { volumeId, promise, founded, member: held, retired, fork } = this.#volume.note;
     const { restore } = this.#io;
     const hello: Hello = {
       incarnation: this.#incarnation,
@@ -189,7 +193,9 @@ export class ManagedNode {
       ...(held &&
         retired?.cause === "removed" && { removed: { clusterId: held.clusterId, memberId: held.memberId } }),
     };
-    if (member === undefined) return hello;
+    if (member === undefined)
+      return { ...hello, isStarting: hello.volume !== "empty" && !this.#waiting && !this.#trouble };
+    const { lastIndex: index, lastTerm: term } = member.briefStatus();
     const acknowledged = about === undefined ? undefined : member.managed.acknowledgedBy(idOf(about));
     const cluster = {
       id: hexId(member.clusterId),
@@ -197,6 +203,8 @@ export class ManagedNode {
       voterUrls: member.state
         .members()
         .flatMap(({ isLearner, peerURLs }) => (isLearner ? [] : peerURLs.slice(0, 1))),
+      logEnd: { index, term },
+      forkId: fork?.id ?? "",
       isRemoved: about !== undefined && member.state.isRemovedMember(idOf(about)),
       ...(acknowledged && { acknowledged }),
     };
@@ -255,6 +263,7 @@ export class ManagedNode {
     this.#trouble = isKnown && !this.#isForced() ? retired : undefined;
     if (isKnown) return;
     // The log is of a founder, of a member from before managed mode, or was put here by an operator.
+    this.#volume.keepSetAside();
     const isFounder =
       founded !== undefined && foundingFor(founded, volumeId).identity.memberId === identity.memberId;
     const note = { volumeId, member: memberNote(identity, this.#options), ...(isFounder && { founded }) };
@@ -265,23 +274,23 @@ export class ManagedNode {
   async #checkBeforeStart(identity: LogIdentity | undefined): Promise<ManagedStart | Waiting | undefined> {
     const { name, size } = this.#options;
     const { note } = this.#volume;
-    const { founded } = note;
+    const { founded, fork } = note;
     const formed = founded && { size: founded.founders.length, isRestored: founded.restore !== undefined };
-    const start = { initialClusterState: "existing", managed: { size, formed } } as const;
+    const start = { initialClusterState: "existing", managed: { size, formed, fork } } as const;
     if (identity === undefined) return start;
     const clusterId = hexId(identity.clusterId);
     if (this.#isForced()) {
-      const refusal = (this.#forceRefusal ??= await this.#checkForce(clusterId));
-      if (refusal !== undefined) return refusal;
-      const { retired: _retired, ...rest } = note;
-      await this.#storeIfPossible(rest);
-      return start;
+      const forced = this.#forceRefusal ?? (await this.#force(clusterId));
+      return (
+        forced && ("reason" in forced ? forced : { ...start, managed: { ...start.managed, fork: forced } })
+      );
     }
     const isRenamed = note.member !== undefined && note.member.name !== name;
     const { answers } = await survey(this.#io, {
       timeoutMs: startCheckMs,
       memberId: hexId(identity.memberId),
-      isEnough: ({ cluster }) => !isRenamed && cluster?.id === clusterId && cluster.isLeader,
+      isEnough: ({ cluster }) =>
+        !isRenamed && cluster?.id === clusterId && cluster.isLeader && !cluster.isRemoved,
     });
     const hellos = [...answers.values()];
     const original = hellos.find(
@@ -292,24 +301,37 @@ export class ManagedNode {
       return { reason: "duplicate", message };
     }
     const clusters = hellos.flatMap(({ cluster }) => (cluster?.id === clusterId ? [cluster] : []));
-    if (clusters.some(({ isRemoved }) => isRemoved)) {
+    const own = clusters.filter(({ forkId }) => forkId === (fork?.id ?? ""));
+    const isMember = own.some(({ isLeader, isRemoved }) => isLeader && !isRemoved);
+    if (!isMember && removalClaims(hellos, clusterId).some(({ forkId }) => forkId !== note.rejectedForkId)) {
       await this.#retire(removed);
       return undefined;
     }
     await this.#storeIfPossible({ ...note, member: memberNote(identity, this.#options) });
-    const acknowledged = clusters.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
+    const acknowledged = own.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
     return { ...start, managed: { ...start.managed, acknowledged } };
   }
 
-  /** A leader proves that the others have a quorum. They would continue as a second cluster. */
-  async #checkForce(clusterId: string): Promise<Waiting | undefined> {
-    const { answers } = await survey(this.#io, { timeoutMs: surveyTimeoutMs });
-    const leader = [...answers.values()].find(({ cluster }) => cluster?.id === clusterId && cluster.isLeader);
-    if (leader === undefined) return undefined;
-    const message =
-      `--force-new-cluster-on would split the cluster, which had quorum and a leader (${leader.name}) ` +
-      "when this member started; remove the flag and restart";
-    return { reason: "configuration", message };
+  /** Resolves with the fork if the member may be forced now. The note then has it. */
+  async #force(clusterId: string): Promise<Fork | Waiting | undefined> {
+    const { clock, rng } = this.#io;
+    const volume = this.#volume;
+    const end = this.#forceCheck?.end ?? volume.logEnd();
+    if (end === undefined)
+      return void (await this.#retire({ cause: "damaged", reason: "the log is damaged" }));
+    const { sinceMs } = (this.#forceCheck ??= { end, sinceMs: clock.monotonicMs() });
+    const waitedMs = clock.monotonicMs() - sinceMs;
+    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs });
+    const others = [...found.answers.values()].filter(({ incarnation }) => incarnation !== this.#incarnation);
+    this.#forceRefusal = forceRefusal(clusterId, end, found);
+    const waiting = this.#forceRefusal ?? forceDelay(found, others, waitedMs);
+    if (waiting !== undefined) return waiting;
+    const { retired: _retired, rejectedForkId: _rejected, ...note } = volume.note;
+    const fork = { id: hexId(rng.bits64()), ...(note.fork && { previous: note.fork.id }), ...end };
+    // A learner may not have received all that it had before its repair.
+    volume.keepSetAside();
+    await volume.store({ ...note, fork });
+    return fork;
   }
 
   /** Looks for a cluster to join, or for empty peers with which to form one. */

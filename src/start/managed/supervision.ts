@@ -1,13 +1,14 @@
 /** What a managed process does beside its running member. */
 import { Type } from "@sinclair/typebox";
-import { messageOf } from "../../base/errors";
-import { hexId } from "../../base/ids";
+import { messageOf, StoreError } from "../../base/errors";
+import { hexId, noMember } from "../../base/ids";
 import { idOf } from "../../member/managed/facts";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { Member } from "../../member/member";
-import type { NodeIo } from "./io";
+import type { NodeIo, NodeOptions } from "./io";
+import type { Hello } from "./messages";
 import { ask, survey } from "./survey";
-import type { Volume } from "./volume";
+import { isKept, type Volume } from "./volume";
 
 const intervalMs = 2_000;
 
@@ -20,8 +21,41 @@ const otherCluster = (own: string, other: string): Waiting => ({
     "--peers, or empty the data directory to join that cluster",
 });
 
+interface Claim {
+  readonly name: string;
+  readonly forkId: string;
+}
+
+/** The peers that say that the member about which they were asked was removed from the cluster. */
+export function removalClaims(hellos: Iterable<Hello>, clusterId: string): Claim[] {
+  return [...hellos].flatMap(({ name, cluster }) =>
+    cluster?.id === clusterId && cluster.isRemoved ? [{ name, forkId: cluster.forkId }] : [],
+  );
+}
+
+const split = ({ name }: Claim): Waiting => ({
+  reason: "other-cluster",
+  member: name,
+  message:
+    `${name} runs as a separate cluster since a forced recovery; stop it, save any writes that it has ` +
+    "accepted, empty its data directory, and start it without --force-new-cluster-on",
+});
+
+const kept = (name: string, folders: readonly string[]): Waiting => ({
+  reason: "not-empty",
+  member: name,
+  message:
+    `${name} retains ${folders.join(", ")}, which may contain writes that the cluster does not have; ` +
+    "recover what you need, and then delete it",
+});
+
 /** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
-export async function supervise(member: Member, volume: Volume, io: NodeIo): Promise<Trouble | undefined> {
+export async function supervise(
+  member: Member,
+  volume: Volume,
+  { name }: NodeOptions,
+  io: NodeIo,
+): Promise<Trouble | undefined> {
   const ended = Promise.withResolvers<Trouble | undefined>();
   const forget = member.onStop(() => ended.resolve(undefined));
   let cancel = () => {};
@@ -32,6 +66,40 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
     warned = message;
   };
 
+  let outsider: Claim | undefined;
+  let stored: Promise<unknown> = Promise.resolve();
+
+  /** Fails on a member that was really removed, because no leader answers it. */
+  async function hasQuorum(): Promise<boolean> {
+    if (member.leader === noMember) return false;
+    try {
+      await member.linearizable();
+      return true;
+    } catch (error) {
+      if (error instanceof StoreError) return false;
+      throw error;
+    }
+  }
+
+  /** Following a peer that was forced beside a working cluster would abandon that cluster's writes. */
+  async function judgeRemoval(claims: readonly Claim[]): Promise<void> {
+    const { fork, rejectedForkId } = volume.note;
+    const claim = claims.find(({ forkId }) => forkId !== rejectedForkId);
+    if (claim === undefined) return void (outsider = claims[0]);
+    const isForeign = claim.forkId !== (fork?.id ?? "");
+    if (await hasQuorum()) {
+      outsider = claim;
+      if (!isForeign || isOver) return;
+      // An election or a restart must not make this member change sides.
+      stored = volume
+        .store({ ...volume.note, rejectedForkId: claim.forkId })
+        .catch((error: unknown) =>
+          warn("cannot record that the cluster is split", { error: messageOf(error) }),
+        );
+      await stored;
+    } else if (isForeign ? member.managed.isLeaderless : member.leader === noMember) ended.resolve(removed);
+  }
+
   /** A member that was removed or rolled back may have no connection over which it could learn that. */
   async function lookForCluster(): Promise<void> {
     // After scaling down, discovery may no longer list the members that this one waits for.
@@ -41,9 +109,11 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
       cluster ? [{ url, volumeId, ...cluster }] : [],
     );
     const own = hexId(member.clusterId);
-    if (clusters.some(({ id, isRemoved }) => id === own && isRemoved)) ended.resolve(removed);
-    for (const { id, acknowledged } of clusters)
-      if (id === own && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
+    if (!isOver) await judgeRemoval(removalClaims(answers.values(), own));
+    for (const { id, forkId, acknowledged } of clusters) {
+      const isOwn = id === own && forkId === (volume.note.fork?.id ?? "");
+      if (isOwn && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
+    }
     for (const hello of answers.values())
       if (hello.removed?.clusterId === own && !isOver)
         member.managed.peerWasRemoved(idOf(hello.removed.memberId));
@@ -74,7 +144,7 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
   }
 
   async function deleteSetAside(): Promise<void> {
-    const folders = volume.setAside();
+    const folders = volume.setAside().filter((path) => !isKept(path));
     const isVoter = member.state.configuration().voters.includes(member.id);
     if (folders.length === 0 || !isVoter || member.damage.current !== undefined) return;
     if (member.scrub.verifiedAtMs === undefined) return;
@@ -83,29 +153,44 @@ export async function supervise(member: Member, volume: Volume, io: NodeIo): Pro
     io.log("info", "managed mode: deleted the old data that was retained during the repair", { folders });
   }
 
-  let hasSetAside = true;
+  let setAside = volume.setAside();
+  let mayDelete = true;
+
+  function showNotices(): void {
+    const folders = setAside.filter(isKept);
+    member.managed.notices = [
+      ...(outsider === undefined ? [] : [split(outsider)]),
+      ...(folders.length === 0 ? [] : [kept(name, folders)]),
+    ];
+  }
+
   async function round(): Promise<void> {
     try {
-      if (member.managed.isLeaderless) await lookForCluster();
-      else member.managed.otherCluster = undefined;
+      const { managed } = member;
+      const isInDoubt = managed.isLeaderless || managed.isReportedRemoved || outsider !== undefined;
+      managed.isReportedRemoved = false;
+      if (isInDoubt) await lookForCluster();
+      else managed.otherCluster = undefined;
       if (member.isLeader) await announceCluster();
-      if (hasSetAside && !isOver) {
-        await deleteSetAside();
-        hasSetAside = volume.setAside().length > 0;
-      }
+      if (isOver) return;
+      if (setAside.length > 0) setAside = volume.setAside();
+      showNotices();
+      if (mayDelete && setAside.length > 0) await deleteSetAside();
     } catch (error) {
       // Each attempt is recorded as a step, so the next one waits for the next start.
-      hasSetAside = false;
+      mayDelete = false;
       if (!isOver)
         warn("cannot delete the old data that was retained during the repair", { error: messageOf(error) });
     }
     if (!isOver) cancel = io.clock.after(intervalMs, () => void round());
   }
 
+  showNotices();
   cancel = io.clock.after(intervalMs, () => void round());
   const trouble = await Promise.race([member.managed.trouble, ended.promise]);
   isOver = true;
   cancel();
   forget();
+  await stored;
   return trouble;
 }

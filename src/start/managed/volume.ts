@@ -1,5 +1,5 @@
 /** The data directory of a managed member: the file `managed.json`, and the data that a repair has set aside. */
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { crc32c } from "../../base/checksum";
@@ -7,19 +7,24 @@ import { hex16 } from "../../base/ids";
 import { removeJoinPlan } from "../../member/membership/join-plan";
 import { HexId, oneOf } from "../../member/requests/peer-json";
 import type { Disk } from "../../ports";
+import { ForkShape } from "../../state/managed-record";
 import { copyRingFile } from "../../storage/encryption/ring-file";
+import { LogDamagedError } from "../../storage/wal/errors";
 import { readLogIdentity } from "../../storage/wal/identity";
 import { logExists } from "../../storage/wal/open-log";
+import { scanLog } from "../../storage/wal/recovery";
 import type { LogIdentity } from "../../storage/wal/types";
 import { segmentPattern } from "../first-state";
 import { hasDatabase, moveInto } from "../previous-data";
 import type { NodeIo, NodeOptions } from "./io";
-import { FormationShape, PromiseShape, VolumeId } from "./messages";
+import { FormationShape, type LogEnd, PromiseShape, VolumeId } from "./messages";
 
 export const volumeFileName = "managed.json";
 const fileFormat = 1;
 const fileBytesMax = 1024 ** 2;
-const setAsidePattern = /^set-aside-(\d+)$/;
+/** A folder with this ending may hold the only copy of a write, so only an operator deletes it. */
+const keptEnding = "-kept";
+const setAsidePattern = /^set-aside-\d+(?:-kept)?$/;
 const dataPattern = /^(?:state-\d+|restores)$/;
 
 const NoteShape = Type.Object({
@@ -37,6 +42,10 @@ const NoteShape = Type.Object({
   ),
   /** True if that member has joined in managed mode. */
   wasAdmitted: Type.Optional(Type.Boolean()),
+  /** The latest forced recovery that its data descends from. */
+  fork: Type.Optional(ForkShape),
+  /** The `forkId` of a peer that called this member removed while its own cluster had a quorum. */
+  rejectedForkId: Type.Optional(Type.String()),
   /** Why that member must never run again. Damage is not stored: each start finds it again, unless it was fixed. */
   retired: Type.Optional(Type.Object({ cause: oneOf("rolled-back", "removed"), reason: Type.String() })),
   /** The folder into which the data is being moved. */
@@ -108,6 +117,19 @@ export class Volume {
     return readLogIdentity(this.logDirectory, this.#disk);
   }
 
+  /** Reads the whole log, which must not be open. Undefined if it is missing or damaged. */
+  logEnd(): LogEnd | undefined {
+    if (!this.hasLog()) return undefined;
+    try {
+      const { index } = scanLog(this.logDirectory, this.#disk);
+      for (const { file } of index.segments) file.close();
+      return { index: index.lastIndex, term: index.lastTerm };
+    } catch (error) {
+      if (error instanceof LogDamagedError) return undefined;
+      throw error;
+    }
+  }
+
   /** Whether the volume has never held a member's data. */
   isEmpty(): boolean {
     const { member, founded, wasDamaged } = this.#note;
@@ -127,10 +149,18 @@ export class Volume {
     );
   }
 
+  /** Excludes all data that is set aside now from automatic deletion. */
+  keepSetAside(): void {
+    for (const path of this.setAside().filter((one) => !isKept(one))) {
+      this.#disk.rename(path, path + keptEnding);
+      this.#disk.syncDirectory(dirname(path));
+    }
+  }
+
   /** An unused name for {@link VolumeNote.settingAside}. */
-  nextSetAside(): string {
-    const numbers = this.setAside().map((path) => Number(/\d+$/.exec(path)![0]));
-    return `set-aside-${Math.max(0, ...numbers) + 1}`;
+  nextSetAside(keeps: boolean): string {
+    const numbers = this.setAside().map((path) => Number(/\d+(?=\D*$)/.exec(path)![0]));
+    return `set-aside-${Math.max(0, ...numbers) + 1}${keeps ? keptEnding : ""}`;
   }
 
   /** Moves the data into `folder`, or continues to. Returns its path. */
@@ -145,6 +175,10 @@ export class Volume {
     removeJoinPlan(dataDirectory, this.#disk);
     return join(dataDirectory, folder);
   }
+}
+
+export function isKept(setAsidePath: string): boolean {
+  return setAsidePath.endsWith(keptEnding);
 }
 
 function checksumOf(note: unknown): number {

@@ -57,6 +57,8 @@ export class Machine {
   isManaged: boolean;
   /** `--cluster-size`, if it does not follow the replicas. */
   flag: number | undefined;
+  /** Whether `--force-new-cluster-on` names this machine. */
+  isForced = false;
   /** Changes whenever the volume loses its log. A member id must stay within one generation. */
   generation = 0;
   /** The member whose database shows damage only while it runs. */
@@ -211,14 +213,15 @@ export class Machine {
     };
     const settleMs = around.options.usesDns ? 5_000 : 0;
     const place = { name: this.name, peerUrls: [this.url], dataDirectory, logSegmentBytes };
-    const node = new ManagedNode({ ...place, size, peers: "peers", settleMs }, io);
+    const forceNewCluster = this.isForced;
+    const node = new ManagedNode({ ...place, size, peers: "peers", settleMs, forceNewCluster }, io);
     this.node = node;
     for (;;) {
       this.hasOpenMember = false;
       const prepared = (await node.prepare())!;
       let member: Member;
       try {
-        member = await start(prepared);
+        member = await start({ ...prepared, forceNewCluster });
       } catch (error) {
         if (!(await node.failed(error, isDamagedData(error)))) throw error;
         around.retired(this, (error as Error).name);

@@ -48,6 +48,11 @@ export class ManagedSimulation {
   /** The size that the operator wants. As in a StatefulSet, the machines below it are kept running. */
   replicas: number;
   listener: FaultListener | undefined;
+  /**
+   * Machines that leave the checked history through a forced recovery. They get no load, and are not checked. If any
+   * is left at the end, the final checks are skipped.
+   */
+  readonly forked = new Set<Machine>();
   events = 0;
   answered = 0;
   hash = 0x811c9dc5;
@@ -74,7 +79,7 @@ export class ManagedSimulation {
     this.#rng = new SeededRng(options.seed).fork(1);
     this.#referee = this.#newReferee();
     const links = new Links(this.clock, this.#rng.fork(2), options.link, {
-      leaves: (message) => this.#guarded(() => this.#referee.leaves(this.#current!, message)),
+      leaves: (message) => this.#checked(() => this.#referee.leaves(this.#current!, message)),
       arrives() {},
       arrived() {},
     });
@@ -110,7 +115,7 @@ export class ManagedSimulation {
       },
       request: (from, url, body) => network.request(from, url, body),
       starting: (machine, identity) => {
-        if (identity === undefined) return;
+        if (identity === undefined || this.forked.has(machine)) return;
         const hadLeader = this.#referee.counts.leaderships > 0;
         if (judge.clusterStarts(identity.clusterId, hadLeader, this.machines)) {
           this.#truth = new Truth();
@@ -129,12 +134,12 @@ export class ManagedSimulation {
       },
       diskCall: (machine, call, path) => {
         if (call === "rename" && path === logDirectory) {
-          this.#guarded(() => judge.logSetAside(machine));
+          this.#checked(() => judge.logSetAside(machine));
           machine.logLost();
         }
         if (call === "rename" && /state-\d+$/.test(path)) machine.host.databases.forget(path);
         if (call === "removeTree" && path.includes("set-aside"))
-          this.#guarded(() => judge.setAsideDeleted(machine));
+          this.#checked(() => judge.setAsideDeleted(machine));
         if (call === "rename" && path.endsWith("managed.json.tmp")) this.listener?.stepTaken(machine);
       },
       retired: (machine, cause) => {
@@ -163,7 +168,7 @@ export class ManagedSimulation {
       this.#operate();
       this.#load();
       script();
-      this.#converge();
+      if (this.forked.size === 0) this.#converge();
     } finally {
       emitUnhandledRejections();
       process.off("unhandledRejection", unhandled);
@@ -194,7 +199,7 @@ export class ManagedSimulation {
       this.count("deaths at a disk operation");
       this.restart(this.machines[host.number]!, true, this.#rng.below(3_000));
     } else if (host !== undefined && this.#hasMoved) {
-      this.#guarded(() => this.#referee.observe(host));
+      this.#checked(() => this.#referee.observe(host));
       this.hash = Math.imul(this.hash ^ (this.clock.monotonicMs() * 1_000) ^ host.number, 0x01000193);
     }
     this.#hasMoved = false;
@@ -210,6 +215,11 @@ export class ManagedSimulation {
     }
   }
 
+  #checked(check: () => void): void {
+    if (this.#current === undefined || !this.forked.has(this.machines[this.#current.number]!))
+      this.#guarded(check);
+  }
+
   #fail(error: unknown): void {
     this.#failure ??= { error };
   }
@@ -221,14 +231,14 @@ export class ManagedSimulation {
     return listen({
       ready: (ready) => {
         this.#hasMoved = true;
-        this.#guarded(() => this.#referee.ready(host(), ready));
+        this.#checked(() => this.#referee.ready(host(), ready));
       },
       // A log that is being created has no member yet.
       logOpened: (log) => this.#ofMember(() => this.#referee.logOpened(host(), log)),
       appended: (_log, batch) => this.#ofMember(() => this.#referee.given(host(), batch)),
       durable: (_log, batch) => this.#ofMember(() => this.#referee.durable(host(), batch)),
       applied: (_state, index, term, command, result, changes) =>
-        this.#guarded(() => {
+        this.#checked(() => {
           this.#hasMoved = true;
           const step = this.#truth.applied(index, term, command, result, changes, nowMs(), host().name);
           const operation = step?.command?.operation;
@@ -246,7 +256,7 @@ export class ManagedSimulation {
           stepTaken();
         }),
       configurationApplied: (_state, index, _term, change, isMade) =>
-        this.#guarded(() => {
+        this.#checked(() => {
           this.#hasMoved = true;
           if (!this.#truth.configurationApplied(index, change, host().name) || !isMade) return;
           this.trace(host(), `${change.type} ${hexId(change.memberId)} at ${index}`);
@@ -260,7 +270,7 @@ export class ManagedSimulation {
   }
 
   #ofMember(work: () => void): void {
-    if (this.machines[this.#current!.number]!.hasOpenMember) this.#guarded(work);
+    if (this.machines[this.#current!.number]!.hasOpenMember) this.#checked(work);
   }
 
   count(what: string): void {
@@ -317,7 +327,7 @@ export class ManagedSimulation {
   }
 
   #someServing(): Machine | undefined {
-    const serving = this.machines.filter(({ member }) => member !== undefined);
+    const serving = this.machines.filter((one) => one.member !== undefined && !this.forked.has(one));
     return serving[this.#rng.below(Math.max(1, serving.length))];
   }
 
@@ -397,7 +407,7 @@ export class ManagedSimulation {
         (machine) =>
           judge.isVoter(machine) &&
           !judge.faulty.has(machine) &&
-          !machine.host.disk.list(dataDirectory).some((name) => name.startsWith("set-aside")),
+          !machine.host.disk.list(dataDirectory).some((name) => /^set-aside-\d+$/.test(name)),
       )
     );
   }

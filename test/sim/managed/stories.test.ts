@@ -73,6 +73,28 @@ class Story {
   start(machine: Machine): void {
     this.simulation.restart(machine, false, 0);
   }
+
+  force(machine: Machine): void {
+    machine.isForced = true;
+    this.start(machine);
+  }
+
+  /** What `keelson managed status` shows at this machine. */
+  status(machine: Machine): string {
+    const waiting = this.call(machine, ({ managed }) => managed.waitingInCluster());
+    return waiting instanceof Error ? "" : waiting.map(({ message }) => message).join("\n");
+  }
+
+  /** Waits until the first machine leads a cluster of exactly these voters. Needs no judge. */
+  regroups(machines: readonly Machine[]): void {
+    this.until(() => {
+      const { member } = machines[0]!;
+      const voters = member?.isLeader === true ? member.state.configuration().voters : [];
+      return (
+        voters.length === machines.length && machines.every((one) => voters.includes(one.member?.id ?? 0n))
+      );
+    }, 90_000);
+  }
 }
 
 function play(
@@ -312,7 +334,7 @@ test("a member whose peers all run another cluster says so, and not that the quo
   play({}, (story, simulation) => {
     const [machine] = story.followers as [Machine];
     const { network } = simulation;
-    const cluster = { id: "f00", isLeader: true, voterUrls: [], isRemoved: false };
+    const cluster = { id: "f00", isLeader: true, voterUrls: [], isRemoved: false, forkId: "" };
     const identity = { incarnation: "1", volumeId: "0".repeat(32), name: "x", peerUrls: ["http://x:2380"] };
     const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
     const request = network.request.bind(network);
@@ -440,5 +462,106 @@ test("a wiped member that finds only itself forms no cluster of one", () => {
 test("a flag below the number of voters removes nobody when the cluster becomes managed", () => {
   play({ converts: true, flag: 1 }, (_story, { judge }) => {
     expect([judge.record!.size, judge.voters]).toEqual([3, 3]);
+  });
+});
+
+const setAsideOf = (machine: Machine) => filesOf(machine).filter((name) => name.startsWith("set-aside"));
+
+test("a forced recovery is refused if an intact majority starts a few seconds later", () => {
+  play({}, (story, simulation) => {
+    const { leader } = story;
+    const [behind, other] = story.followers as [Machine, Machine];
+    simulation.restart(behind, false, never);
+    simulation.pass(3_000);
+    for (const machine of [leader, other]) simulation.restart(machine, false, 4_000);
+    story.force(behind);
+    story.waits(behind, "configuration");
+    expect(behind.node!.waiting!.message).toContain("would split the cluster");
+    behind.isForced = false;
+    story.start(behind);
+  });
+});
+
+test("a forced recovery is refused while a peer without a quorum has a newer log", () => {
+  play({}, (story, simulation) => {
+    const { leader } = story;
+    const [behind, newer] = story.followers as [Machine, Machine];
+    simulation.restart(behind, false, never);
+    simulation.pass(3_000);
+    simulation.restart(leader, false, never);
+    simulation.pass(3_000);
+    story.force(behind);
+    story.waits(behind, "configuration");
+    expect(behind.node!.waiting!.message).toContain(`with --force-new-cluster-on=${newer.name}`);
+    behind.isForced = false;
+    story.start(behind);
+  });
+});
+
+test("a working majority does not follow a member that was forced during a partition", () => {
+  play({}, (story, simulation) => {
+    const { leader } = story;
+    const [forced, other] = story.followers as [Machine, Machine];
+    const ids = [leader.host.id, other.host.id];
+    simulation.network.isolate([forced]);
+    simulation.pass(2_000);
+    simulation.forked.add(forced);
+    story.force(forced);
+    story.regroups([forced]);
+    simulation.network.heal();
+    simulation.pass(10_000);
+    expect(story.status(other)).toContain(`${forced.name} runs as a separate cluster`);
+    // Unlike real followers, simulated ones do not contact each other, so only a leader notices.
+    story.call(leader, (member) => member.transferLeader(other.host.id!));
+    simulation.pass(5_000);
+    // Neither a restart nor a long time without a leader changes that.
+    simulation.restart(leader, false, 15_000);
+    story.start(other);
+    simulation.pass(25_000);
+    expect([leader.member?.id, other.member?.id]).toEqual(ids);
+    forced.isForced = false;
+    story.wipe(forced);
+    simulation.forked.clear();
+  });
+});
+
+test("after a forced recovery, old files are deleted only if the forced member had all their writes", () => {
+  play({}, (story, simulation, machines) => {
+    const newer = story.leader;
+    const [forced, older] = story.followers as [Machine, Machine];
+    simulation.restart(older, false, never);
+    simulation.pass(3_000);
+    simulation.restart(forced, false, never);
+    const put = { case: "put", value: create(PutRequestSchema, { key: Buffer.from("late") }) } as const;
+    simulation.ask(newer, (member) => member.write(put));
+    simulation.pass(500);
+    simulation.restart(newer, false, never);
+    for (const machine of machines) simulation.forked.add(machine);
+    story.force(forced);
+    story.regroups([forced]);
+    for (const machine of [newer, older]) story.start(machine);
+    story.regroups([forced, newer, older]);
+    simulation.pass(15_000);
+    expect([newer, older].map(setAsideOf)).toEqual([["set-aside-1-kept"], []]);
+    expect(story.status(older)).toContain(`${newer.name} retains /data/set-aside-1-kept`);
+
+    // A later repair deletes its own files, and only those.
+    story.damageLog(newer);
+    story.until(() => setAsideOf(newer).length === 2);
+    story.until(() => setAsideOf(newer).length === 1);
+    expect(setAsideOf(newer)).toEqual(["set-aside-1-kept"]);
+    void newer.host.disk.removeTree(`${dataDirectory}/set-aside-1-kept`);
+    story.until(() => story.status(older) === "");
+  });
+});
+
+test("data that cannot be attributed to the cluster is not deleted after a repair", () => {
+  play({}, (story, simulation) => {
+    const [machine] = story.followers as [Machine];
+    story.damageLog(machine);
+    machine.host.disk.remove(`${dataDirectory}/managed.json`);
+    story.settles();
+    simulation.pass(10_000);
+    expect(setAsideOf(machine)).toEqual(["set-aside-1-kept"]);
   });
 });

@@ -1,0 +1,66 @@
+/** Decides whether `--force-new-cluster-on` may take effect, and whose writes a forced recovery has left behind. */
+import type { Waiting } from "../../member/managed/protocol";
+import type { Fork } from "../../state/managed-record";
+import type { Hello, LogEnd } from "./messages";
+import type { Survey } from "./survey";
+
+/** How long a forced member waits for peers that do not answer. They may have been restarted together with it. */
+const listenMs = 10_000;
+
+/** As in an election: the log with the later last term is newer, and within a term the longer one. */
+function isNewer(one: LogEnd, other: LogEnd): boolean {
+  return one.term === other.term ? one.index > other.index : one.term > other.term;
+}
+
+/** Why forcing the member whose log ends at `end` would split its cluster or discard writes. */
+export function forceRefusal(clusterId: string, end: LogEnd, { answers }: Survey): Waiting | undefined {
+  const refusal = (why: string): Waiting => ({
+    reason: "configuration",
+    message: `--force-new-cluster-on ${why}`,
+  });
+  const peers = [...new Map([...answers.values()].map((one) => [one.incarnation, one])).values()].flatMap(
+    ({ name, peerUrls, cluster }) => (cluster?.id === clusterId ? [{ name, peerUrls, ...cluster }] : []),
+  );
+  const leader = peers.find(({ isLeader }) => isLeader);
+  if (leader !== undefined) {
+    return refusal(
+      `would split the cluster, which had quorum and a leader (${leader.name}) when this member started; ` +
+        "remove the flag and restart",
+    );
+  }
+  const voters = peers.filter(({ peerUrls, voterUrls }) => voterUrls.some((url) => peerUrls.includes(url)));
+  if (voters.some(({ voterUrls }) => voters.length > voterUrls.length / 2)) {
+    return refusal(
+      `would split the cluster, which had a quorum (${voters.map(({ name }) => name).join(", ")}) when this ` +
+        "member started; remove the flag and restart",
+    );
+  }
+  let newest = { name: "", end };
+  for (const { name, logEnd } of peers)
+    if (logEnd !== undefined && isNewer(logEnd, newest.end)) newest = { name, end: logEnd };
+  if (newest.end === end) return undefined;
+  const at = ({ index, term }: LogEnd) => `index ${index}, term ${term}`;
+  return refusal(
+    `would discard writes, because the Raft log of ${newest.name} (${at(newest.end)}) is newer than this ` +
+      `member's (${at(end)}); restart without the flag, or with --force-new-cluster-on=${newest.name}`,
+  );
+}
+
+/** Undefined once no peer is expected to show its log any more. `others` excludes this process. */
+export function forceDelay(found: Survey, others: readonly Hello[], waitedMs: number): Waiting | undefined {
+  const starting = others.filter(({ isStarting }) => isStarting === true).map(({ name }) => name);
+  const isComplete = found.problem === undefined && found.failures.size === 0 && others.length > 0;
+  const mayHaveData = !isComplete || others.some(({ volume }) => volume !== "empty");
+  if (starting.length === 0 && (!mayHaveData || waitedMs >= listenMs)) return undefined;
+  const whom = starting.length > 0 ? starting.sort().join(", ") : "the other members";
+  return { reason: "busy", message: `--force-new-cluster-on is checking ${whom} for newer data` };
+}
+
+/**
+ * Whether a cluster whose latest forced recovery is `fork` has every committed entry of a log that belongs to the
+ * recovery `own`. Terms and indexes cannot tell, because both sides of a fork continue with the same numbers.
+ */
+export function containsLog(fork: Fork | undefined, own: Fork | undefined, end: LogEnd | undefined): boolean {
+  if (fork?.id === own?.id) return true;
+  return fork !== undefined && fork.previous === own?.id && end !== undefined && !isNewer(end, fork);
+}
