@@ -478,11 +478,13 @@ export class KvService {
 }
 
 /**
- * Whether a read-only transaction may be answered without a read index. True if all its operations are serializable
- * ranges, or if it has no operations.
+ * Whether a read-only transaction may be answered without a read index: it has operations, and all are serializable
+ * ranges. etcd also skips the read index if there are only comparisons, although the client has not asked for that.
  */
-function isSerializableTxn(request: TxnRequest): boolean {
-  return [...request.success, ...request.failure].every(
-    (operation) => operation.request.case === "requestRange" && operation.request.value.serializable,
+function isSerializableTxn({ success, failure }: TxnRequest): boolean {
+  const operations = [...success, ...failure];
+  return (
+    operations.length > 0 &&
+    operations.every(({ request }) => request.case === "requestRange" && request.value.serializable)
   );
 }
