@@ -150,11 +150,6 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     for (const resolve of waiting) resolve();
   }
 
-  override abandon(): void {
-    if (!this.over) this.core.observer.streamFailed?.(this.row, "receive");
-    super.abandon();
-  }
-
   #run(): void {
     this.#started = true;
     const handle = this.bound.handle as StreamHandler<DescMessage, DescMessage>;
