@@ -1,6 +1,6 @@
 /**
  * Decides for all APIs whether a call may reach its service, by the rules in the method table. The checks run in etcd's
- * order (E4): learner, client version, leader, permission.
+ * order (E4): learner, client version, leader, permission. Before them all, the member must have the cluster's data.
  */
 import { refuse } from "../base/errors";
 import { type Caller, type Credentials, nobody, unauthenticated } from "./caller";
@@ -54,6 +54,7 @@ export class Admission {
     client: ClientMetadata,
     serializable: boolean,
   ): void {
+    this.checkData(method);
     this.#judgeLearner(method, serializable);
     if (!client.versionIsUtf8) throw refuse("invalidClientAPIVersion");
     this.observer.clientRequest?.(kind, client.version);
@@ -63,8 +64,14 @@ export class Admission {
 
   /** Checks a call that has no gRPC metadata, and throws if it is refused. */
   admit(rules: Rules, caller: Caller, serializable = false): void {
+    this.checkData(rules);
     this.#judgeLearner(rules, serializable);
     this.#judgeCaller(rules, caller);
+  }
+
+  /** Throws if the member has not received the cluster's data, unless the rules allow that. */
+  checkData(rules?: Rules): void {
+    if (this.member.hasData?.() === false && rules?.withoutData !== true) throw refuse("noDataYet");
   }
 
   #judgeLearner({ learner }: Rules, serializable: boolean): void {

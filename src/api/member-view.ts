@@ -23,6 +23,8 @@ export interface MemberView {
    * (`hasleader` metadata) then fail.
    */
   leaderKnown(): boolean;
+  /** False until a new member has received the cluster's data. Without this method, the member has it. */
+  hasData?(): boolean;
   /** True while this member is a learner. Learners serve only a few methods. */
   isLearner(): boolean;
   /** Identifies callers by their credentials. Without this field, every caller is anonymous. */

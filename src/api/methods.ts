@@ -56,6 +56,8 @@ type GrpcType = "unary" | "server_stream" | "client_stream" | "bidi_stream";
 export interface Rules {
   readonly permission: Permission;
   readonly learner: LearnerRule;
+  /** True if a member serves the call before it has received the cluster's data, and so without authentication. */
+  readonly withoutData?: boolean;
 }
 
 /** One RPC. */
@@ -84,6 +86,7 @@ interface Facts {
   readonly permission: Permission;
   /** The default is `refuse`, because a learner refuses most calls. */
   readonly learner?: LearnerRule;
+  readonly withoutData?: true;
 }
 
 type FactsOf<Service extends Pick<DescService, "method">> = Record<keyof Service["method"], Facts>;
@@ -111,6 +114,7 @@ function declare<Service extends Pick<DescService, "typeName" | "method">>(
       gatewayPaths: row.gateway ?? [],
       permission: row.permission,
       learner: row.learner ?? "refuse",
+      withoutData: row.withoutData === true,
       labels: {
         grpc_type: grpcTypes[desc.methodKind],
         grpc_service: service.typeName,
@@ -168,7 +172,7 @@ const table: Readonly<Record<ServiceKey, readonly Method[]>> = {
   }),
   maintenance: declare(Maintenance, {
     alarm: { gateway: ["/v3/maintenance/alarm"], permission: "alarm" },
-    status: { gateway: ["/v3/maintenance/status"], permission: "user", learner: "serve" },
+    status: { gateway: ["/v3/maintenance/status"], permission: "user", learner: "serve", withoutData: true },
     defragment: { gateway: ["/v3/maintenance/defragment"], permission: "root" },
     hash: { gateway: ["/v3/maintenance/hash"], permission: "root" },
     hashKV: { gateway: ["/v3/maintenance/hashkv"], permission: "root" },
@@ -209,13 +213,15 @@ const table: Readonly<Record<ServiceKey, readonly Method[]>> = {
   move: declare(Move, { moveIn: { permission: "root" } }),
   // A learner also refuses calls of the health service, as in etcd (E4).
   health: declare(Health, {
-    check: { permission: "open" },
-    list: { permission: "open" },
-    watch: { permission: "open" },
+    check: { permission: "open", withoutData: true },
+    list: { permission: "open", withoutData: true },
+    watch: { permission: "open", withoutData: true },
   }),
-  reflection: declare(ServerReflection, { serverReflectionInfo: { permission: "open", learner: "serve" } }, [
-    "grpc.reflection.v1alpha.ServerReflection",
-  ]),
+  reflection: declare(
+    ServerReflection,
+    { serverReflectionInfo: { permission: "open", learner: "serve", withoutData: true } },
+    ["grpc.reflection.v1alpha.ServerReflection"],
+  ),
 };
 
 /** Every RPC, in the order of the services' declarations. */

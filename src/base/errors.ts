@@ -188,6 +188,11 @@ export const refusals = {
     code: GrpcCode.resourceExhausted,
     text: "keelson: too many failed logins of this user from this address",
   },
+  /** Only Keelson has this error. The code makes clients try another member. */
+  noDataYet: {
+    code: GrpcCode.unavailable,
+    text: "keelson: this member has not received the cluster's data yet: use another member, or wait until a leader is elected and this member has caught up",
+  },
   /** Only Keelson has this error. It ends a watch that has no login. The code makes clients log in and resume. */
   authJustEnabled: {
     code: GrpcCode.unavailable,

@@ -164,6 +164,8 @@ export class Console implements PathHandler {
     if (path.startsWith(sessionApiPath))
       return sessionApiAnswer(this.#options.askRest, node, session, this.#sessions.callerOf(session));
     try {
+      // Before authentication: the error page of an authenticated visit shows the cluster's status.
+      this.#options.admission.checkData();
       const redirection = await this.#signIn.authenticate(visit);
       if (redirection !== undefined) return redirection;
       if (node.method === "POST") return await this.#actions.answer(visit);

@@ -38,7 +38,7 @@ import type { Lessor } from "./leases/lessor";
 import type { ManagedCluster } from "./managed/managed-cluster";
 import type { LeaderPriority } from "./membership/leader-priority";
 import type { AddedMember, NewMember } from "./membership/membership";
-import { publish, publishOnStart } from "./membership/publication";
+import { isPublished, isSeeded, publish, publishOnStart } from "./membership/publication";
 import type { MemberCounters, MemberEvents, MemberOptions } from "./options";
 import { QuotaLimiter } from "./quotas/limiter";
 import { QuotaMonitor } from "./quotas/monitor";
@@ -93,6 +93,7 @@ export class Member {
   readonly #core: Core;
   readonly #parts: MemberParts;
   #stopped: Promise<void> | undefined;
+  #hasData: boolean;
 
   /** Each subject gets the parts that exist already. It reaches later ones through the member, once that has started. */
   private constructor(core: Core) {
@@ -101,6 +102,7 @@ export class Member {
     this.clusterId = core.opened.clusterId;
     this.id = core.self;
     this.state = core.state;
+    this.#hasData = isSeeded(core.state);
     this.requestTimeoutMs = core.requestTimeoutMs;
     this.headers = new Headers(this.clusterId, this.id, () => core.view.term);
     this.scheduler = core.scheduler;
@@ -172,6 +174,14 @@ export class Member {
         }),
       ),
     );
+  }
+
+  /**
+   * False until a new member has caught up for the first time. Its state is then empty or an arbitrary part of the
+   * cluster's past, in which authentication may be off.
+   */
+  get hasData(): boolean {
+    return (this.#hasData ||= isPublished(this));
   }
 
   /** Publishes the name and client URLs of this member. */

@@ -8,7 +8,6 @@ import { openApplyFile } from "../service/setup/setup-file";
 import type { SetupService } from "../service/setup/setup-service";
 import { StartupApply } from "../service/setup/startup";
 import { BootstrapError } from "../start/choose-bootstrap";
-import type { HealthSource } from "../transport/http/health-source";
 
 export class ApplyFile {
   /** The member that may serve clients. In managed mode, a process runs one member after another. */
@@ -36,13 +35,7 @@ export class ApplyFile {
     this.#released = member;
   }
 
-  /** The metrics port opens earlier than the client ports, and must not report readiness before them. */
-  guard(health: HealthSource, member: Member): HealthSource {
-    const linearizableRead = async (): Promise<void> => {
-      await health.linearizableRead();
-      if (this.#released !== member)
-        throw new Error("--apply-file has not been applied yet; see the log for the reason");
-    };
-    return { ...health, linearizableRead };
+  isPendingFor(member: Member): boolean {
+    return this.#released !== member;
   }
 }

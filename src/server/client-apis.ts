@@ -48,10 +48,18 @@ export interface Server {
   stop(): Promise<void>;
 }
 
-/** Opens the metrics port as soon as the member exists, as etcd does. The client APIs open later. */
+/** The members whose client ports are open. In managed mode, a process runs one member after another. */
+const serving = new WeakSet<Member>();
+
+/** Opens the metrics port as soon as the member exists, as etcd does. It reports readiness only once clients are served. */
 export function openMetricsPort(parts: HttpApiBasics, ports: ServerPorts): void {
   const basics = httpApiBasics(parts);
-  const health = ports.applyFile?.guard(basics.health, parts.member) ?? basics.health;
+  const notOpen = () =>
+    ports.applyFile?.isPendingFor(parts.member) === true
+      ? "--apply-file has not been applied yet; see the log for the reason"
+      : "the client ports are not open yet";
+  const notServing = () => (serving.has(parts.member) ? basics.health.notServing?.() : notOpen());
+  const health = { ...basics.health, notServing };
   ports.metrics?.open({ http: createClientHttpServer({ ...basics, health, metricsOnly: true }) });
 }
 
@@ -101,10 +109,13 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
     adminToken: ports.adminToken,
   });
 
+  let isStopping = false;
   if (parts.becomesReady === undefined) await publishBoundUrls(parts);
-  else void publishWhenReady(parts);
+  else void publishWhenReady(parts, () => health.setServing(!isStopping));
+  health.setServing(member.hasData);
   ports.client.open(servesOnlyGrpc(options) ? { grpc } : { grpc, http });
   ports.http?.open({ http: options.hasPasswordListeners ? forPasswordListener(http) : http });
+  serving.add(member);
   sampleClients(metrics, ports, { grpc, gateway }, services);
   const stopMonitor = monitor.start(member, metrics, options.heartbeatIntervalMs);
   return {
@@ -114,6 +125,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
     consoleUrls: (ports.http ?? ports.client).urls,
     rest,
     async stop() {
+      isStopping = true;
       ports.stopAccepting();
       health.setServing(false);
       pages.stop();
@@ -155,6 +167,7 @@ function createMeter({ options, log, member, latency }: ClientApiParts, access: 
 function memberView(member: Member, access: Access, audit: AuditLog): MemberView {
   return {
     leaderKnown: () => member.keepsUp,
+    hasData: () => member.hasData,
     isLearner: () => member.isLearner,
     callers: access,
     denied: (method, call, error, request) => audit.record(call, { ...rpcEvent(method, request), error }),
@@ -170,10 +183,11 @@ async function publishBoundUrls({ options, member, ports }: ClientApiParts): Pro
   );
 }
 
-async function publishWhenReady(parts: ClientApiParts): Promise<void> {
+async function publishWhenReady(parts: ClientApiParts, onReady: () => void): Promise<void> {
   const { log, member } = parts;
   try {
     await parts.becomesReady;
+    onReady();
     await publishBoundUrls(parts);
     log.info("published this member's attributes to the cluster");
   } catch (error) {

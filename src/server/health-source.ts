@@ -25,6 +25,7 @@ export function healthSource(member: Member): HealthSource {
       if (cause === "log-sync") return "an fsync of the Raft log is not completing";
       return cause === "commit" ? "the leader cannot commit" : undefined;
     },
+    notServing: () => (member.hasData ? undefined : "this member has not received the cluster's data yet"),
     damage: () => member.damage.current,
     hasLeader: () => member.leader !== 0n,
     isLearner: () => member.isLearner,

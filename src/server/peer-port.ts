@@ -127,7 +127,7 @@ function peerPages(member: Member): PeerPages {
     // Each initial member is added by its own log entry in `foundingTerm`. So the list may be incomplete
     // until an entry of a later term is applied.
     members: () =>
-      member.state.appliedTerm <= foundingTerm
+      member.state.appliedTerm <= foundingTerm || !member.hasData
         ? undefined
         : member.state.members().map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
             id: ID,

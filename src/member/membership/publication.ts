@@ -75,6 +75,19 @@ export async function replayed(member: ReplayingMember, index: LogIndex): Promis
   }
 }
 
+/**
+ * Whether the state shows that the member has published itself. It has then applied everything that was committed
+ * before its first start, however often it was restarted while it caught up.
+ */
+export function isPublished({ id, state }: Pick<PublishingMember, "id" | "state">): boolean {
+  return state.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0);
+}
+
+/** Whether the state is that of an initial member whose data directory was filled from a snapshot or from etcd. */
+export function isSeeded(state: Pick<StateMachine, "appliedTerm" | "revision" | "auth">): boolean {
+  return state.appliedTerm <= foundingTerm && (state.revision > 1 || !state.auth.isEmpty);
+}
+
 /** Publishes the member's name and client URLs. */
 export async function publish(member: PublishingMember, clientUrls: readonly string[]): Promise<void> {
   await member.write({

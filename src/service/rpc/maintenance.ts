@@ -106,6 +106,7 @@ export class MaintenanceService {
     for (const { memberID, alarm } of this.#member.alarms()) {
       errors.push(`memberID:${memberID} alarm:${AlarmType[alarm] ?? alarm} `);
     }
+    if (!this.#member.hasData) errors.push(refuse("noDataYet").message);
     if (state.isMigrating) errors.push(refuse("movingIn").message);
     return create(StatusResponseSchema, {
       header: headers.message(revision),

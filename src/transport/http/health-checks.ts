@@ -43,6 +43,8 @@ export type CheckType = keyof typeof checksOf;
 
 /** A check of /readyz that etcd lacks. It is listed only when it fails, so that a healthy response equals etcd's. */
 const writeCheck = "write_progress";
+/** Another such check. It cannot be excluded. */
+const servingCheck = "serving";
 
 /** Says that CORRUPT does not mean corruption, if a migration has raised the only such alarm. */
 function freezeNote(alarms: readonly Alarm[]): string {
@@ -118,6 +120,9 @@ export class HealthChecks {
     const checksWrites = type === "readyz" && only === undefined && !excluded.has(writeCheck);
     const stall = checksWrites ? this.source.writeStall?.() : undefined;
     if (stall !== undefined) results.push([writeCheck, stall]);
+    const isReadiness = type === "readyz" && (only === undefined || only === "in_sync");
+    const notServing = isReadiness ? this.source.notServing?.() : undefined;
+    if (notServing !== undefined) results.push([servingCheck, notServing]);
     const failed = results.some(([, problem]) => problem !== undefined);
     const lines = results
       .map(([name, problem]) =>
@@ -151,7 +156,8 @@ export class HealthChecks {
         this.timeoutMs,
         serializable ? this.source.serializableRead() : this.source.linearizableRead(),
       );
-      return "";
+      const notServing = serializable ? undefined : this.source.notServing?.();
+      return notServing === undefined ? "" : `NOT SERVING: ${notServing}`;
     } catch (error) {
       return `RANGE ERROR:${messageOf(error)}`;
     }

@@ -22,6 +22,8 @@ export interface HealthSource {
   isMigrationTarget?(): boolean;
   /** Why writes make no progress although reads may work. Undefined if they do. */
   writeStall?(): string | undefined;
+  /** Why the member serves no clients yet. Undefined if it does. */
+  notServing?(): string | undefined;
   /** The damage that this member has found in its own database. */
   damage?(): string | undefined;
   hasLeader(): boolean;

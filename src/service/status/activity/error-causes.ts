@@ -94,6 +94,7 @@ const byRefusal: Partial<Record<RefusalName, ErrorCause>> = {
   requestTooManyRequests: "overloaded",
   tooManyIdempotencyKeys: "overloaded",
   noLeader: "unavailable",
+  noDataYet: "unavailable",
   leaderChanged: "unavailable",
   stopped: "unavailable",
   noSpace: "no-space",
