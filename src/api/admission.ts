@@ -3,9 +3,10 @@
  * order (E4): learner, client version, leader, permission. Before them all, the member must have the cluster's data.
  */
 import { refuse } from "../base/errors";
+import type { Call } from "./call";
 import { type Caller, type Credentials, nobody, unauthenticated } from "./caller";
 import type { Identification, MemberView } from "./member-view";
-import type { BoundMethod, Rules } from "./methods";
+import type { BoundMethod, BoundMethods, Rules } from "./methods";
 import type { GrpcObserver } from "./observer";
 
 /** The metadata of an RPC that the checks need. */
@@ -69,6 +70,22 @@ export class Admission {
     this.#judgeCaller(rules, caller);
   }
 
+  /**
+   * Admits a change again, on state that is known to be current: a member that is behind may not know yet that
+   * authentication is on, or that the caller has lost a role. Await this right before the change, after the request
+   * has been read. Returns undefined for changes that every member authorizes when it applies them.
+   */
+  confirm(
+    rules: Rules,
+    call: Pick<Call, "caller">,
+    withoutQuorum: boolean | undefined,
+  ): Promise<void> | undefined {
+    if (rules.permission !== "root" && withoutQuorum === undefined) return undefined;
+    return this.member
+      .awaitCurrentState?.(withoutQuorum === true)
+      .then(() => this.#judgeCaller(rules, call.caller));
+  }
+
   /** Throws if the member has not received the cluster's data, unless the rules allow that. */
   checkData(rules?: Rules): void {
     if (this.member.hasData?.() === false && rules?.withoutData !== true) throw refuse("noDataYet");
@@ -86,4 +103,28 @@ export class Admission {
     const refusal = this.member.refusal?.(caller, permission);
     if (refusal !== undefined) throw refusal;
   }
+}
+
+/** Wraps the RPCs that require root, so that {@link Admission.confirm} runs before their handlers. */
+export function withConfirmation(methods: BoundMethods, admission: Admission): BoundMethods {
+  const confirming = (bound: BoundMethod): BoundMethod => {
+    const { method } = bound;
+    if (method.permission !== "root") return bound;
+    const confirm = async (call: Call): Promise<void> => {
+      await admission.confirm(method, call, method.worksWithoutQuorum);
+      if (call.canceled) throw refuse("canceled");
+    };
+    if (bound.kind === "unary")
+      return {
+        method,
+        kind: "unary",
+        handle: (request, call) => confirm(call).then(() => bound.handle(request, call)),
+      };
+    return {
+      method,
+      kind: "stream",
+      handle: (stream, call) => confirm(call).then(() => bound.handle(stream, call)),
+    };
+  };
+  return new Map([...methods].map(([path, bound]) => [path, confirming(bound)]));
 }

@@ -27,6 +27,11 @@ export interface MemberView {
   hasData?(): boolean;
   /** True while this member is a learner. Learners serve only a few methods. */
   isLearner(): boolean;
+  /**
+   * Resolves when the users and roles are known to be current, and rejects if that cannot be confirmed. With
+   * `withoutQuorum`, a member that has no leader or a full disk resolves without the confirmation.
+   */
+  awaitCurrentState?(withoutQuorum: boolean): Promise<void>;
   /** Identifies callers by their credentials. Without this field, every caller is anonymous. */
   readonly callers?: Identification;
   /** Reports an RPC that failed authentication or a permission check. */

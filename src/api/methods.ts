@@ -63,6 +63,11 @@ export interface Rules {
 /** One RPC. */
 export interface Method extends Rules {
   readonly desc: DescMethod;
+  /**
+   * An RPC that requires root is authorized on current state, so it needs a quorum. True for those that cannot change
+   * the cluster without one: a member that has no leader authorizes them on the state that it has.
+   */
+  readonly worksWithoutQuorum: boolean;
   readonly kind: DescMethod["methodKind"];
   /** The HTTP/2 `:path`, such as "/etcdserverpb.KV/Range". */
   readonly path: string;
@@ -87,6 +92,7 @@ interface Facts {
   /** The default is `refuse`, because a learner refuses most calls. */
   readonly learner?: LearnerRule;
   readonly withoutData?: true;
+  readonly worksWithoutQuorum?: true;
 }
 
 type FactsOf<Service extends Pick<DescService, "method">> = Record<keyof Service["method"], Facts>;
@@ -115,6 +121,7 @@ function declare<Service extends Pick<DescService, "typeName" | "method">>(
       permission: row.permission,
       learner: row.learner ?? "refuse",
       withoutData: row.withoutData === true,
+      worksWithoutQuorum: row.worksWithoutQuorum === true,
       labels: {
         grpc_type: grpcTypes[desc.methodKind],
         grpc_service: service.typeName,
@@ -173,12 +180,21 @@ const table: Readonly<Record<ServiceKey, readonly Method[]>> = {
   maintenance: declare(Maintenance, {
     alarm: { gateway: ["/v3/maintenance/alarm"], permission: "alarm" },
     status: { gateway: ["/v3/maintenance/status"], permission: "user", learner: "serve", withoutData: true },
-    defragment: { gateway: ["/v3/maintenance/defragment"], permission: "root" },
-    hash: { gateway: ["/v3/maintenance/hash"], permission: "root" },
-    hashKV: { gateway: ["/v3/maintenance/hashkv"], permission: "root" },
-    snapshot: { gateway: ["/v3/maintenance/snapshot"], permission: "root", learner: "serve" },
-    moveLeader: { gateway: ["/v3/maintenance/transfer-leadership"], permission: "root" },
-    downgrade: { gateway: ["/v3/maintenance/downgrade"], permission: "root" },
+    defragment: { gateway: ["/v3/maintenance/defragment"], permission: "root", worksWithoutQuorum: true },
+    hash: { gateway: ["/v3/maintenance/hash"], permission: "root", worksWithoutQuorum: true },
+    hashKV: { gateway: ["/v3/maintenance/hashkv"], permission: "root", worksWithoutQuorum: true },
+    snapshot: {
+      gateway: ["/v3/maintenance/snapshot"],
+      permission: "root",
+      worksWithoutQuorum: true,
+      learner: "serve",
+    },
+    moveLeader: {
+      gateway: ["/v3/maintenance/transfer-leadership"],
+      permission: "root",
+      worksWithoutQuorum: true,
+    },
+    downgrade: { gateway: ["/v3/maintenance/downgrade"], permission: "root", worksWithoutQuorum: true },
   }),
   auth: declare(Auth, {
     authEnable: { gateway: ["/v3/auth/enable"], permission: "auth" },

@@ -87,6 +87,7 @@ export class ActionRunner {
         fix: "Reload the page and submit the form again. Cookies must be enabled.",
       });
     }
+    await this.permissions.confirm(visit.call, action);
     const request = { ...this.renderer.request(visit, parameters), ...posted };
     if (visit.path === loginPath) return this.signIn.logIn(visit, request);
     if (visit.path === "/logout") return this.signIn.logOut(visit);

@@ -129,6 +129,11 @@ export interface Action {
    */
   readonly personal?: boolean;
   /**
+   * An action that requires root is authorized on current state, so it needs a quorum. Set this if the action changes
+   * only this member. A member that has no leader then uses the state that it has.
+   */
+  readonly worksWithoutQuorum?: true;
+  /**
    * The maximum size of the posted form, in bytes. Default 512 KiB. Raise it only together with the permission "write"
    * or "root", which is checked before the body is read.
    */

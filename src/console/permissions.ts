@@ -5,7 +5,7 @@ import { refuse, StoreError } from "../base/errors";
 import type { RightsService } from "../service/auth/rights";
 import { Problem } from "../transport/http/problem";
 import { rawTarget } from "../transport/http/raw-target";
-import type { Page, PageRequest } from "./page";
+import type { Action, Page, PageRequest } from "./page";
 import { type Use, withoutForbidden } from "./permitted-links";
 import { Query } from "./query";
 import { findAction, findPage } from "./routes";
@@ -30,6 +30,11 @@ export class Permissions {
     const isAllowed =
       url === undefined || route.allows?.(may, new Query(rawTarget(url)?.query ?? "")) !== false;
     if (writesNothing || !isAllowed) throw refuse("permissionDenied");
+  }
+
+  /** Checks an action again, on current users and roles. Await it right before the action runs. */
+  confirm(call: Call, { permission, worksWithoutQuorum }: Action): Promise<void> | undefined {
+    return this.admission.confirm({ permission, learner: "serve" }, call, worksWithoutQuorum);
   }
 
   /** Whether the caller has permission for the page or action at `url`. Undefined if there is none at that URL. */

@@ -131,6 +131,11 @@ interface Common {
   readonly audited?: boolean;
   /** The fields of the body that the audit log shows, instead of the usual ones. None of them may contain a secret. */
   readonly auditedFields?: readonly string[];
+  /**
+   * A write that requires root is authorized on current state, so it needs a quorum. Set this if the operation changes
+   * only this member, or to "dry-run" if only its dry run does. A member that has no leader then uses the state that it has.
+   */
+  readonly worksWithoutQuorum?: true | "dry-run";
   /** The response may take very long or never end, so the request is canceled when the server stops. */
   readonly endless?: boolean;
   readonly tail?: TailParameter;

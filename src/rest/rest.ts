@@ -1,7 +1,7 @@
 /** The REST API at /api/v1: admission, limits, audit and errors around its operations. See README.md in this folder. */
 import { ChurnMap } from "../base/churn-map";
 import { InvariantError } from "../base/assert";
-import { StoreError } from "../base/errors";
+import { refuse, StoreError } from "../base/errors";
 import { requestBytesMaxDefault } from "../base/limits";
 import type { Logger } from "../base/log";
 import { freezeMemberId, unfreezeAdvice } from "../base/migration-freeze";
@@ -185,6 +185,8 @@ export class RestApi {
   }
 
   async #answer(operation: Operation, exchange: Exchange): Promise<Answer> {
+    if (operation.write === "local" || operation.rules.permission === "root")
+      await this.#confirm(operation, exchange);
     const answer = await operation.handle(exchange, this.#options.services);
     if (isAudited(operation)) this.#report(exchange);
     if (typeof answer.body !== "function") return answer;
@@ -200,6 +202,18 @@ export class RestApi {
     }
     exchange.streaming = true;
     return { ...answer, body: this.#counted(answer.body, answer.status, exchange, operation) };
+  }
+
+  async #confirm(
+    { rules, write, audited, worksWithoutQuorum }: Operation,
+    exchange: Exchange,
+  ): Promise<void> {
+    // Of the reads, only downloads of the store's data are confirmed.
+    if (write === "no" && audited !== true) return;
+    const isDryRun = [exchange.query, exchange.body].some((fields) => Object(fields).dryRun === true);
+    const withoutQuorum = worksWithoutQuorum === "dry-run" ? isDryRun : worksWithoutQuorum;
+    await this.#admission.confirm(rules, exchange, write === "no" || withoutQuorum);
+    if (exchange.gone) throw refuse("canceled");
   }
 
   /** Wraps a streamed body, so that it counts as an open stream until it ends. */

@@ -1,5 +1,5 @@
 /** Starts the APIs through which clients use a member, and stops them again. */
-import { Admission } from "../api/admission";
+import { Admission, withConfirmation } from "../api/admission";
 import type { MemberView } from "../api/member-view";
 import { hex16 } from "../base/ids";
 import type { Member } from "../member/member";
@@ -10,6 +10,7 @@ import type { RestApi } from "../rest/rest";
 import { AuditLog } from "../service/audit/audit-log";
 import { rpcEvent } from "../service/audit/audited-rpcs";
 import type { Access } from "../service/auth/access";
+import { awaitCurrentState } from "../service/auth/current-state";
 import { auditSteps } from "../service/managed/audit";
 import { Sampler } from "../service/status/activity/sampler";
 import type { Measures } from "../service/status/member-status";
@@ -89,7 +90,11 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const observer = rpcMeter(metrics.grpc, meter);
   const admission = new Admission(memberView(member, access, audit), observer);
   const shared = { ...parts, fatal: ends.fatal, admission };
-  const { grpc, gateway } = createRpcApis({ ...shared, methods, observer });
+  const { grpc, gateway } = createRpcApis({
+    ...shared,
+    methods: withConfirmation(methods, admission),
+    observer,
+  });
   const monitor = new RuntimeMonitor();
   const { http, rest, pages, backups } = createHttpApis({
     ...shared,
@@ -169,6 +174,7 @@ function memberView(member: Member, access: Access, audit: AuditLog): MemberView
     leaderKnown: () => member.keepsUp,
     hasData: () => member.hasData,
     isLearner: () => member.isLearner,
+    awaitCurrentState: (withoutQuorum) => awaitCurrentState(member, withoutQuorum),
     callers: access,
     denied: (method, call, error, request) => audit.record(call, { ...rpcEvent(method, request), error }),
     refusal: access.refusal.bind(access),

@@ -1,14 +1,17 @@
 /** What a member serves while it lacks the cluster's data, or while its data is stale. */
 import { afterEach, expect, test } from "bun:test";
 import { join } from "node:path";
-import { at, RestHarness } from "../../test/rest/harness";
-import { GrpcClient, frame } from "../../test/tools/grpc-client";
+import { at, RestHarness, untilFormed } from "../../test/rest/harness";
+import { frame, GrpcClient, statusOfReply } from "../../test/tools/grpc-client";
 import { freePorts, scratchDir } from "../../test/tools/server";
 import { until } from "../../test/tools/until";
 import { methods } from "../api/methods";
 import { GrpcCode } from "../base/errors";
 import { Health, HealthCheckResponse_ServingStatus as Serving } from "../proto/gen/grpc/health_pb";
-import { KV, Maintenance } from "../proto/gen/etcd/rpc_pb";
+import { Cluster, KV, Maintenance } from "../proto/gen/etcd/rpc_pb";
+import { Visitor } from "../../test/console/visitor";
+import { enableUsers } from "../../test/tools/users";
+import { hex16 } from "../base/ids";
 
 const key = Buffer.from("a");
 const running = new Set<RestHarness>();
@@ -100,4 +103,47 @@ test("a transaction that has only comparisons sees the writes that a stale membe
   expect((await client.call(KV.method.range, { key, serializable: true })).count).toBe(0n);
   await start(0);
   expect(await isAbsent).not.toMatchObject({ message: { succeeded: true } });
+});
+
+test("a stale member authorizes changes on the current users, and maintains its own files without a quorum", async () => {
+  const start = await threeMembers();
+  const members = await Promise.all([start(0), start(1), start(2)]);
+  await untilFormed(members);
+  await stop(members[2]);
+  await enableUsers(clientOf(members[0]));
+  await stop(members[0], members[1]);
+  const stale = await start(2, true);
+  const client = clientOf(stale);
+  const { id, state } = stale.server.member;
+  const before = state.members().map(({ peerURLs }) => peerURLs.join());
+  const visitor = new Visitor(stale.url);
+  const { fields } = (await visitor.get("/ui/snapshots")).form("/ui/snapshots/take");
+
+  await client.call(Maintenance.method.defragment, {});
+  expect((await stale.ask("POST", "/snapshots")).status).toBe(202);
+
+  const peerURLs = ["http://127.0.0.1:1"];
+  const overGrpc = [
+    client.unary(Cluster.method.memberAdd, { peerURLs, isLearner: true }),
+    client.unary(Cluster.method.memberUpdate, { ID: id, peerURLs }),
+    client.unary(Cluster.method.memberRemove, { ID: members[1].server.member.id }),
+  ];
+  const body = JSON.stringify({ peerURLs: ["http://127.0.0.1:2"], isLearner: true });
+  const overGateway = fetch(`${stale.url}/v3/cluster/member/add`, { method: "POST", body });
+  const overHttp = [
+    stale.ask("PUT", `/members/${hex16(id)}`, { body: { peerUrls: ["http://127.0.0.1:3"] } }),
+    visitor.submit(
+      { action: "/ui/members/add", method: "post", multipart: false, fields },
+      { url: "http://127.0.0.1:4" },
+    ),
+  ];
+  await Promise.all([start(0), start(1)]);
+
+  // On a slow machine, the requests may time out before a leader is elected.
+  const refusal = /user name is empty|timed out/;
+  for (const reply of await Promise.all(overGrpc)) expect(statusOfReply(reply).text).toMatch(refusal);
+  expect(await (await overGateway).text()).toMatch(refusal);
+  for (const { status } of await Promise.all(overHttp)) expect([401, 503, 504]).toContain(status);
+  await stale.server.member.linearizable();
+  expect(state.members().map(({ peerURLs }) => peerURLs.join())).toEqual(before);
 });

@@ -52,6 +52,7 @@ export function commandAction(
     path: `${path}/command`,
     section,
     permission,
+    worksWithoutQuorum: true,
     run: (request) => ({ kind: "page", content: content(request) }),
   };
 }

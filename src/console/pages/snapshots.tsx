@@ -306,6 +306,7 @@ const takeSnapshot: Action = {
   path: "/snapshots/take",
   section: "snapshots",
   permission: "root",
+  worksWithoutQuorum: true,
   run(request): Outcome {
     const { form, services, call } = request;
     const id = form.text("member") ?? "";
@@ -328,6 +329,7 @@ const verifySnapshot: Action = {
   path: "/snapshots/:name/verify",
   section: "snapshots",
   permission: "root",
+  worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const { services } = request;
     const { name } = await infoOf(request);
@@ -402,6 +404,7 @@ const deleteSnapshot: Action = {
   path: "/snapshots/:name/delete",
   section: "snapshots",
   permission: "root",
+  worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const info = await infoOf(request);
     const deleted = await request.services.snapshots.remove(info.name);

@@ -271,6 +271,7 @@ export const backupOperations: readonly Operation[] = [
       "and no identity is provided, only checksums are compared, and `verification` is " +
       "`ciphertext-checksum`.",
     write: "local",
+    worksWithoutQuorum: true,
     headers: identityHeader,
     query: { destination: destinationParameter, series: seriesParameter },
     answers: { 202: acceptedAnswer },
@@ -306,6 +307,7 @@ export const backupOperations: readonly Operation[] = [
       "Opens a preview, by default of the latest state. The store is not modified. To restore from the " +
       "preview, use the /previews operations.",
     write: "local",
+    worksWithoutQuorum: true,
     headers: identityHeader,
     query: {
       destination: destinationParameter,

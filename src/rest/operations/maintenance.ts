@@ -184,6 +184,7 @@ export const maintenanceOperations: readonly Operation[] = [
       "Returns free pages of this member's database to the file system. The member continues to serve requests.",
     rules: rulesOf(Maintenance.method.defragment),
     write: "local",
+    worksWithoutQuorum: true,
     answers: { 202: acceptedAnswer },
     problems: [],
     examples: [{ summary: "Reclaim space", target: "/maintenance/defragment", status: 202 }],
@@ -205,6 +206,7 @@ export const maintenanceOperations: readonly Operation[] = [
       "Each member hashes its data at the same revision. Hashes are comparable only if the members have the same compacted revision.",
     rules: rulesOf(Maintenance.method.hashKV),
     write: "local",
+    worksWithoutQuorum: true,
     query: { revision: decimal("The revision to compare. Defaults to the current revision.", 1n) },
     answers: { 202: acceptedAnswer },
     problems: ["bad-parameter"],
@@ -276,6 +278,7 @@ export const maintenanceOperations: readonly Operation[] = [
       "the job finishes with the state `done`.",
     rules: { permission: "user", learner: "serve" },
     write: "local",
+    worksWithoutQuorum: true,
     audited: true,
     pathParameters: { id: jobId },
     answers: { 200: { description: "The job.", content: [{ kind: "json", schema: JobShape }] } },
@@ -301,6 +304,7 @@ export const maintenanceOperations: readonly Operation[] = [
       "space in addition to the disk reserve.",
     rules: rulesOf(Maintenance.method.snapshot),
     write: "local",
+    worksWithoutQuorum: true,
     body: {
       kind: "json",
       optional: true,
@@ -454,6 +458,7 @@ export const maintenanceOperations: readonly Operation[] = [
     description: "The member that stores the snapshot reads the whole file and verifies its checksum.",
     rules: rulesOf(Maintenance.method.snapshot),
     write: "local",
+    worksWithoutQuorum: true,
     pathParameters: { name: snapshotName },
     answers: { 202: acceptedAnswer },
     problems: ["bad-parameter", "not-found", "member-not-found"],
@@ -480,6 +485,7 @@ export const maintenanceOperations: readonly Operation[] = [
     summary: "Delete a snapshot",
     rules: rulesOf(Maintenance.method.snapshot),
     write: "local",
+    worksWithoutQuorum: true,
     pathParameters: { name: snapshotName },
     answers: {
       200: {

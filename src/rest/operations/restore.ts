@@ -163,6 +163,7 @@ export const restoreOperations: readonly Operation[] = [
       "keys: restore them with POST /previews/{id}/copy. A preview exists only on this member. It is " +
       "closed after 30 minutes of inactivity, or to make room when a fourth preview is opened.",
     write: "local",
+    worksWithoutQuorum: true,
     headers: identityHeader,
     body: {
       kind: "json",
@@ -239,6 +240,7 @@ export const restoreOperations: readonly Operation[] = [
     description:
       "Accepts a Keelson or etcd snapshot. The size is limited only by the member's free disk space. If the file is not a valid snapshot, the preview fails with the reason.",
     write: "local",
+    worksWithoutQuorum: true,
     headers: identityHeader,
     query: { name: textParameter("A display name for the file.", { example: "backup.db" }) },
     body: { kind: "raw", description: "The file.", mayBeEmpty: false, streamed: true },
@@ -457,6 +459,7 @@ export const restoreOperations: readonly Operation[] = [
       "Replaces the store atomically on all members. The revision increases, and all earlier history is compacted. The previous state is " +
       "retained until the restore is confirmed. The job's result contains the `restore` ID and the new `revision`.",
     write: "local",
+    worksWithoutQuorum: "dry-run",
     body: {
       kind: "json",
       schema: named("RestoreRequest", {
@@ -485,6 +488,7 @@ export const restoreOperations: readonly Operation[] = [
     path: "/previews/{id}",
     summary: "Close a preview",
     write: "local",
+    worksWithoutQuorum: true,
     answers: {
       200: {
         description: "The preview was closed.",

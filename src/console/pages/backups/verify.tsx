@@ -27,6 +27,7 @@ function verifyCommand(request: PageRequest, from: string, series: string | unde
 export const startVerification: Action = {
   ...backupsArea,
   path: "/backups/verify",
+  worksWithoutQuorum: true,
   run(request) {
     const { form, call } = request;
     const { jobs, backups } = request.services;

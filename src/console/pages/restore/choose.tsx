@@ -193,6 +193,7 @@ export function opened(preview: Preview, request: PostRequest): Outcome {
 export const openSnapshot: Action = {
   ...forRoot,
   path: "/restore/open",
+  worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;
     const before = form.text("before");
@@ -207,6 +208,7 @@ export const openSnapshot: Action = {
 export const uploadSnapshot: Action = {
   ...forRoot,
   path: "/restore/upload",
+  worksWithoutQuorum: true,
   bodyBytesMax: formBytesMax,
   streamed: true,
   async run(request): Promise<Outcome> {
@@ -224,6 +226,7 @@ export const uploadSnapshot: Action = {
 export const closeSnapshot: Action = {
   ...forRoot,
   path: "/restore/:id/close",
+  worksWithoutQuorum: true,
   personal: true,
   run(request): Outcome {
     request.services.previews.close(previewOf(request).id);

@@ -13,6 +13,7 @@ import { latest, type Rejected } from "./from-backups";
 export const openBackup: Action = {
   ...forRoot,
   path: "/backups/open",
+  worksWithoutQuorum: true,
   async run(request) {
     const [from, point = "", name, series] = ["from", "point", "name", "series"].map(
       (field) => request.form.text(field)?.trim() || undefined,

@@ -150,6 +150,7 @@ function CopyResult({ of }: { readonly of: Copied }): Html {
 export const cancelWork: Action = {
   ...forRoot,
   path: "/restore/:id/cancel",
+  worksWithoutQuorum: true,
   run(request): Outcome {
     const preview = previewOf(request);
     const job = request.form.text("job") ?? preview.job;

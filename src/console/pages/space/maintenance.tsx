@@ -299,6 +299,7 @@ const defragment: Action = {
   path: "/space/defragment",
   section: "space",
   permission: "root",
+  worksWithoutQuorum: true,
   run(request) {
     const {
       services: { jobs, maintenance },
