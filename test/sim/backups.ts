@@ -5,11 +5,13 @@
 import { thisMember } from "../../src/api/caller";
 import { Catalog } from "../../src/backup/catalog";
 import { type DestinationHealth, healthByDestination } from "../../src/backup/health";
+import type { SnapshotSource } from "../../src/backup/leader";
 import { parseFileName } from "../../src/backup/manifest";
 import { backupScheduleKind, scheduleName, storedSchedule } from "../../src/state/backup-records";
 import { checkSchedule } from "../../src/backup/schedule";
 import { FolderStore } from "../../src/backup/stores/folder-store";
 import { StoreError } from "../../src/base/errors";
+import { noKeys } from "../../src/base/data-keys";
 import { hexId } from "../../src/base/ids";
 import type { Member } from "../../src/member/member";
 import { SeededRng } from "../../src/base/rng";
@@ -19,6 +21,7 @@ import { RecordService } from "../../src/service/records";
 import type { BackupSchedule } from "../../src/backup/options";
 import { SimulatedFolder } from "./backup-folder";
 import { VirtualClock } from "./clock";
+import { convertedCopy } from "./encryption";
 import type { SimulatedHost } from "./host";
 import { type FolderCopy, RestoreJudge } from "./restore-judge";
 import type { SimulationOptions } from "./options";
@@ -43,9 +46,23 @@ interface Simulation {
   begin(host: SimulatedHost, ask: (host: SimulatedHost) => Promise<unknown>): unknown;
 }
 
+/** An image of the database stands in for a snapshot in etcd's format. Like that, it does not depend on data keys. */
+async function snapshotOf(member: Member): Promise<SnapshotSource> {
+  const keysNow = () => member.encryption.keys.all().map((key) => key.reveal());
+  const keysBefore = keysNow();
+  const image = await member.housekeeping.holdImage();
+  const keys = new Map([...keysBefore, ...keysNow()].map((key) => [key.toHex(), key]));
+  if (keys.size === 0) return { ...image, alarms: [] };
+  const encrypted = await image.read(0, image.bytes).finally(() => image.close());
+  using database = convertedCopy(encrypted, [...keys.values()], noKeys);
+  const bytes = database.serialize();
+  const read = async (offset: number, length: number) => bytes.subarray(offset, offset + length);
+  return { ...image, alarms: [], bytes: bytes.length, read, close: () => {} };
+}
+
 export class SimulatedBackups {
   readonly judge: RestoreJudge;
-  readonly counts = { backups: 0, segments: 0, hangs: 0, "clock jumps": 0, "deleted files": 0 };
+  readonly counts = { backups: 0, "backups of an encrypted member": 0, segments: 0, hangs: 0, "clock jumps": 0, "deleted files": 0 };
   readonly #rng: SeededRng;
   readonly #folder: SimulatedFolder;
   readonly #schedule: BackupSchedule;
@@ -87,10 +104,14 @@ export class SimulatedBackups {
         clock: clock!,
         rng: this.#rng.fork(1_000 * host.number + life),
         origin: { member: hexId(member.id), directory: host.name },
-        pin: async () => ({ ...(await member.housekeeping.holdImage()), alarms: [] }),
+        pin: () => snapshotOf(member),
         log: { info: report, warn: report, error: report },
-        count: (work, result) =>
-          void (result === "success" && this.counts[work === "backup" ? "backups" : "segments"]++),
+        count: (work, result) => {
+          if (result !== "success") return;
+          this.counts[work === "backup" ? "backups" : "segments"]++;
+          if (work === "backup" && member.encryption.keys.active !== undefined)
+            this.counts["backups of an encrypted member"]++;
+        },
       },
       { catalog: () => catalog },
     );

@@ -70,6 +70,8 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     "backup: clock jumps",
     "backup: restored by revision",
     "backup: restored by time",
+    "backup: restored after an online restore",
+    "backup: backups of an encrypted member",
     "restore: completed",
     "restore: reported as refused",
     "restore: skipped by a snapshot",

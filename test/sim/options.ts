@@ -186,12 +186,11 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
   }
   // Members of the first release cannot store a schedule.
   const backups = faults.upgrade === undefined && new SeededRng(seed).fork(216).below(5) === 0;
-  // The checks of backups and of the whole history need a history without gaps.
-  if (backups || recordsHistory(seed)) delete faults.restore;
-  // Older releases cannot read encrypted files, and neither can the judge of backups. Such runs are slower, so half of
-  // the rest is spared.
-  const isSpared = overrides.only === undefined && added.encryption!.below(2) === 0;
-  if (backups || faults.upgrade !== undefined || isSpared) delete faults.encryption;
+  // The check of the whole history needs a history without gaps.
+  if (recordsHistory(seed)) delete faults.restore;
+  // Older releases cannot read encrypted files. Encrypted runs are slower, so half of those without backups are spared.
+  const isSpared = overrides.only === undefined && !backups && added.encryption!.below(2) === 0;
+  if (faults.upgrade !== undefined || isSpared) delete faults.encryption;
   const often = (weight: number): number => (rng.below(3) === 0 ? 0 : 1 + rng.below(weight));
   const weights: Record<OperationKind, number> = {
     put: 20 + rng.below(30),

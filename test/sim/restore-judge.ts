@@ -32,7 +32,7 @@ export interface FolderCopy {
 }
 
 export class RestoreJudge {
-  readonly counts = { "restored by revision": 0, "restored by time": 0, "restored newest": 0, refused: 0 };
+  readonly counts = { "restored by revision": 0, "restored by time": 0, "restored newest": 0, "restored after an online restore": 0, refused: 0 };
   /** The writes of clients, in log order. Each took effect between these two times. */
   readonly #writes: {
     readonly revision: Revision;
@@ -108,6 +108,14 @@ export class RestoreJudge {
     const later =
       this.#writes.find(({ calledAtMs }) => calledAtMs > timeMs + toleranceMs)?.revision ?? Infinity;
     claim(revision < later, `${what}, and has the later write ${later}`);
+    for (const { done } of this.truth.restores.all.values()) {
+      if (done === undefined) continue;
+      const atMs = this.startMs + this.truth.steps[done.index]!.atMs;
+      claim(
+        revision >= done.revision || atMs >= timeMs - toleranceMs,
+        `${what}, and omits the earlier online restore to ${done.revision}`,
+      );
+    }
     this.counts["restored by time"]++;
   }
 
@@ -131,6 +139,7 @@ export class RestoreJudge {
         Bun.deepEquals(records.map(latin1), expected),
         () => `backups: ${JSON.stringify(point)} restores other keys than revision ${revision} had`,
       );
+      if (this.truth.restores.isBetween(0, revision)) this.counts["restored after an online restore"]++;
       return revision;
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
