@@ -1,7 +1,9 @@
 /** From each earlier release to this build without a pause: one member after the other, under load. */
 import { beforeAll, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { refusals } from "../../src/base/errors";
-import { newestLevel, usersLevel } from "../../src/base/feature-level";
+import { hardeningLevel, newestLevel, usersLevel } from "../../src/base/feature-level";
 import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
 import { slowestWrite } from "../faults/hard-day";
 import { writeReport } from "../faults/report";
@@ -9,9 +11,10 @@ import { type Scenario, ScenarioRun } from "../faults/scenario-run";
 import type { ClusterMember } from "../tools/cluster";
 import { buildExecutable } from "../tools/executable";
 import { GrpcClient, statusOfReply } from "../tools/grpc-client";
-import { runToEnd } from "../tools/install";
+import { repositoryDir, runToEnd } from "../tools/install";
 import { startKeelson } from "../tools/server";
 import { ensureReleased, type Release, releases } from "../tools/released";
+import { until } from "../tools/until";
 
 /** Longer than by default: what waits for processors of a busy machine is not what is measured here. */
 const electionTimeoutMs = 3_000;
@@ -19,6 +22,8 @@ const electionTimeoutMs = 3_000;
 const heldMsMax = 2 * electionTimeoutMs;
 
 const builds = { release: "", own: process.env["KEELSON_BINARY"] ?? "" };
+
+let releaseLevel = 0;
 
 beforeAll(() => {
   builds.own ||= buildExecutable();
@@ -29,12 +34,30 @@ function startWith(build: keyof typeof builds): void {
   process.env["KEELSON_BINARY"] = builds[build];
 }
 
+/** The endpoints that step 3 of the manual's procedure waits for: since 0.3.0, and before it. */
+function readinessPaths(): string[] {
+  const manual = readFileSync(join(repositoryDir, "web/docs/upgrades.md"), "utf8");
+  return [.../^3\. Wait .*/m.exec(manual)![0].matchAll(/`(\/\S+)`/g)].map(([, path]) => path!);
+}
+
+/** Steps 2 and 3 of the manual's procedure. */
 async function replace(run: ScenarioRun, member: ClusterMember, build: keyof typeof builds): Promise<void> {
   await run.stop(member);
   startWith(build);
   run.event(`${member.name} starts with ${build}`);
   await run.start(member, { begin: [] });
+  const path = readinessPaths().at(build === "release" && releaseLevel < hardeningLevel ? -1 : 0);
+  await until(`${member.name} answers ${path}`, async () => (await fetch(member.clientUrl + path)).ok);
   await run.sleep(1);
+}
+
+/** Step 4 of the manual's procedure. */
+function untilSafeToStop(run: ScenarioRun, { name }: ClusterMember): Promise<void> {
+  const command = [builds.own, "status", "--safe-to-stop", name, "--endpoints", run.cluster.endpoints];
+  return until(`it is safe to stop ${name}`, async () => {
+    await run.sleep(0.2);
+    return (await Bun.spawn(command, { stdout: "ignore" }).exited) === 0;
+  });
 }
 
 /** The others could not follow a change of users. */
@@ -57,7 +80,7 @@ async function refusedFromNowOn(run: ScenarioRun, member: ClusterMember): Promis
   const exit = await Promise.race([member.server!.exit(), run.sleep(20)]);
   const said = member.server!.log().slice(length);
   run.require(exit !== undefined && exit.code !== 0, `the release did not refuse the directory: ${said}`);
-  run.require(said.includes("start the newer version again"), `the release gave no advice: ${said}`);
+  run.require(/start the newer/.test(said), `the release gave no advice: ${said}`);
   await member.stop();
   startWith("own");
   await run.start(member, { begin: [] });
@@ -65,7 +88,8 @@ async function refusedFromNowOn(run: ScenarioRun, member: ClusterMember): Promis
 
 const upgradeFrom = (release: Release): Scenario => ({
   name: "upgrade",
-  title: "three members of the release become this build one after the other, and one goes back in between",
+  title:
+    "three members of the release become this build one after the other, with a complete rollback in between",
   flags: [`--election-timeout=${electionTimeoutMs}`, "--heartbeat-interval=300"],
   workloads: ["register", "lease", "kubernetes", "compactor"],
   async fault(run) {
@@ -74,11 +98,17 @@ const upgradeFrom = (release: Release): Scenario => ({
     const replacing = (async () => {
       await replace(run, first!, "own");
       if (releases[release].featureLevel < usersLevel) await knowsNoUsersYet(run, first!);
-      await replace(run, second!, "own");
+      const next = async (member: ClusterMember, build: keyof typeof builds): Promise<void> => {
+        await untilSafeToStop(run, member);
+        await replace(run, member, build);
+      };
+      await next(second!, "own");
       // As long as one member is of the release, the others can go back to it.
-      await replace(run, second!, "release");
-      await replace(run, second!, "own");
-      await replace(run, leader, "own");
+      await next(second!, "release");
+      await next(first!, "release");
+      await replace(run, first!, "own");
+      await next(second!, "own");
+      await next(leader, "own");
     })();
     const worst = await slowestWrite(run, run.members, replacing);
     await refusedFromNowOn(run, first!);
@@ -91,6 +121,7 @@ test.each(Object.keys(releases) as Release[])(
   "a rolling upgrade from %s loses nothing and holds nobody up for longer than an election",
   async (release) => {
     builds.release = ensureReleased(release);
+    releaseLevel = releases[release].featureLevel;
     startWith("release");
     const run = new ScenarioRun(upgradeFrom(release), { subject: "keelson", seed: 1, seconds: 1 });
     const result = await run.run();

@@ -62,7 +62,14 @@ async function snapshotOf(member: Member): Promise<SnapshotSource> {
 
 export class SimulatedBackups {
   readonly judge: RestoreJudge;
-  readonly counts = { backups: 0, "backups of an encrypted member": 0, segments: 0, hangs: 0, "clock jumps": 0, "deleted files": 0 };
+  readonly counts = {
+    backups: 0,
+    "backups of an encrypted member": 0,
+    segments: 0,
+    hangs: 0,
+    "clock jumps": 0,
+    "deleted files": 0,
+  };
   readonly #rng: SeededRng;
   readonly #folder: SimulatedFolder;
   readonly #schedule: BackupSchedule;

@@ -32,7 +32,13 @@ export interface FolderCopy {
 }
 
 export class RestoreJudge {
-  readonly counts = { "restored by revision": 0, "restored by time": 0, "restored newest": 0, "restored after an online restore": 0, refused: 0 };
+  readonly counts = {
+    "restored by revision": 0,
+    "restored by time": 0,
+    "restored newest": 0,
+    "restored after an online restore": 0,
+    refused: 0,
+  };
   /** The writes of clients, in log order. Each took effect between these two times. */
   readonly #writes: {
     readonly revision: Revision;

@@ -1,0 +1,165 @@
+/** A rolling upgrade from 0.3.0 with managed mode, TLS, users, encryption, compression, a quota and encrypted backups. */
+import { expect, test } from "bun:test";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { newestLevel } from "../../src/base/feature-level";
+import { ensureReleased } from "../tools/released";
+import { freePorts, keelsonCommand, scratchDir, Server } from "../tools/server";
+import { until, untilAnswered } from "../tools/until";
+
+const folder = scratchDir("upgrade");
+const at = (name: string): string => join(folder, name);
+const names = ["m1", "m2", "m3"];
+const ports = await freePorts(2 * names.length);
+const urls = names.map((_, position) => `https://127.0.0.1:${ports[position]}`);
+const peerUrls = names.map((_, position) => `https://127.0.0.1:${ports[names.length + position]}`);
+const servers: Server[] = [];
+const value = (key: string): string => `the value of ${key}; `.repeat(60);
+
+async function run(
+  program: readonly string[],
+  words: string,
+  ...more: string[]
+): Promise<{ code: number; output: string }> {
+  const child = Bun.spawn([...program, ...words.split(" "), ...more], {
+    cwd: folder,
+    env: { ...process.env, ETCDCTL_ENDPOINTS: urls.join(), KEELSON_CERTS_DIR: at("certs") },
+    stderr: "pipe",
+  });
+  const output = (await Promise.all([child.stdout.text(), child.stderr.text()])).join("");
+  return { code: await child.exited, output };
+}
+
+async function succeed(program: readonly string[], words: string, ...more: string[]): Promise<string> {
+  const { code, output } = await run(program, words, ...more);
+  if (code !== 0) throw new Error(`${words}: exit code ${code}\n${output}`);
+  return output;
+}
+
+function launch(program: readonly string[], position: number): void {
+  const name = names[position]!;
+  const command = [
+    ...program,
+    `--name=${name}`,
+    `--data-dir=${at(name)}`,
+    `--peers=${peerUrls.join()}`,
+    `--listen-peer-urls=${peerUrls[position]}`,
+    `--listen-client-urls=${urls[position]}`,
+    `--cluster-secret-file=${at("secret")}`,
+    `--certs-dir=${at("certs")}`,
+    `--encryption-key-file=${at("master.key")}`,
+    `--apply-file=${at("setup.yaml")}`,
+    "--bcrypt-cost=4",
+  ];
+  servers[position] = new Server("keelson", command, ports[position]!, at(name), at(`${name}.log`), {});
+}
+
+/** Sends a request with the certificate of `user`. */
+function request(user: string, position: number, path: string, init: RequestInit = {}): Promise<Response> {
+  const [ca, cert, key] = ["ca.crt", `${user}.crt`, `${user}.key`].map((name) =>
+    readFileSync(at(`certs/${name}`), "utf8"),
+  ) as [string, string, string];
+  return fetch(urls[position] + path, {
+    ...init,
+    tls: { ca, cert, key },
+    signal: AbortSignal.timeout(20_000),
+  });
+}
+
+function untilInSync(position: number): Promise<void> {
+  const isInSync = async () => (await request("root", position, "/readyz/in_sync")).ok;
+  return untilAnswered(`${names[position]} is in sync`, () => Bun.sleep(100).then(isInSync), 90_000);
+}
+
+async function prepare(release: readonly string[]): Promise<void> {
+  mkdirSync(at("backups"));
+  await succeed(
+    release,
+    `certs ${names.map((name) => `${name}=127.0.0.1`).join(" ")} --client root --client web`,
+  );
+  await succeed(release, "keygen secret");
+  await succeed(release, "keygen master.key");
+  const [recipient] = /age1\w+/.exec(await succeed(release, "keygen --age identity.txt"))!;
+  const setup = {
+    authentication: true,
+    roles: [{ name: "web", permissions: [{ prefix: "web/", access: "readwrite" }] }],
+    users: [
+      { name: "root", noPassword: true },
+      { name: "web", noPassword: true, roles: ["web"] },
+    ],
+    protectedPrefixes: ["web/"],
+    quotas: [{ prefix: "web/small/", bytes: 100 }],
+    backup: { schedule: "@daily", to: [at("backups")], logInterval: "1s", recipients: [recipient] },
+  };
+  writeFileSync(at("setup.yaml"), JSON.stringify(setup));
+}
+
+test("a cluster of 0.3.0 with every feature upgrades under a writer, and its backups span the upgrade", async () => {
+  const [release, own] = [[ensureReleased("0.3.0")], keelsonCommand()];
+  await prepare(release);
+  const acknowledged: string[] = [];
+  const writing = new AbortController();
+  const write = async (): Promise<void> => {
+    for (let count = 0; !writing.signal.aborted; count++) {
+      const key = `web/${count}`;
+      const put = request("web", count % names.length, `/api/v1/kv/${key}`, {
+        method: "PUT",
+        body: value(key),
+      });
+      if ((await put.catch(() => undefined))?.ok === true) acknowledged.push(key);
+      await Bun.sleep(50);
+    }
+  };
+  const moreWrites = (count = acknowledged.length + 5) =>
+    until("writes succeed", () => acknowledged.length >= count);
+  try {
+    for (const position of names.keys()) launch(release, position);
+    for (const position of names.keys()) await untilInSync(position);
+    await succeed(release, "backup now");
+    const writer = write();
+    await moreWrites();
+    const rollback = JSON.stringify({ key: acknowledged[0], value: "temporary", seconds: 3_600 });
+    const headers = { "content-type": "application/json" };
+    const pending = await request("web", 0, "/api/v1/rollbacks", { method: "POST", headers, body: rollback });
+    expect(pending.status).toBe(201);
+
+    for (const [position, name] of names.entries()) {
+      const isSafe = async () => (await run(own, `status --safe-to-stop ${name}`)).code === 0;
+      await until(`it is safe to stop ${name}`, isSafe);
+      await servers[position]!.stop();
+      launch(own, position);
+      await untilInSync(position);
+      await moreWrites();
+    }
+    const raised = `"featureLevel":${newestLevel},"msg":"all members know a newer feature level`;
+    await until("the level is raised", () => servers.every((server) => server.log().includes(raised)));
+    await succeed(own, `rollback now ${acknowledged[0]}`);
+    await moreWrites();
+    writing.abort();
+    await writer;
+
+    const expected = Object.fromEntries(acknowledged.map((key) => [key, value(key)]));
+    for (const position of names.keys()) {
+      const response = await request("web", position, "/api/v1/keys?prefix=web/&limit=1000");
+      const { keys } = (await response.json()) as { keys: { key: string; value: string }[] };
+      expect(Object.fromEntries(keys.map(({ key, value: stored }) => [key, stored]))).toMatchObject(expected);
+      const status = async (path: string, init: RequestInit) =>
+        (await request("web", position, path, init)).status;
+      expect([
+        await status("/api/v1/kv/other", { method: "PUT", body: "x" }),
+        await status("/api/v1/kv/web/small/key", { method: "PUT", body: "x".repeat(200) }),
+        await status("/api/v1/keys?prefix=web/", { method: "DELETE" }),
+      ]).toEqual([403, 429, 409]);
+    }
+    expect(await succeed(own, "status")).toMatch(/Encryption +encrypted on (all|m1, m2, m3)/);
+
+    // The only backup is that of 0.3.0, so this replays the log that both releases archived.
+    await succeed(own, "backup verify --identity identity.txt");
+    await succeed(own, "snapshot fetch backups restored.db --identity identity.txt");
+    const restored = await succeed(own, "sql restored.db -w json", "SELECT key FROM keys");
+    expect(acknowledged.filter((key) => !restored.includes(`"${key}"`))).toEqual([]);
+  } finally {
+    writing.abort();
+    await Promise.all(servers.map((server) => server.kill()));
+  }
+});
