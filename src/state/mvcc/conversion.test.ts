@@ -194,9 +194,10 @@ describe("a dictionary", () => {
     expect(dictionaryIds(state)).toEqual([1]);
   });
 
-  test("is not trained on Kubernetes' secrets", () => {
-    expect(dictionaryIds(fill(compressing(), "/registry/secrets/", withSecret))).toEqual([]);
-  });
+  test.each(["/registry/secrets/", "/clusters/a/registry/secrets/", "/secrets/", "secrets/"])(
+    "is not trained on Kubernetes' secrets under %s",
+    (prefix) => expect(dictionaryIds(fill(compressing(), prefix, withSecret))).toEqual([]),
+  );
 
   test("is removed with the last row under its prefix", () => {
     const state = fill(fill(compressing(), "/a/"), "/b/");

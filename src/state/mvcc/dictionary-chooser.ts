@@ -31,6 +31,7 @@ const improvedShare = 0.92;
 const prefixesMax = 1_024;
 const prefixBytesMax = 200;
 const slash = 0x2f;
+const secrets = Buffer.from("secrets");
 
 /** What was written under one prefix. */
 class Writes {
@@ -75,12 +76,16 @@ export class DictionaryChooser {
     for (let step = 0; step < trainingStepsPerRow; step++)
       if (this.#training?.next().done === true) this.#training = undefined;
     let hash = 0;
-    for (let at = keyStart; at < keyEnd; at++) hash = Math.imul(hash ^ record[at]!, 0x01000193);
+    let isSecret = false;
+    for (let at = keyStart; at < keyEnd; at++) {
+      hash = Math.imul(hash ^ record[at]!, 0x01000193);
+      if (record[at] === slash && followsSecrets(record, keyStart, at)) isSecret = true;
+    }
     const { narrow, wide } = prefixesOf(record, keyStart, keyEnd);
     const own = this.#dictionaries.current(narrow);
     // Secrets are not sampled. Kubernetes copies some of them to many namespaces, so they would look like shared
-    // content and end up in a dictionary.
-    if (!narrow.endsWith("/secrets/")) {
+    // content and end up in a dictionary. The API server's --etcd-prefix may have any number of segments.
+    if (!isSecret) {
       const slot = (Math.imul(hash, 0x9e3779b1) >>> 24) % sampleSlots;
       if (own === undefined && narrow !== wide) this.#note(wide, wide, slot, sequence, record.length);
       this.#note(narrow, wide, slot, sequence, record.length);
@@ -153,6 +158,13 @@ function prefixesOf(bytes: Uint8Array, keyStart: number, keyEnd: number): { narr
   }
   const narrow: string = Buffer.prototype.latin1Slice.call(bytes, keyStart, secondEnd);
   return { narrow, wide: narrow.slice(0, firstEnd - keyStart) };
+}
+
+/** Whether the bytes of a key before `end` are "secrets". */
+function followsSecrets(bytes: Uint8Array, keyStart: number, end: number): boolean {
+  const start = end - secrets.length;
+  for (let at = 0; at < secrets.length; at++) if (bytes[start + at] !== secrets[at]) return false;
+  return start >= keyStart;
 }
 
 function compressedBytes(values: readonly Uint8Array[], dictionary: Dictionary): number {
