@@ -4,10 +4,15 @@ import type { Identity } from "../base/age/keys";
 import { decrypt, decryptBytes } from "../base/age/stream";
 import { BackupError, MissingIdentity } from "./backup-error";
 import type { Backup } from "./manifest";
+import type { RestorePlan } from "./restore-plan";
 import { checkEncryptedSegment, decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
 import type { StateHash } from "./state-hash";
 import { readChecked, readWhole } from "./stores/checked";
 import type { Store } from "./stores/store";
+
+export function hasEncryptedFiles({ backup, segments }: RestorePlan): boolean {
+  return backup.encryption !== undefined || segments.some((one) => one.encrypted);
+}
 
 /** Returns a view of `store` that has `identities` to decrypt its files, and `localKeys` to encrypt local copies. */
 export function withIdentities(

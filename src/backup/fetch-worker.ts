@@ -7,7 +7,7 @@ import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../ports";
 import type { S3Settings } from "./options";
 import { answerJobs } from "../storage/jobs/job-thread";
-import { withIdentities } from "./encryption";
+import { hasEncryptedFiles, withIdentities } from "./encryption";
 import { restoreWithFallback } from "./fallback";
 import { fetchSnapshot } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
@@ -34,6 +34,8 @@ export interface FetchJob {
   readonly checkpointBytes: number;
 }
 
+const unencryptedCopy = "the backup is encrypted, but this member stores its copy unencrypted";
+
 answerJobs<FetchJob>(async (job, tell, unwanted) => {
   const { kind, destination, s3, plan, path, checkpointBytes } = job;
   const store = withIdentities(openStore(destination, s3), job.identities, new DataKeys(job.dataKeys));
@@ -50,7 +52,9 @@ answerJobs<FetchJob>(async (job, tell, unwanted) => {
     const { result, warnings } = await restoreWithFallback(store, plan, (tried) =>
       fetchSnapshot(store, tried, path, progress),
     );
-    return { revision: result, warnings } satisfies Fetched;
+    const exposure =
+      hasEncryptedFiles(plan) && store.localKeys?.active === undefined ? [unencryptedCopy] : [];
+    return { revision: result, warnings: [...warnings, ...exposure] } satisfies Fetched;
   } finally {
     if (kind === "verify") rmSync(path, { recursive: true, force: true });
     await store.close?.();

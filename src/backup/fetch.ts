@@ -3,15 +3,19 @@ import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { encrypt } from "../base/age/stream";
+import { noKeys } from "../base/data-keys";
 import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../ports";
 import { systemDisk } from "../storage/disk";
+import { ContentReader } from "../storage/encryption/content-reader";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
 import { openStateDatabase } from "../storage/sqlite";
 import { BackupError } from "./backup-error";
 import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
 import type { Store } from "./stores/store";
+
+const pieceBytes = 1024 ** 2;
 
 /**
  * Writes the snapshot file to `path` atomically, encrypted if there are `recipients`. This blocks the thread for a long
@@ -38,7 +42,7 @@ export async function fetchSnapshot(
       using database = openStateDatabase(state, store.localKeys);
       new SnapshotWriter(database).writeFile(snapshot, step(1), store.localKeys);
     }
-    renameSync(recipients.length === 0 ? snapshot : await encryptFile(snapshot, recipients), path);
+    renameSync(recipients.length === 0 ? snapshot : await encryptFile(snapshot, store, recipients), path);
     systemDisk().syncDirectory(dirname(path));
     return revision;
   } catch (error) {
@@ -51,9 +55,17 @@ export async function fetchSnapshot(
 }
 
 /** Returns the path of the encrypted copy. */
-async function encryptFile(path: string, recipients: readonly string[]): Promise<string> {
+async function encryptFile(
+  path: string,
+  { localKeys = noKeys }: Store,
+  recipients: readonly string[],
+): Promise<string> {
   await using file = await open(`${path}.age`, "wx", 0o600);
-  for await (const piece of encrypt(Bun.file(path).stream(), recipients)) await file.writeFile(piece);
+  await using source = await ContentReader.open(path, localKeys);
+  async function* pieces(): AsyncIterable<Uint8Array> {
+    for (let offset = 0; offset < source.bytes; offset += pieceBytes) yield source.read(offset, pieceBytes);
+  }
+  for await (const piece of encrypt(pieces(), recipients)) await file.writeFile(piece);
   await file.sync();
   return `${path}.age`;
 }

@@ -5,7 +5,7 @@ import { DamagedStateError } from "../state/database/damage";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";
 import { BackupError, isDamage, MissingIdentity } from "./backup-error";
-import { checkSegment, readSegment, recordedHashOf } from "./encryption";
+import { checkSegment, hasEncryptedFiles, readSegment, recordedHashOf } from "./encryption";
 import { restoreWithFallback } from "./fallback";
 import { buildDatabase, stepOf } from "./replay";
 import { endOf, type RestorePlan } from "./restore-plan";
@@ -52,8 +52,7 @@ export async function verifyPlan(
 ): Promise<Verification> {
   const { destination } = store;
   try {
-    const isEncrypted = plan.backup.encryption !== undefined || plan.segments.some((one) => one.encrypted);
-    if (isEncrypted && (store.identities ?? []).length === 0)
+    if (hasEncryptedFiles(plan) && (store.identities ?? []).length === 0)
       return await verifyChecksums(store, plan, progress);
     const recorded = await newestHashIn(store, plan);
     const { result, backup, warnings } = await restoreWithFallback(store, plan, (tried) =>

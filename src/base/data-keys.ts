@@ -162,3 +162,18 @@ export class DataKeys {
 
 /** For data that is not encrypted. */
 export const noKeys = new DataKeys();
+
+/**
+ * Keys for temporary copies: `known`, and a random active key that is never stored. What a killed process leaves behind
+ * is therefore unreadable.
+ */
+export function throwawayKeys(known: DataKeys = noKeys): DataKeys {
+  const materials = [
+    ...known.all().map((key) => key.reveal()),
+    crypto.getRandomValues(new Uint8Array(keyBytes)),
+  ];
+  const stored = materials.map((material, at) => ({ id: firstKeyId + at, material, uses: 0 }));
+  const keys = new DataKeys();
+  keys.set(stored, stored.at(-1)!.id);
+  return keys;
+}

@@ -127,7 +127,7 @@ function lockDirectories({ dataDirectory, walDirectory }: ServerOptions, disk: D
 
 async function startLocked(options: ServerOptions, host: ServerHost, ends: ServerEnds): Promise<Server> {
   const { log, disk, keyRing, tls } = host;
-  const keyed = { ...options, dataKeys: keyRing.keys };
+  const keyed = { ...options, keyRing };
   const metrics = createMetrics({ extensive: options.metrics === "extensive" });
   const opened: { member?: Member } = {};
   const { fatal } = ends;

@@ -5,12 +5,12 @@
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import type { DataKeys } from "../base/data-keys";
 import { type ClusterId, hexId } from "../base/ids";
 import { foundCluster, type Founding, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
 import type { Disk } from "../ports";
+import type { KeyRing } from "../storage/encryption/key-ring";
 import { addressesOf } from "./discovery";
 import { cannotMix, joinCluster, type JoinIo, listMembers } from "./join";
 import { refuseOtherData, takeOverEtcd } from "./other-data";
@@ -19,7 +19,7 @@ import { messageOf } from "../base/errors";
 
 /** The settings that matter for the first start of a member. */
 export interface BootstrapOptions {
-  readonly dataKeys?: DataKeys | undefined;
+  readonly keyRing?: KeyRing | undefined;
   readonly name: string;
   readonly dataDirectory: string;
   readonly walDirectory: string | undefined;

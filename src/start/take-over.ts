@@ -6,11 +6,13 @@ import { messageOf } from "../base/errors";
 import { hexId } from "../base/ids";
 import { createMember, type MemberPlaces } from "./first-state";
 import { foundingOf } from "../member/membership/bootstrap";
+import type { KeyRing } from "../storage/encryption/key-ring";
 import { EtcdDirectory } from "../storage/etcd-files/directory";
 import { directoryToDatabase } from "../storage/etcd-files/replay";
 import { writeTakenNote } from "../storage/etcd-files/taken-note";
 
-export interface TakeOverOptions extends MemberPlaces {
+export interface TakeOverOptions extends Omit<MemberPlaces, "dataKeys"> {
+  readonly keyRing?: KeyRing | undefined;
   readonly name: string;
   readonly initialAdvertisePeerUrls: readonly string[];
   readonly forceNewCluster?: boolean;
@@ -42,14 +44,12 @@ export async function takeOver(
     });
     const { clusterId, sha256 } = identityOf(directory);
     progressed();
+    // There is no data key yet if the directory had unencrypted data when the process started.
+    await options.keyRing?.begin(Date.now());
+    const dataKeys = options.keyRing?.keys;
     let droppedAlarms = 0;
-    const { revision, keys, leases, users } = await createMember(options, (path) => {
-      droppedAlarms = directoryToDatabase(
-        directory,
-        path,
-        progressLog(report, progressed),
-        options.dataKeys,
-      ).alarms;
+    const { revision, keys, leases, users } = await createMember({ ...options, dataKeys }, (path) => {
+      droppedAlarms = directoryToDatabase(directory, path, progressLog(report, progressed), dataKeys).alarms;
       writeTakenNote(options.dataDirectory, from);
       // Continues from etcd's Raft term, because clients such as Patroni treat a lower term as a sign of stale
       // data.

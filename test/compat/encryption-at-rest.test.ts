@@ -1,15 +1,27 @@
 /** One member is encrypted, changes its keys and is decrypted again, while its files are searched for marked secrets. */
 import { afterAll, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { generateIdentity } from "../../src/base/age/keys";
+import { restoreMemberFolder } from "../../src/command/snapshot/restore-member-folder";
 import { makeSnapshot } from "../../src/command/snapshot/test-support";
 import type { EncryptionStatus } from "../../src/member/encryption/status";
 import { etcdFixture } from "../fixtures/etcd/fixtures";
 import { RestHarness } from "../rest/harness";
 import { untilArchived, untilBackedUp } from "../tools/backups";
-import { marksBelow } from "../tools/marks";
+import { ensureStrace } from "../tools/install";
+import { marksBelow, marksIn } from "../tools/marks";
 import { RestoreClient } from "../tools/restores";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
 import { until } from "../tools/until";
@@ -273,9 +285,42 @@ test("offline commands read the directory and its snapshots with the key, and re
   expect(await api.values(mark("key"))).toMatchObject({ [`${mark("key")}b`]: `${mark("value")}b` });
 });
 
+/** The marks among all bytes that a command writes, which includes files that it has removed or never named. */
+function writtenBy(...words: string[]): { readonly marks: string[]; readonly errors: string } {
+  const trace = join(root, "trace");
+  const options = [
+    "-fqq",
+    "--seccomp-bpf",
+    "-s100000000",
+    "--trace=write,pwrite64,writev,pwritev",
+    `-o${trace}`,
+  ];
+  const { stderr, exitCode } = Bun.spawnSync([ensureStrace(), ...options, ...keelsonCommand(), ...words]);
+  expect([exitCode, stderr.toString()]).toEqual([0, expect.any(String)]);
+  return { marks: marksIn(readFileSync(trace), marks), errors: stderr.toString() };
+}
+
+test("commands that read encrypted backups write no unencrypted copy, and warn if the result is unencrypted", () => {
+  const [file, identityFile] = [join(root, "fetched.age"), join(root, "identity")];
+  writeFileSync(identityFile, identity.text);
+  const written = (...words: string[]) => writtenBy(...words, `--identity=${identityFile}`);
+  const nothing = { marks: [], errors: "" };
+  expect(written("snapshot", "fetch", bucket, file, `--recipient=${identity.recipient}`)).toEqual(nothing);
+  expect(written("sql", file, "SELECT count(*) FROM keys")).toEqual(nothing);
+  for (const source of [file, bucket]) {
+    const restore = (...flags: string[]) =>
+      written("snapshot", "restore", source, `--data-dir=${mkdtempSync(join(root, "restored-"))}`, ...flags);
+    expect(written("snapshot", "verify", source)).toEqual(nothing);
+    expect(restore(`--encryption-key-file=${firstKey}`)).toEqual(nothing);
+    expect(restore()).toEqual({
+      marks: expect.arrayContaining([mark("key")]),
+      errors: expect.stringMatching(/warning: .* is encrypted, but .* is not.*--encryption-key-file/),
+    });
+  }
+});
+
 test("a new member that restores from the backups is encrypted from the start", async () => {
   const [restored, identityFile] = [join(root, "from-backups"), join(root, "identity")];
-  writeFileSync(identityFile, identity.text);
   const restore = [`--restore-from=${bucket}`, `--restore-identity-file=${identityFile}`];
   await restart([`--encryption-key-file=${secondKey}`, ...restore, "--backup-schedule=off"], restored);
   expect(found(restored)).toEqual({});
@@ -291,6 +336,26 @@ test("the data of an etcd is encrypted as it is taken over, and only etcd's own 
   expect(readable).not.toEqual([]);
   expect(readable.filter((name) => !name.startsWith("member.etcd-"))).toEqual([]);
   expect((await api.send("GET", `/kv/${encodeURIComponent(keys[0]!)}`)).status).toBe(200);
+});
+
+test("a restored member folder that replaces unencrypted data is encrypted as it is taken over", async () => {
+  const [directory, restored, file] = [join(root, "replaced"), join(root, "folder"), join(root, "plain.db")];
+  await restart([], directory);
+  await stop();
+  run("snapshot", "fetch", bucket, file, `--identity=${join(root, "identity")}`);
+  const initialCluster = [{ name: "default", peerUrls: ["http://localhost:2380"] }];
+  const cluster = { name: "default", initialCluster, clusterToken: undefined };
+  await restoreMemberFolder(
+    { ...cluster, file, dataDirectory: restored, bumpRevision: 0, markCompacted: false },
+    () => {},
+  );
+  rmSync(join(directory, "member"), { force: true });
+  renameSync(join(restored, "member"), join(directory, "member"));
+  await restart([`--encryption-key-file=${firstKey}`], directory);
+  expect(await api.values("archived")).toEqual({ archived: mark("value") });
+  // The epoch counts how often the rows have changed their form.
+  expect([store!.server.member.state.sealer.epoch, status().masterKeyId]).toEqual([0, expect.any(String)]);
+  expect(Object.keys(found(directory)).filter((name) => !name.startsWith("member.etcd-"))).toEqual([]);
 });
 
 test("a new master key only rewraps, and a new data key replaces the old one everywhere", async () => {

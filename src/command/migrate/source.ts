@@ -1,9 +1,11 @@
 /** What a migration reads from the source cluster besides keys: snapshots, users and the TTLs of leases. */
 import { closeSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { type DataKeys, throwawayKeys } from "../../base/data-keys";
 import { messageOf } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
+import { FileEncoder } from "../../storage/encryption/sealed-file";
 import { EtcdDatabase } from "../../storage/etcd-files/database";
 import { checkDigest, type Progress } from "../../storage/snapshot-file";
 import { workFolderIn } from "../snapshot/verify";
@@ -28,7 +30,10 @@ export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
 
-/** Downloads and verifies a snapshot. On Linux the file is unlinked once open, so a crash does not leave it behind. */
+/**
+ * Downloads and verifies a snapshot. The file is encrypted, because the target may be. On Linux it is unlinked once
+ * open, so a crash does not leave it behind.
+ */
 export async function takeSnapshot(
   source: Store,
   workDirectory: string,
@@ -39,11 +44,12 @@ export async function takeSnapshot(
     process.platform === "linux"
       ? `/proc/self/fd/${opened.adopt(openNameless(workDirectory), closeSync)}`
       : join(opened.use(workFolderIn(workDirectory)).path, "snapshot");
+  const keys = throwawayKeys();
   for (let attempt = 1; ; attempt++) {
     try {
       // A snapshot contains only applied entries. This read makes the source member catch up first.
       await source.revision();
-      await download(source, path, progress);
+      await download(source, path, keys, progress);
       break;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).syscall === "write") {
@@ -57,7 +63,7 @@ export async function takeSnapshot(
       if (attempt === downloadsMax || !isTransient(error)) throw source.failure(error);
     }
   }
-  if (checkDigest(path, () => {}).layout === "etcd") return new EtcdDatabase(path);
+  if (checkDigest(path, () => {}, { keys }).layout === "etcd") return new EtcdDatabase(path, keys);
   throw new Error(
     "--from: the source uses the snapshot format of an earlier Keelson release; upgrade it first",
   );
@@ -68,20 +74,22 @@ function openNameless(workDirectory: string): number {
   return openSync(join(folder.path, "snapshot"), "wx", 0o600);
 }
 
-async function download(source: Store, path: string, progress: Progress): Promise<void> {
+async function download(source: Store, path: string, keys: DataKeys, progress: Progress): Promise<void> {
   const stalled = new AbortController();
   const signal = AbortSignal.any([source.signal, stalled.signal]);
   const stream = await source.client.stream("snapshot", {}, { signal, timeoutMs: hashTimeoutMs });
   const file = openSync(path, "w");
   const timer = setTimeout(() => stalled.abort(new Error("the snapshot download stalled")), unavailableMsMax);
   try {
+    const encoder = new FileEncoder(keys);
     let bytes = 0;
     for await (const { blob, remainingBytes } of stream) {
       timer.refresh();
-      writeFileSync(file, blob);
+      writeFileSync(file, encoder.encode(blob));
       bytes += blob.length;
       progress(bytes, bytes + Number(remainingBytes));
     }
+    writeFileSync(file, encoder.end());
   } finally {
     clearTimeout(timer);
     closeSync(file);

@@ -6,10 +6,13 @@ import { AgeError } from "../../base/age/age-error";
 import { isAgeFile, magicBytes } from "../../base/age/header";
 import { type Identity, parseRecipients, readIdentityFile, readRecipientsFile } from "../../base/age/keys";
 import { decrypt } from "../../base/age/stream";
+import { type DataKeys, throwawayKeys } from "../../base/data-keys";
 import { hex16 } from "../../base/ids";
 import { BadUsage } from "../../config/bad-usage";
+import { encodePieces } from "../../storage/encryption/sealed-file";
 import { BadSnapshot, half, type Progress } from "../../storage/snapshot-file";
 import { file, flag, inGroup, textAs, type ValuesOf } from "../framework/flag";
+import { type keyFlags, keysToRead, masterKeysOf } from "../key-flags";
 
 const group = "Encryption";
 
@@ -49,28 +52,33 @@ function inFlag<Value>(name: string, read: () => Value): Value {
 }
 
 /**
- * Calls `use` with the path of the unencrypted snapshot: `path` itself, or a temporary copy. On Linux the copy is unlinked
- * while it is still empty, so not even a killed command leaves it behind.
+ * Calls `use` with a path and the keys with which to read a snapshot. An age file is first copied, encrypted with a
+ * throwaway key. On Linux that copy is unlinked while it is still empty, so not even a killed command leaves it behind.
+ * If the snapshot is encrypted in any way, the active key is a throwaway key, which protects further copies.
  */
 export async function withDecrypted<Result>(
   path: string,
-  flags: IdentityFlags & { readonly workDir?: string | undefined },
+  flags: IdentityFlags & ValuesOf<typeof keyFlags> & { readonly workDir?: string | undefined },
   progress: Progress,
-  use: (path: string, progress: Progress) => Result | Promise<Result>,
+  use: (path: string, keys: DataKeys, progress: Progress) => Result | Promise<Result>,
 ): Promise<Result> {
   const identities = identitiesOf(flags);
-  if (!isEncrypted(path)) return use(path, progress);
+  const stored = await keysToRead(path, masterKeysOf(flags));
+  if (!isEncrypted(path)) {
+    const isSealed = stored.all().length > 0 && statSync(path).isFile();
+    return use(path, isSealed ? throwawayKeys(stored) : stored, progress);
+  }
+  const keys = throwawayKeys();
   const folder = flags.workDir ?? tmpdir();
   const name = join(folder, `keelson-decrypted-${hex16(crypto.getRandomValues(new BigUint64Array(1))[0]!)}`);
   let copy = name;
   let descriptor: number | undefined;
   try {
-    for await (const piece of decrypt(piecesOf(path, half(progress, 0)), identities)) {
+    for await (const piece of encodePieces(decrypt(piecesOf(path, half(progress, 0)), identities), keys)) {
       try {
         if (descriptor === undefined) {
           descriptor = openSync(name, "wx", 0o600);
-          // SQLite, which reads the snapshots of release 0.1.0, needs a file with a name.
-          if (process.platform === "linux" && Buffer.from(piece.subarray(0, 6)).toString() !== "SQLite") {
+          if (process.platform === "linux") {
             rmSync(name);
             copy = `/proc/self/fd/${descriptor}`;
           }
@@ -87,7 +95,7 @@ export async function withDecrypted<Result>(
         );
       }
     }
-    return await use(copy, half(progress, 1));
+    return await use(copy, keys, half(progress, 1));
   } catch (error) {
     if (error instanceof AgeError) {
       const advice = error.kind === "no-identity" ? "; pass the matching private key with --identity" : "";

@@ -4,13 +4,14 @@ import { dirname, join } from "node:path";
 import { BackupError } from "../../backup/backup-error";
 import { fromWorkingDirectory, isUrl } from "../../backup/destination";
 import { Destinations } from "../../backup/destinations";
-import { withIdentities } from "../../backup/encryption";
+import { hasEncryptedFiles, withIdentities } from "../../backup/encryption";
 import { restoreWithFallback } from "../../backup/fallback";
 import { fetchSnapshot } from "../../backup/fetch";
 import { listingJson, timeText } from "../../backup/json";
 import { parsePointInTime, parseRevision } from "../../backup/point-text";
 import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
+import { noKeys, throwawayKeys } from "../../base/data-keys";
 import { formatTime, parseTimeMs } from "../../base/time";
 import { BadValue, custom, type FlagType } from "../../config/flag-types";
 import { clusterFlags } from "../backup/common";
@@ -27,7 +28,7 @@ import {
   recipientFlags,
   recipientsOf,
 } from "./age-files";
-import { makeDataDirectory, type NewMember } from "./restore";
+import { makeDataDirectory, type NewMember, warnIfUnencrypted } from "./restore";
 import { s3Flags, s3SettingsOf } from "./s3-flags";
 import { listStored } from "./stored";
 import { workFolderIn } from "./verify";
@@ -131,7 +132,8 @@ async function planOf(source: string, flags: BackupFlags) {
     timeMs,
     series,
   });
-  return { plan, store: withIdentities(destinations.catalog(destination).store, identities) };
+  const localKeys = hasEncryptedFiles(plan) ? throwawayKeys() : undefined;
+  return { plan, store: withIdentities(destinations.catalog(destination).store, identities, localKeys) };
 }
 
 /** A time such as "5 min ago" is a different point at each run, but all members must restore the same one. */
@@ -144,6 +146,7 @@ export async function restoreBackup(source: string, member: NewMember, call: Bac
   const { flags } = call;
   echoTime(call);
   const { plan, store } = await planOf(source, flags);
+  if (hasEncryptedFiles(plan)) warnIfUnencrypted(source, member, call.say);
   let reached = { backup: "", reachedRevision: 0, warnings: [] as readonly string[] };
   const restored = await withProgress(
     (report) =>
@@ -185,7 +188,13 @@ async function fetchBackup(source: string, file: string, call: BackupCall): Prom
   if (existsSync(file)) throw new BackupError("invalid", `${file} already exists; specify a new file`);
   if (!isFolder(dirname(file))) throw new BackupError("invalid", `directory ${dirname(file)} does not exist`);
   echoTime(call);
-  const { plan, store } = await planOf(source, flags);
+  const { plan, store: remote } = await planOf(source, flags);
+  // Without recipients, the result itself is unencrypted.
+  const store = withIdentities(
+    remote,
+    remote.identities ?? [],
+    recipients.length > 0 ? throwawayKeys() : noKeys,
+  );
   const { result, backup, warnings } = await withProgress(
     (report) =>
       restoreWithFallback(store, plan, (tried) => fetchSnapshot(store, tried, file, report, recipients)),

@@ -118,6 +118,15 @@ export async function makeDataDirectory(
   });
 }
 
+/** Call this before an encrypted `source` is restored. */
+export function warnIfUnencrypted(source: string, member: NewMember, say: (text: string) => void): void {
+  if (member.masterKeys?.key !== undefined) return;
+  say(
+    `warning: ${source} is encrypted, but the new data directory ${member.dataDirectory} is not; ` +
+      "to encrypt it, restore with --encryption-key-file",
+  );
+}
+
 function tokenOf({ clusterToken }: NewMember, sha256: string): string {
   return clusterToken ?? `restored-${sha256.slice(0, 16)}`;
 }

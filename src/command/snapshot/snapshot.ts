@@ -1,6 +1,7 @@
 /** The command `keelson snapshot` and its subcommands. */
 import { statSync } from "node:fs";
 import { tmpdir } from "node:os";
+import type { DataKeys } from "../../base/data-keys";
 import { BadUsage, inPlace } from "../../config/bad-usage";
 import { parseClientEndpoints } from "../../config/client-endpoints";
 import { ClientTlsSettings } from "../../config/client-tls";
@@ -19,7 +20,7 @@ import { directory, flag, textAs, type ValuesOf } from "../framework/flag";
 import { withProgress } from "../framework/progress";
 import { printFacts, progressOf, reportFlags, writeOutFlag } from "../framework/report";
 import { readTokenFile } from "../token-file";
-import { keyFlags, keysToRead, masterKeysOf } from "../key-flags";
+import { keyFlags, masterKeysOf } from "../key-flags";
 import { identityFlags, recipientFlags, recipientsOf, withDecrypted } from "./age-files";
 import {
   fetchCommand,
@@ -31,7 +32,7 @@ import {
   verifyBackups,
 } from "./backups";
 import { newMemberOf, restoreFlags, skipHashCheckFlag } from "./member-flags";
-import { requireEmpty, restore } from "./restore";
+import { requireEmpty, restore, warnIfUnencrypted } from "./restore";
 import { etcdQuotaWarning } from "./etcd-quota";
 import { save } from "./save";
 import { deleteCommand, downloadCommand, takeCommand, verifyStored } from "./stored";
@@ -98,8 +99,7 @@ const statusCommand = command({
     ...keyFlags,
   },
   async run({ arguments: [file], flags }) {
-    const keys = await keysToRead(file, masterKeysOf(flags));
-    const check = async (path: string, progress: Progress): Promise<() => void> => {
+    const check = async (path: string, keys: DataKeys, progress: Progress): Promise<() => void> => {
       const facts = checkSnapshot(path, progress, { ...flags, keys });
       if (flags.writeOut === "text" || flags.writeOut === "json")
         return () =>
@@ -138,11 +138,13 @@ const verifyCommand = command({
     if (flags.stored === true) return verifyStored(file, flags);
     const { workDir = tmpdir() } = flags;
     if (isDestination(file, flags)) return verifyBackups(file, workDir, flags);
-    const options = { ...flags, keys: await keysToRead(file, masterKeysOf(flags)) };
     printFacts(
       flags,
       await withProgress(
-        (report) => withDecrypted(file, flags, report, (path, rest) => verify(path, workDir, rest, options)),
+        (report) =>
+          withDecrypted(file, flags, report, (path, keys, rest) =>
+            verify(path, workDir, rest, { ...flags, keys }),
+          ),
         progressOf(flags),
       ),
     );
@@ -172,18 +174,14 @@ const restoreCommand = command({
     if (isDestination(file, flags)) return restoreBackup(file, member, call);
     // Checked first, because decrypting takes time.
     requireEmpty(member);
-    const options = {
-      ...member,
-      skipHashCheck: flags.skipHashCheck,
-      keys: await keysToRead(file, member.masterKeys),
+    const { skipHashCheck } = flags;
+    const run = (path: string, keys: DataKeys, progress: Progress) => {
+      if (keys.active !== undefined) warnIfUnencrypted(file, member, call.say);
+      return restore({ ...member, skipHashCheck, keys, file: path }, progress);
     };
     printFacts(
       flags,
-      await withProgress(
-        (report) =>
-          withDecrypted(file, flags, report, (path, rest) => restore({ ...options, file: path }, rest)),
-        progressOf(flags),
-      ),
+      await withProgress((report) => withDecrypted(file, flags, report, run), progressOf(flags)),
     );
   },
 });

@@ -62,7 +62,7 @@ export async function runManagedServer(
     const waitingApis = host.waitingApis ?? new WaitingApis(host.ports);
     waitingApis.open();
     await handleOtherData(options, host, events);
-    const restoreIo = await openRestoreIo({ ...options, dataKeys: host.keyRing.keys }, host.log, () =>
+    const restoreIo = await openRestoreIo({ ...options, keyRing: host.keyRing }, host.log, () =>
       events.progressed?.(),
     );
     await new ManagedServer(options, host, events, waitingApis, { managed, secrets, restoreIo }).run();
@@ -87,7 +87,7 @@ async function handleOtherData(
   const etcdDefaultDirectory =
     "data-dir" in settingOrigins ? undefined : dataDirectory.replace(/keelson$/, "etcd");
   const io = { ...bootstrapIo(options, log, disk), progressed: () => events.progressed?.() };
-  await takeOverEtcd({ ...options, dataKeys: keyRing.keys }, etcdDefaultDirectory, io);
+  await takeOverEtcd({ ...options, keyRing }, etcdDefaultDirectory, io);
   if (logExists(logDirectoryOf(options), disk)) return;
   const refuse = disk.list(dataDirectory).includes(volumeFileName) ? refuseEtcdData : refuseOtherData;
   refuse({ ...options, etcdDefaultDirectory }, disk);

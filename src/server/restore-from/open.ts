@@ -2,14 +2,15 @@
 import type { Logger } from "../../base/log";
 import type { ServerOptions } from "../../config/server-options";
 import { systemClock } from "../../member/system";
-import { type MemberPlaces, removeUnfinished } from "../../start/first-state";
+import { removeUnfinished } from "../../start/first-state";
 import type { NodeIo } from "../../start/managed/io";
+import type { KeyRing } from "../../storage/encryption/key-ring";
 
 export type RestoreIo = Pick<NodeIo, "restore" | "checkEmptyStart">;
 
 /** The data directory must be locked. With `--restore-from-file`, each access to `restore` can give another value. */
 export async function openRestoreIo(
-  options: ServerOptions & MemberPlaces,
+  options: ServerOptions & { readonly keyRing: KeyRing },
   log: Logger,
   progressed: () => void,
 ): Promise<RestoreIo> {

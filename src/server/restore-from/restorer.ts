@@ -1,6 +1,7 @@
 /** `--restore-from`: chooses a point at the backup destination, and creates a founder's data from it. */
 import { BackupError, isDamage } from "../../backup/backup-error";
 import { Catalog } from "../../backup/catalog";
+import { hasEncryptedFiles } from "../../backup/encryption";
 import type { RestoreSource, S3Settings } from "../../backup/options";
 import { planRecovery, type Trial } from "../../backup/recovery";
 import { revisionAbove, writeRestoreMark } from "../../backup/revision-bump";
@@ -12,16 +13,20 @@ import type { Founding } from "../../member/membership/bootstrap";
 import type { Clock } from "../../ports";
 import { type MemberPlaces, revisionMax } from "../../start/first-state";
 import type { RestoreHook, RestoreProgress } from "../../start/managed/io";
+import type { KeyRing } from "../../storage/encryption/key-ring";
 import { JobThread } from "../../storage/jobs/job-thread";
 import { choiceCodec } from "./choice";
 import type { RecoveryJob, RecoveryOutcome, RecoveryTask } from "./recovery-worker";
 
 const progressIntervalMs = 2_000;
 const retryMs = 5_000;
+const unencryptedDirectory =
+  "the backup is encrypted, but the data directory is not; to encrypt it, set --encryption-key-file";
 /** Downloads cost money, so a failed one is repeated ever less often. */
 const backoffMsMax = 5 * 60_000;
 
-interface RestorerOptions extends MemberPlaces {
+interface RestorerOptions extends Omit<MemberPlaces, "dataKeys"> {
+  readonly keyRing?: KeyRing | undefined;
   readonly s3: S3Settings;
   readonly restoreIdentityFile?: string | undefined;
 }
@@ -40,13 +45,13 @@ export class Restorer implements RestoreHook {
   readonly #identityFile: string | undefined;
   readonly #parts: RestorerParts;
   readonly #places: MemberPlaces;
-  readonly #dataKeys: SharedArrayBuffer | undefined;
+  readonly #keyRing: KeyRing | undefined;
   readonly #catalog: Catalog;
   #failure: { readonly task: RecoveryTask; error: unknown; delayMs: number; untilMs: number } | undefined;
 
   constructor(
     from: RestoreSource,
-    { s3, restoreIdentityFile, dataDirectory, walDirectory, dataKeys }: RestorerOptions,
+    { s3, restoreIdentityFile, dataDirectory, walDirectory, keyRing }: RestorerOptions,
     parts: RestorerParts,
   ) {
     this.source = sourceText(from);
@@ -54,7 +59,7 @@ export class Restorer implements RestoreHook {
     this.#s3 = s3;
     this.#identityFile = restoreIdentityFile;
     this.#parts = parts;
-    this.#dataKeys = dataKeys?.shared;
+    this.#keyRing = keyRing;
     this.#places = { dataDirectory, walDirectory };
     this.#catalog = new Catalog(openStore(from.destination, s3));
   }
@@ -77,7 +82,8 @@ export class Restorer implements RestoreHook {
       );
     }
     const source = this.#from.destination;
-    for (const warning of [...recovery.warnings, ...warnings])
+    const exposure = hasEncryptedFiles(plan) && !this.#keyRing?.hasMasterKey ? [unencryptedDirectory] : [];
+    for (const warning of [...recovery.warnings, ...warnings, ...exposure])
       log.warn(`--restore-from: ${warning}`, { source });
     await writeRestoreMark(this.#catalog.store, { revision: newRevision, atMs }).catch(
       // Read-only credentials must be enough for a restore.
@@ -131,13 +137,15 @@ export class Restorer implements RestoreHook {
     const failure = Bun.deepEquals(this.#failure?.task, task) ? this.#failure : undefined;
     if (failure !== undefined && clock.monotonicMs() < failure.untilMs) throw failure.error;
     const identities = this.#readIdentities();
+    // There is no data key yet if the directory had unencrypted data when the process started.
+    await this.#keyRing?.begin(clock.wallMs());
     const job = {
       task,
       destination: this.#from.destination,
       s3: this.#s3,
       identities,
       places: this.#places,
-      dataKeys: this.#dataKeys,
+      dataKeys: this.#keyRing?.keys.shared,
     };
     const thread = new JobThread<RecoveryJob>(new Worker(new URL("./recovery-worker.ts", import.meta.url)));
     // A retry that fails at once does not replace the error that the operator sees.

@@ -12,7 +12,7 @@ import { flag } from "../../framework/flag";
 import { exitCodes, formFlag, formOf, inspectConventions } from "../conventions";
 import { withProgress } from "../../framework/progress";
 import { complain, outputStream, printPainted } from "../../framework/output";
-import { keyFlags, keysToRead, masterKeysOf } from "../../key-flags";
+import { keyFlags } from "../../key-flags";
 import { identityFlags, withDecrypted } from "../../snapshot/age-files";
 import { safe } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
@@ -134,9 +134,11 @@ export const sqlCommand = command({
     const statements = rest === "" ? complete : [...complete, rest];
     if (text !== undefined && statements.length === 0)
       throw new BadUsage('the query is empty; try "SELECT key FROM keys"');
-    const options = { skipHashCheck: flags.skipHashCheck, keys: await keysToRead(path, masterKeysOf(flags)) };
+    const { skipHashCheck } = flags;
     const { database, revision, mayLag } = await withProgress((progress) =>
-      withDecrypted(path, flags, progress, (plain, rest) => openSource(plain, options, rest)),
+      withDecrypted(path, flags, progress, (source, keys, rest) =>
+        openSource(source, { skipHashCheck, keys }, rest),
+      ),
     );
     if (mayLag)
       complain(
