@@ -1,8 +1,8 @@
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { refuse } from "../base/errors";
 import { BackupError } from "./backup-error";
 import { checkIntervalMs } from "./checker";
-import { planRestore } from "./restore-plan";
+import { endOf, planRestore } from "./restore-plan";
 import { TestCluster } from "./test-support";
 
 async function archived() {
@@ -95,4 +95,93 @@ test("an unreachable destination raises the alarm as soon as archiving fails, an
   cluster.nowMs += 5_000;
   await runner.tick();
   expect(cluster.health()).toMatchObject({ overdue: false, failing: false, newest });
+});
+
+test("a requested check at a new leader first replaces a missing end of the log", async () => {
+  const { cluster } = await archived();
+  for (const path of cluster.files.keys()) if (path.includes("-r4-")) cluster.files.delete(path);
+  await cluster.elect({ logInterval: "1s" }).check(true);
+  expect(cluster.health().failing).toBe(false);
+  expect(endOf(planRestore("/memory", await cluster.contents(), {})).revision).toBe(4);
+});
+
+test.each(["tick", "check"])(
+  "after the store is replaced, the next %s takes a backup, and the destination is failing until then",
+  async (trigger) => {
+    const cluster = new TestCluster();
+    const runner = cluster.elect({ logInterval: "1h" });
+    for (let ticks = 0; ticks < 2; ticks++) await runner.tick();
+    cluster.apply({ operation: { case: "restore", value: { id: "a" } } });
+    cluster.put("a");
+    const problems: unknown[] = [];
+    cluster.step = (what) => /^write .*db$/.test(what) && problems.push(cluster.health().problem);
+    await (trigger === "tick" ? runner.tick() : runner.check(true));
+    expect(problems).toEqual([expect.stringContaining("has a gap")]);
+    expect(cluster.health()).toMatchObject({ failing: false, newest: { revision: 2 } });
+  },
+);
+
+test("a damaged backup that the previous leader did not record is not adopted", async () => {
+  const { cluster, runner } = await archived();
+  cluster.nowMs += 3_600_000;
+  cluster.step = (what) => void (/^write .*\.json$/.test(what) && cluster.term++);
+  await runner.tick();
+  cluster.step = () => {};
+  const damaged = [...cluster.files.keys()].findLast((path) => path.endsWith(".db"))!;
+  harms.altered(cluster.files, damaged);
+  const next = cluster.elect();
+  await next.check(true);
+  await next.tick();
+  expect(cluster.health().failing).toBe(false);
+  expect(`${planRestore("/memory", await cluster.contents(), {}).backup.name}.db`).not.toBe(damaged);
+});
+
+test("a new backup does not end the alarm while a damaged manifest makes a restore refuse", async () => {
+  const { cluster, runner } = await archived();
+  harms.altered(cluster.files, `${cluster.progress!.newest!.name}.json`);
+  await runner.check(true);
+  // Within the same second, the names do not show which backup is newer.
+  await runner.backUp();
+  const contents = await cluster.contents();
+  expect(() => planRestore("/memory", contents, {})).toThrow("is truncated or corrupt");
+  expect(cluster.health().unrestorable).toBe(true);
+  cluster.nowMs += 1_000;
+  await runner.archive(true);
+  await runner.tick();
+  expect(cluster.health().failing).toBe(false);
+});
+
+test("the newest snapshot is not removed for lack of its manifest before it is replaced", async () => {
+  const { cluster, runner } = await archived();
+  const { name } = cluster.progress!.newest!;
+  cluster.files.delete(`${name}.json`);
+  cluster.step = (what) => {
+    if (what.startsWith("write")) throw new BackupError("unavailable", "permission denied");
+  };
+  await expect(runner.backUp()).rejects.toThrow("permission denied");
+  expect(cluster.files.has(`${name}.db`)).toBe(true);
+});
+
+describe("a snapshot that is too large to be read by every check", () => {
+  async function large() {
+    const cluster = new TestCluster();
+    for (let at = 0; at < 9; at++) cluster.put(`key ${at}`, "v".repeat(1024 ** 2));
+    const runner = cluster.elect();
+    return { cluster, runner, path: `${(await runner.backUp()).name}.db` };
+  }
+
+  test("is found truncated by the next check", async () => {
+    const { cluster, runner, path } = await large();
+    cluster.files.set(path, cluster.files.get(path)!.subarray(0, -1));
+    await runner.check(false);
+    expect(cluster.health()).toMatchObject({ unrestorable: true, problem: expect.stringContaining(path) });
+  });
+
+  test("is read in time although the leader changes", async () => {
+    const { cluster, path } = await large();
+    harms.altered(cluster.files, path);
+    cluster.nowMs += 2 * checkIntervalMs;
+    await cluster.elect().check(false);
+    expect(cluster.health()).toMatchObject({ unrestorable: true, problem: expect.stringContaining(path) });
+  });
 });

@@ -1,10 +1,11 @@
 /** Checks that the destination still has what a restore of the newest state reads: a backup and the log after it. */
+import { refuse } from "../base/errors";
 import { BackupError } from "./backup-error";
 import type { Catalog, Contents } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Leader } from "./leader";
 import { planRestore, type RestorePlan } from "./restore-plan";
-import { readChecked } from "./stores/checked";
+import { checkSize, readChecked } from "./stores/checked";
 
 export const checkIntervalMs = 2 * 60_000;
 /**
@@ -18,16 +19,14 @@ const requestedFactor = 8;
 const rereadIntervalMsMax = 24 * 3_600_000;
 
 export class Checker {
-  #snapshotReadAtMs: number;
+  #snapshotReadAtMs = -Infinity;
   /** The next check reads the segments from this log index on. */
   #nextIndex = 0;
 
   constructor(
     private readonly leader: Leader,
     private readonly catalog: Catalog,
-  ) {
-    this.#snapshotReadAtMs = leader.monotonicMs();
-  }
+  ) {}
 
   /**
    * Returns what is missing or damaged, which a new backup fixes. Throws if the destination fails. `archivedIndex` is
@@ -60,10 +59,16 @@ export class Checker {
     const { leader, catalog } = this;
     await catalog.readManifest(`${backup.name}.json`);
     const intervalMs = Math.min(rereadIntervalMsMax, (backup.bytes / bytesPerCheck) * checkIntervalMs);
-    const isDue = leader.monotonicMs() >= this.#snapshotReadAtMs + intervalMs;
-    if (!isDue && backup.bytes > factor * bytesPerCheck) return;
-    for await (const _ of readChecked(catalog.store, `${backup.name}.db`, backup))
-      if (!leader.isCurrent()) return;
+    // It was read after its upload. A new leader does not know of any later read.
+    const unreadMs = Math.min(
+      Math.abs(leader.wallMs() - backup.takenAtMs),
+      leader.monotonicMs() - this.#snapshotReadAtMs,
+    );
+    const path = `${backup.name}.db`;
+    if (unreadMs < intervalMs && backup.bytes > factor * bytesPerCheck)
+      return checkSize(catalog.store, path, backup.bytes);
+    for await (const _ of readChecked(catalog.store, path, backup))
+      if (!leader.isCurrent()) throw refuse("leaderChanged");
     this.#snapshotReadAtMs = leader.monotonicMs();
   }
 

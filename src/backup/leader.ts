@@ -49,6 +49,8 @@ export interface Leader {
   isCurrent(): boolean;
   /** Confirms leadership with a quorum and waits until committed entries are applied. Rejects if not the leader. */
   confirm(): Promise<void>;
+  /** The log entry that last replaced the whole store, or 0. The archive cannot continue past it without a backup. */
+  lastRestoreIndex(): LogIndex;
   pin(): Promise<SnapshotSource>;
   /** The cluster's age recipients, sorted. Without any, files are not encrypted. */
   recipients(): readonly string[];

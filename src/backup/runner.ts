@@ -15,10 +15,12 @@ import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
 import { Queue } from "./queue";
 import type { Progress } from "../state/backup-records";
 import { planRestore } from "./restore-plan";
+import type { Segment } from "./segment";
 import { Series, type Survey } from "./series";
 import { uploadBackup } from "./upload";
 
 const retryMsMin = 1_000;
+const gapProblem = "the log archive has a gap: taking a new base backup";
 
 const works = {
   backup: { failure: "backup failed", retryMsMax: 5 * 60_000 },
@@ -69,14 +71,15 @@ export class Runner {
     const isCheckDue = progress?.newest !== undefined && nowMs >= this.#checkedAtMs + checkIntervalMs;
     const mustBackUp = isBackupDue && isFree("backup");
     // A due backup goes first, unless backups fail. They could take so long to fail that the check never gets a turn.
-    if (isCheckDue && isFree("check") && (!isBackupDue || this.#backoffs.has("backup")))
-      started.push(this.check(false));
+    // Nor must backups that are always due keep a check from ending the alarm.
+    const isTroubled = this.#backoffs.has("backup") || progress?.checkProblem !== undefined;
+    if (isCheckDue && isFree("check") && (!isBackupDue || isTroubled)) started.push(this.check(false));
     if (mustBackUp) started.push(this.#attempt("backup", () => this.#runDue()));
     // `tick` runs about once a second. Archive up to 500 ms early. Otherwise a tick that comes slightly too soon would
     // delay archiving by a whole second.
     const archivedAtMs = this.archiver?.series === progress?.series ? this.#archivedAtMs : -Infinity;
     const isTime = intervalMs !== undefined && nowMs + 500 >= archivedAtMs + intervalMs;
-    if (isTime && isFree("archive")) started.push(this.archive(false));
+    if ((isTime || this.#mayHaveGap) && isFree("archive")) started.push(this.archive(false));
     await Promise.allSettled(started);
   }
 
@@ -101,19 +104,24 @@ export class Runner {
       if (outcome === "forked") return;
       if (outcome === "gap") {
         // The archive has a gap, so it must restart from a new backup. A queued or running backup will do.
-        if (this.#backups.waiting > 0) return;
-        leader.report("warn", "the log archive has a gap: taking a new base backup", {});
-        return void (await this.backUp());
+        const isQueued = this.#backups.waiting > 0;
+        await this.#series.update(series, { archiveProblem: gapProblem });
+        if (isQueued || this.#backups.waiting > 0) return;
+        leader.report("warn", gapProblem, {});
+        await this.backUp();
+      } else {
+        this.#archivedAtMs = startedAtMs;
+        leader.count("archive", "success");
       }
-      this.#archivedAtMs = startedAtMs;
-      leader.count("archive", "success");
       await this.#series.update(series, { archiveProblem: undefined });
     });
   }
 
   /** Checks that the newest state can be restored. If not, records why, which raises the alarm. */
-  check(isRequested: boolean): Promise<void> {
+  async check(isRequested: boolean): Promise<void> {
     const { leader } = this;
+    // A failure is recorded in the status.
+    if (isRequested && this.#mayHaveGap) await Promise.allSettled([this.archive(false)]);
     return this.#attempt("check", async () => {
       const { series: archivedSeries, index: archivedIndex = 0 } = this.archiver ?? {};
       const { series, backups, problems, leftovers } = await this.#series.survey();
@@ -146,6 +154,12 @@ export class Runner {
     });
   }
 
+  /** True until this leader has found the end of the archive, and until it has passed the last restore. */
+  get #mayHaveGap(): boolean {
+    const { index = -1, untilMs } = this.archiver ?? {};
+    return untilMs === undefined || index < this.leader.lastRestoreIndex();
+  }
+
   #due(progress: Progress): number | undefined {
     const nowMs = this.leader.wallMs();
     const atMs = dueAtMs(this.schedule, progress, nowMs);
@@ -176,18 +190,22 @@ export class Runner {
       const next = await this.#series.survey();
       return this.#take(next, this.#due(leader.progress()!));
     }
-    const leftovers = survey.leftovers.filter((file) => isOwnLeftover(file, survey.claims));
+    // The newest snapshot can be restored without its manifest, so it stays until it is replaced.
+    const newestSnapshot = `${leader.progress()?.newest?.name}.db`;
+    const leftovers = survey.leftovers.filter(
+      (file) => file !== newestSnapshot && isOwnLeftover(file, survey.claims),
+    );
     const leftoverProblem = await this.#cleanUp("incomplete backups", () => this.catalog.remove(leftovers));
     const lost = leader.progress()?.lost?.name;
-    // The previous leader may have finished this backup but failed to record it.
-    const finished = survey.backups.find(
-      (backup) =>
-        dueMs !== undefined &&
-        backup.dueAtMs === dueMs &&
-        backup.takenAtMs < leader.wallMs() + clockErrorMs &&
-        backup.name !== lost,
-    );
-    const backup = finished ?? (await this.#upload(survey, dueMs));
+    // The previous leader may have finished this backup but failed to record it. A restore starts from the last backup,
+    // so only that one counts, and a check that found a loss may have found it there.
+    const [last] = survey.backups;
+    const isFinished =
+      dueMs !== undefined &&
+      last?.dueAtMs === dueMs &&
+      last.takenAtMs < leader.wallMs() + clockErrorMs &&
+      lost === undefined;
+    const backup = isFinished ? last : await this.#upload(survey, dueMs);
     const { name, takenAtMs, revision, bytes, tookMs, recipientChanges } = backup;
     const recipients = backup.encryption?.recipients;
     const wasEncrypted = leader.progress()?.newest?.recipients !== undefined;
@@ -209,6 +227,7 @@ export class Runner {
       mountPoint,
       lost: undefined,
       backupProblem: undefined,
+      ...this.#problemWith(after, segments),
     });
     let remaining = after.backups;
     const pruneProblem = await this.#cleanUp("old backups", async () => {
@@ -233,6 +252,18 @@ export class Runner {
       verification: verificationOf(recipients),
     });
     return backup;
+  }
+
+  /** A new backup does not end the alarm if other files still make a restore refuse. The next check examines them. */
+  #problemWith(survey: Survey, segments: readonly Segment[]): Pick<Progress, "checkProblem"> {
+    try {
+      const contents = { ...survey, segments, orphans: orphansOf(survey.leftovers) };
+      planRestore(this.catalog.store.destination, contents, {});
+      return {};
+    } catch (error) {
+      this.#checkedAtMs = -Infinity;
+      return { checkProblem: messageOf(error) };
+    }
   }
 
   async #upload({ series, claims }: Survey, dueMs: number | undefined): Promise<Backup> {

@@ -9,6 +9,7 @@ import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import { StateMachine } from "../state/state-machine";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
 import { openStateDatabase } from "../storage/sqlite";
+import { commandOf, replacesStore } from "./archived-entry";
 import { BackupError } from "./backup-error";
 import { Catalog } from "./catalog";
 import { type DestinationHealth, healthByDestination } from "./health";
@@ -56,6 +57,7 @@ export class TestCluster {
         .map((path) => path.slice(prefix.length));
     },
     read: (path) => this.#read(path),
+    size: async (path) => this.files.get(path)?.length,
     write: async (path, chunks) => {
       const bytes = Buffer.concat(await Array.fromAsync(chunks));
       await this.step(`write ${path}`);
@@ -152,6 +154,7 @@ export class TestCluster {
       monotonicMs: () => this.nowMs,
       isCurrent: () => term === this.term,
       confirm,
+      lastRestoreIndex: () => this.entries.findLast((entry) => replacesStore(commandOf(entry)))?.index ?? 0,
       pin: async () => {
         this.state.flush();
         const writer = new SnapshotWriter(this.state.database);

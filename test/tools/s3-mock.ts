@@ -28,7 +28,9 @@ export function startS3Mock({ virtualHostOnly = false, basePath = "", tls, inter
   function list(query: URLSearchParams): Response {
     const from = Number((query.get("continuation-token") ?? "+/=0").replace("+/=", ""));
     const keys = [...objects.keys()].filter((key) => key.startsWith(query.get("prefix")!)).sort();
-    const Contents = keys.slice(from, from + pageKeys).map((Key) => ({ Key }));
+    const Contents = keys
+      .slice(from, from + pageKeys)
+      .map((Key) => ({ Key, Size: String(objects.get(Key)!.length) }));
     const IsTruncated = String(from + pageKeys < keys.length);
     return xml({
       ListBucketResult: { Contents, IsTruncated, NextContinuationToken: `+/=${from + pageKeys}` },

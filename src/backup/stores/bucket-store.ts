@@ -50,6 +50,16 @@ export class BucketStore implements Store {
     }
   }
 
+  /** Uses a listing, because the response to HEAD has no body that explains an error. */
+  async size(path: string): Promise<number | undefined> {
+    const key = this.place.prefix + path;
+    const query = { "list-type": "2", prefix: key };
+    const { content } = await this.#client.call({ method: "GET", key: "", query, root: "ListBucketResult" });
+    const entry = [memberAt(content, "Contents")].flat().find((one) => textAt(one, "Key") === key);
+    const size = textAt(entry, "Size");
+    return /^\d+$/.test(size) ? Number(size) : undefined;
+  }
+
   read(path: string): AsyncIterable<Uint8Array> {
     return this.#client.download(this.place.prefix + path);
   }

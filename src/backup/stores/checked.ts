@@ -6,6 +6,7 @@ import type { Store } from "./store";
 
 /** Hashing this much takes about a millisecond. */
 const sliceBytes = 512 * 1024;
+const differs = "is corrupt: its content differs from what was written";
 
 /** Streams a file. After the last chunk, throws if the size or the hash differs from `expected`. */
 export async function* readChecked(
@@ -24,10 +25,19 @@ export async function* readChecked(
     }
     yield chunk;
   }
-  if (bytes < expected.bytes)
-    throw damaged(store, path, `is truncated: found ${bytes} of ${expected.bytes} bytes`);
-  if (bytes > expected.bytes || hash.digest("hex") !== expected.sha256)
-    throw damaged(store, path, "is corrupt: its content differs from what was written");
+  requireSize(store, path, bytes, expected.bytes);
+  if (hash.digest("hex") !== expected.sha256) throw damaged(store, path, differs);
+}
+
+/** Throws if a file has another size, without reading it. */
+export async function checkSize(store: Store, path: string, expectedBytes: number): Promise<void> {
+  requireSize(store, path, (await store.size?.(path)) ?? expectedBytes, expectedBytes);
+}
+
+function requireSize(store: Store, path: string, bytes: number, expectedBytes: number): void {
+  if (bytes > expectedBytes) throw damaged(store, path, differs);
+  if (bytes < expectedBytes)
+    throw damaged(store, path, `is truncated: found ${bytes} of ${expectedBytes} bytes`);
 }
 
 export async function readWhole(store: Store, path: string, bytesMax: number): Promise<Buffer> {
@@ -50,8 +60,7 @@ export async function readWhole(store: Store, path: string, bytesMax: number): P
 export async function writeChecked(store: Store, path: string, content: Uint8Array): Promise<void> {
   await store.write(path, [content]);
   try {
-    if (!(await readWhole(store, path, content.length)).equals(content))
-      throw damaged(store, path, "is corrupt: its content differs from what was written");
+    if (!(await readWhole(store, path, content.length)).equals(content)) throw damaged(store, path, differs);
   } catch (error) {
     if (error instanceof BackupError && error.kind === "damaged") await store.remove(path).catch(() => {});
     throw error;

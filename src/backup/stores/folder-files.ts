@@ -65,6 +65,10 @@ export class FolderFiles implements FolderOperations {
     return (await unlessMissing(readdir(join(this.root, folder)))) ?? [];
   }
 
+  async size(path: string): Promise<number | undefined> {
+    return (await unlessMissing(stat(join(this.root, path))))?.size;
+  }
+
   async open(path: string): Promise<number> {
     const handle = await unlessMissing(open(join(this.root, path), "r"));
     if (handle === undefined) throw new BackupError("missing", `${path} not found in ${this.root}`);

@@ -48,7 +48,7 @@ export function startFolderHelper(root: string, idle: () => void): FolderHelper 
   });
   const remote =
     <Name extends keyof FolderOperations>(operation: Name) =>
-    (...values: Parameters<FolderOperations[Name]>) => {
+    (...values: Parameters<FolderFiles[Name]>) => {
       const response = Promise.withResolvers<unknown>();
       try {
         child.send({ id: ++lastId, operation, values } satisfies Request);
@@ -56,13 +56,14 @@ export function startFolderHelper(root: string, idle: () => void): FolderHelper 
       } catch {
         response.reject(gone());
       }
-      return response.promise as ReturnType<FolderOperations[Name]>;
+      return response.promise as ReturnType<FolderFiles[Name]>;
     };
   return {
     exited,
     kill: () => child.kill("SIGKILL"),
     locate: remote("locate"),
     list: remote("list"),
+    size: remote("size"),
     open: remote("open"),
     read: remote("read"),
     create: remote("create"),

@@ -6,6 +6,7 @@ export interface FolderOperations {
   /** See `Store.locate`. */
   locate(create: boolean): Promise<string | undefined>;
   list(folder: string): Promise<string[]>;
+  size?(path: string): Promise<number | undefined>;
   open(path: string): Promise<number>;
   /** The next chunk. Empty at the end of the file. */
   read(file: number): Promise<Uint8Array>;

@@ -37,6 +37,11 @@ export class FolderStore implements Store {
     return await use.run((helper) => helper.list(folder));
   }
 
+  async size(path: string): Promise<number | undefined> {
+    using use = this.#use();
+    return await use.run(async (helper) => helper.size?.(path));
+  }
+
   async *read(path: string): AsyncIterable<Uint8Array> {
     using use = this.#use();
     const file = await use.run((helper) => helper.open(path));

@@ -16,6 +16,8 @@ export interface Store {
   /** Lists a folder's entries, without recursion. Pass "" for the root. Empty if the folder does not exist. */
   list(folder: string): Promise<string[]>;
   read(path: string): AsyncIterable<Uint8Array>;
+  /** The size of a file in bytes. Undefined if the destination does not report one. */
+  size?(path: string): Promise<number | undefined>;
   /**
    * Writes a file atomically. If `chunks` throws, the promise rejects with the same error. For a file of many
    * gigabytes, the caller must pass `expectedBytes`. The actual size may exceed that estimate by 10 %.

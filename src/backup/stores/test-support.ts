@@ -18,6 +18,7 @@ export async function expectRoundTrip(store: Store, content: Buffer): Promise<vo
   await store.write("file", [content]);
   expect((await readWhole(store, "file", Infinity)).equals(content)).toBe(true);
   expect(await store.list("")).toEqual(["file"]);
+  expect(await store.size?.("file")).toBe(content.length);
   await store.remove("file");
   expect(await store.list("")).toEqual([]);
   await store.remove("file");

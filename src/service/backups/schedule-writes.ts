@@ -30,8 +30,8 @@ export function scheduleWrites(
   const restarts = added.flatMap((to) => {
     const record = records.get(backupProgressKind, to);
     if (record?.value.claims === undefined) return [];
-    const { series, beganAtIndex, claims, directories } = record.value;
-    return [{ ...record, value: { series, beganAtMs: nowMs, beganAtIndex, claims, directories } }];
+    const { series, beganAtIndex, ancestors, claims, directories } = record.value;
+    return [{ ...record, value: { series, beganAtMs: nowMs, beganAtIndex, ancestors, claims, directories } }];
   });
   return { stored, restarts };
 }

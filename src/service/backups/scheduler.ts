@@ -21,6 +21,7 @@ import type { Logger } from "../../base/log";
 import type { Member } from "../../member/member";
 import type { CancelTimer, Clock, Rng } from "../../ports";
 import { recordLimits } from "../../state/database/named-records";
+import { storedRestores } from "../../state/restore/restores";
 import { RecordService } from "../records";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 
@@ -172,6 +173,8 @@ export class Scheduler {
         await member.linearizable();
         if (!leader.isCurrent()) throw refuse("leaderChanged");
       },
+      lastRestoreIndex: () =>
+        Math.max(0, ...storedRestores(state.namedRecords).map(({ restore }) => restore.done?.index ?? 0)),
       async pin() {
         // Take no backups during a CORRUPT alarm. New backups may be corrupt, and they would make the retention policy
         // delete older, good ones.
