@@ -941,7 +941,7 @@ const flags = {
   "prevent-empty-start": backups(
     list,
     "",
-    "with --peers: do not form an empty cluster if one of these directories or s3://bucket/prefix URLs contains backups",
+    "with --peers: do not form an empty cluster if one of these directories or s3://bucket/prefix URLs contains backups or is unavailable",
   ),
   "s3-endpoint": backups(text, "", "S3 endpoint URL; defaults to AWS_ENDPOINT_URL, or Amazon S3"),
   "s3-region": backups(text, "", "S3 region; defaults to AWS_REGION, or us-east-1"),

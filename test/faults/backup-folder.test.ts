@@ -1,14 +1,16 @@
 /** Real members whose backup folder hangs, loses its files or is shared with a copy of the member. */
 import { expect, test } from "bun:test";
-import { cpSync, existsSync, readdirSync, rmSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { startFolderHelper } from "../../src/backup/stores/folder-helper";
 import type { FolderHelper } from "../../src/backup/stores/folder-port";
 import { FolderStore } from "../../src/backup/stores/folder-store";
+import { systemClock } from "../../src/member/system";
+import { emptyStartCheck } from "../../src/server/restore-from/empty-start";
 import { backupStatus, put, untilArchived, untilBackedUp, untilEachDestination } from "../tools/backups";
 import { keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
-import { FreezableDisk } from "./disks";
+import { FreezableDisk, SmallDisk } from "./disks";
 
 function flagsFor(folders: string, ...more: string[]): string[] {
   return ["--backup-schedule=@yearly", `--backup-to=${folders}`, "--backup-log-interval=1s", ...more];
@@ -125,6 +127,26 @@ test("deleted backups are replaced, and an unmounted folder is not written to th
   } finally {
     await server.kill();
   }
+});
+
+test("a backup directory that does not exist yet allows an empty start only on a mounted volume", async () => {
+  const dataDirectory = scratchDir("volume");
+  const disk = SmallDisk.mount(join(dataDirectory, "backups"), 1);
+  const s3 = { endpoint: undefined, region: undefined, credentialsFile: undefined };
+  const isAllowed = async (name: string) => {
+    const options = { preventEmptyStart: [join(disk.path, name)], s3, dataDirectory };
+    return (await emptyStartCheck(options, systemClock)()) === undefined;
+  };
+  try {
+    expect(await isAllowed("new/cluster")).toBe(true);
+    mkdirSync(join(disk.path, "used/other"), { recursive: true });
+    symlinkSync("missing", join(disk.path, "link"));
+    const names = ["used/cluster", "used/other/cluster", "link"];
+    expect(await Promise.all(names.map(isAllowed))).toEqual([true, false, false]);
+  } finally {
+    disk.unmount();
+  }
+  expect(await isAllowed("new/cluster")).toBe(false);
 });
 
 test("a copied data directory and --force-new-cluster each start a series, and a restart does not", async () => {

@@ -4,7 +4,6 @@ import {
   mkdir,
   open,
   readdir,
-  readFile,
   realpath,
   rename,
   stat,
@@ -13,8 +12,10 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BackupError } from "../backup-error";
+import { parseFileName } from "../manifest";
 import type { FolderOperations } from "./folder-port";
 import { requireFreeSpace } from "./free-space";
+import { mountPointOf, unmountedAbove } from "./mounts";
 
 const chunkBytes = 512 * 1024;
 /** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */
@@ -42,13 +43,17 @@ export class FolderFiles implements FolderOperations {
   readonly #open = new Map<number, OpenFile>();
   #lastId = 0;
 
-  constructor(private readonly root: string) {}
+  constructor(
+    private readonly root: string,
+    private readonly etc = "/etc",
+  ) {}
 
   get hasOpenFiles(): boolean {
     return this.#open.size > 0;
   }
 
   async locate(create: boolean): Promise<string | undefined> {
+    await this.#requireMounted();
     const made = create ? await mkdir(this.root, { recursive: true, mode: 0o700 }) : undefined;
     if (made !== undefined) {
       for (let folder = this.root; folder.length >= made.length; folder = dirname(folder))
@@ -62,7 +67,25 @@ export class FolderFiles implements FolderOperations {
   }
 
   async list(folder: string): Promise<string[]> {
-    return (await unlessMissing(readdir(join(this.root, folder)))) ?? [];
+    if (folder === "") await this.#requireMounted();
+    const names = await unlessMissing(readdir(join(this.root, folder)));
+    if (names === undefined && (await unlessMissing(stat(this.root))) === undefined)
+      throw new BackupError(
+        "missing",
+        `directory ${this.root} does not exist; check the path, and mount its file system`,
+      );
+    return names ?? [];
+  }
+
+  /** Backups that are already below an unused mount point stay usable, because an operator may have copied them there. */
+  async #requireMounted(): Promise<void> {
+    const mount = await unmountedAbove(this.root, this.etc);
+    if (mount === undefined) return;
+    if ((await unlessMissing(readdir(this.root)))?.some((file) => parseFileName(file) !== undefined)) return;
+    throw new BackupError(
+      "unavailable",
+      `${this.root}: ${mount.path} is not mounted; mount it, or remove it from ${mount.file}`,
+    );
   }
 
   async size(path: string): Promise<number | undefined> {
@@ -154,19 +177,4 @@ function removeFile(path: string): Promise<void> {
 async function syncFolder(path: string): Promise<void> {
   await using handle = await open(path, "r");
   await handle.sync();
-}
-
-/** Finds the nearest mount point above a path. Device numbers do not show bind mounts, but Linux's table does. */
-async function mountPointOf(path: string): Promise<string> {
-  const table = (await unlessMissing(readFile("/proc/self/mounts", "utf8"))) ?? "";
-  const mountPoints = new Set(table.split("\n").map((line) => unescapeOctal(line.split(" ")[1] ?? "")));
-  const { dev } = await stat(path);
-  let folder = path;
-  while (folder !== "/" && !mountPoints.has(folder) && (await stat(dirname(folder))).dev === dev)
-    folder = dirname(folder);
-  return folder;
-}
-
-function unescapeOctal(text: string): string {
-  return text.replace(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
 }

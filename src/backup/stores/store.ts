@@ -13,7 +13,10 @@ export interface Store {
   readonly identities?: readonly Identity[];
   /** The keys that encrypt the local files into which a backup is restored. */
   readonly localKeys?: DataKeys;
-  /** Lists a folder's entries, without recursion. Pass "" for the root. Empty if the folder does not exist. */
+  /**
+   * Lists a folder's entries, without recursion. Pass "" for the root. Empty if the folder does not exist, but rejects
+   * if the destination itself does not.
+   */
   list(folder: string): Promise<string[]>;
   read(path: string): AsyncIterable<Uint8Array>;
   /** The size of a file in bytes. Undefined if the destination does not report one. */

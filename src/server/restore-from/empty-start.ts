@@ -1,39 +1,65 @@
 /** `--prevent-empty-start`. After a total loss, members often restart before anybody can ask for a restore. */
+import { basename, dirname, resolve } from "node:path";
 import { parseFileName } from "../../backup/manifest";
-import type { S3Settings } from "../../backup/options";
 import { openStore } from "../../backup/stores/open-store";
 import type { Store } from "../../backup/stores/store";
 import { messageOf } from "../../base/errors";
+import type { ServerOptions } from "../../config/server-options";
 import type { Clock } from "../../ports";
 
 const recheckMs = 5_000;
+/** The systemd unit of release 0.3.0 names this directory, but does not create it. */
+const unitDestination = "/var/backups/keelson";
+
+type Options = Pick<ServerOptions, "preventEmptyStart" | "s3" | "dataDirectory">;
 
 /** Returns the function for `NodeIo.checkEmptyStart`. */
 export function emptyStartCheck(
-  destinations: readonly string[],
-  s3: S3Settings,
+  options: Options,
   clock: Pick<Clock, "monotonicMs">,
 ): () => Promise<string | undefined> {
-  const stores = destinations.map((destination) => openStore(destination, s3));
+  // Stores are reused, so that a hanging mount does not collect helper processes.
+  const stores = new Map<string, Store>();
+  const storeAt = (path: string) => stores.getOrInsertComputed(path, () => openStore(path, options.s3));
+  const dataDirectory = resolve(options.dataDirectory);
+
+  async function obstacleAt(destination: string): Promise<string | undefined> {
+    const store = storeAt(destination);
+    try {
+      if (store.locate !== undefined && (await store.locate(false)) === undefined) {
+        if (destination === unitDestination || (await isOnOwnVolume(destination))) return undefined;
+        return (
+          `--prevent-empty-start: ${destination} does not exist, so it cannot be checked for backups; mount its ` +
+          "file system or, for a new cluster, create the directory"
+        );
+      }
+      if (!(await store.list("")).some((file) => parseFileName(file) !== undefined)) return undefined;
+      return (
+        `${destination} contains backups, so an empty cluster is not created; restore them with ` +
+        "--restore-from, or remove --prevent-empty-start"
+      );
+    } catch (error) {
+      return `--prevent-empty-start: cannot check whether ${destination} contains backups: ${messageOf(error)}`;
+    }
+  }
+
+  /** Whether a missing directory would be on a mounted volume for backups, as in a first installation of the chart. */
+  async function isOnOwnVolume(missing: string): Promise<boolean> {
+    const parent = dirname(missing);
+    const mountPoint = await storeAt(parent).locate!(false);
+    if (mountPoint === undefined) return isOnOwnVolume(parent);
+    if (mountPoint === "/" || mountPoint === (await storeAt(dataDirectory).locate!(false))) return false;
+    const names = await storeAt(parent).list("");
+    // An empty directory may be an unused mount point, and a dangling link may lead to one.
+    return (parent === mountPoint || names.length > 0) && !names.includes(basename(missing));
+  }
+
   let last: { readonly obstacle: string | undefined; readonly atMs: number } | undefined;
   return async () => {
     if (last === undefined || clock.monotonicMs() >= last.atMs + recheckMs) {
-      const obstacles = await Promise.all(stores.map(obstacleAt));
+      const obstacles = await Promise.all(options.preventEmptyStart.map(obstacleAt));
       last = { obstacle: obstacles.find((one) => one !== undefined), atMs: clock.monotonicMs() };
     }
     return last.obstacle;
   };
-}
-
-async function obstacleAt(store: Store): Promise<string | undefined> {
-  const { destination } = store;
-  try {
-    if (!(await store.list("")).some((file) => parseFileName(file) !== undefined)) return undefined;
-    return (
-      `${destination} contains backups, so an empty cluster is not created; restore them with ` +
-      "--restore-from, or remove --prevent-empty-start"
-    );
-  } catch (error) {
-    return `--prevent-empty-start: cannot check whether ${destination} contains backups: ${messageOf(error)}`;
-  }
 }

@@ -14,7 +14,7 @@ export async function openRestoreIo(
   log: Logger,
   progressed: () => void,
 ): Promise<RestoreIo> {
-  const { restoreFrom, restoreFromFile, preventEmptyStart, s3 } = options;
+  const { restoreFrom, restoreFromFile, preventEmptyStart } = options;
   if ((restoreFrom ?? restoreFromFile ?? preventEmptyStart[0]) === undefined) return {};
   const [{ Restorer }, { RestoreFile }, { emptyStartCheck }] = await Promise.all([
     import("./restorer"),
@@ -32,6 +32,6 @@ export async function openRestoreIo(
     get restore() {
       return fixed ?? file?.hook;
     },
-    checkEmptyStart: emptyStartCheck(preventEmptyStart, s3, systemClock),
+    checkEmptyStart: emptyStartCheck(options, systemClock),
   };
 }

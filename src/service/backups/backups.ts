@@ -261,9 +261,12 @@ export class Backups {
    */
   async list(destination: string): Promise<Listing> {
     const { newest } = this.local().destinations.find((one) => one.destination === destination) ?? {};
-    const listing = await this.#using((destinations) => destinations.list(destination));
-    if (newest !== undefined && !listing.backups.some(({ name }) => name === newest.name))
-      await this.checkNow();
+    const listing = this.#using((destinations) => destinations.list(destination));
+    const isMissing = await listing.then(
+      ({ backups }) => !backups.some(({ name }) => name === newest?.name),
+      (error: unknown) => error instanceof StoreError && error.code === GrpcCode.notFound,
+    );
+    if (newest !== undefined && isMissing) await this.checkNow();
     return listing;
   }
 

@@ -1,0 +1,28 @@
+import { expect, test } from "bun:test";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { scratchDir } from "../../../test/tools/server";
+import { systemClock } from "../../member/system";
+import { emptyStartCheck } from "./empty-start";
+
+const s3 = { endpoint: undefined, region: undefined, credentialsFile: undefined };
+const root = scratchDir("empty-start");
+const dataDirectory = join(root, "data");
+for (const name of ["data", "empty", "used"]) mkdirSync(join(root, name));
+writeFileSync(join(root, "used", "20300102T030405Z-1a2b3c4d-5e6f70.db"), "");
+
+const obstacleAt = (name: string) =>
+  emptyStartCheck({ preventEmptyStart: [join(root, name)], s3, dataDirectory }, systemClock)();
+
+test("an empty cluster forms beside an empty backup directory, but not beside backups", async () => {
+  expect(await obstacleAt("empty")).toBeUndefined();
+  expect(await obstacleAt("used")).toContain("contains backups, so an empty cluster is not created");
+});
+
+test.each(["missing", "missing/below", "empty/below"])(
+  "an empty cluster does not form while the backup directory is missing: %s",
+  async (name) => {
+    expect(await obstacleAt(name)).toMatch(/does not exist.*mount its file system.*create the directory/);
+    expect(existsSync(join(root, name))).toBe(false);
+  },
+);
