@@ -31,6 +31,18 @@ test.each<[string, (text: string) => string | Buffer]>([
   expect(readRecipientsFile(fileWith(saved(`# operator\n\n${recipient}\n`)))).toEqual([recipient]);
 });
 
+test.each([
+  "AGE-PLUGIN-YUBIKEY-1QQQQ",
+  `AGE-SECRET-KEY-PQ-1${"Q".repeat(58)}`,
+  "-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n-----END OPENSSH PRIVATE KEY-----",
+])("an unsupported key is skipped beside a supported one, and named if it is alone: %p", (other) => {
+  for (const content of [`${other}\n${text}`, `${text}# another key\n${other}\n`])
+    expect(readIdentityFile(fileWith(content))).toMatchObject([{ recipient }]);
+  expect(() => readIdentityFile(fileWith(`# a key\n${other}\n`))).toThrow(
+    "are not supported; use an X25519 key",
+  );
+});
+
 test("a key file that was pasted into one line is read", () => {
   for (const separator of ["", " "])
     expect(parseIdentities(text.replaceAll("\n", separator))).toMatchObject([{ recipient }]);

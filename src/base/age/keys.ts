@@ -11,6 +11,8 @@ const recipientsMax = 16;
 const identitiesMax = 64;
 const recipientPrefix = "age";
 const identityPrefix = "age-secret-key-";
+/** PEM blocks, which hold SSH keys or encrypted identities, and the identities of plugins and post-quantum keys. */
+const unsupportedKeys = /-----BEGIN[^]*?(?:-----END[A-Z ]*-----|$)|AGE-(?:PLUGIN|SECRET-KEY-PQ)-[^\s,]*/g;
 export const identityAsPathProblem =
   "expected a file name, not a private key: other users can read process arguments";
 
@@ -33,7 +35,7 @@ export function identityText({ secret }: Identity): string {
 }
 
 export function containsIdentity(text: string): boolean {
-  return /AGE-SECRET-KEY-1/i.test(text);
+  return /AGE-SECRET-KEY-(?:PQ-)?1/i.test(text);
 }
 
 function identityOf(secret: Uint8Array): Identity {
@@ -60,12 +62,18 @@ export function parseRecipients(texts: readonly string[]): string[] {
 }
 
 /**
- * Parses the content of an identity file, or identities separated by spaces or commas.
+ * Parses the content of an identity file, or identities separated by spaces or commas. Keys of other types beside
+ * them are skipped, because no backup can be encrypted to those.
  * @throws {AgeError}
  */
-export function parseIdentities(text: string): Identity[] {
-  if (/^(?:age-encryption\.org|-----BEGIN)/.test(text))
-    throw badKey("SSH keys and passphrase-protected identities are not supported; use an age-keygen key");
+export function parseIdentities(given: string): Identity[] {
+  const text = given.replace(unsupportedKeys, "");
+  if (given.startsWith("age-encryption.org") || (text !== given && !/AGE-SECRET-KEY-1/i.test(text))) {
+    throw badKey(
+      "SSH, plugin, post-quantum and passphrase-protected identities are not supported; use an X25519 key " +
+        "(AGE-SECRET-KEY-1...) from age-keygen",
+    );
+  }
   // A single-line input field joins the lines of a pasted file, so a key can follow a comment.
   const lines = text.includes("\n") ? keyLinesOf(text) : [text.replace(/^\s*#.*?(?=AGE-SECRET-KEY-|$)/, "")];
   const words = lines.flatMap((line) => line.match(/[^\s,]+/g) ?? []);
