@@ -27,7 +27,7 @@ import { type ClusterEvent, mergedEvents, reworded, withNames, withSteps } from 
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
-import { type LastBackup, lastSnapshotIn, newest, placed, scheduledBackups } from "./last-backup";
+import { type LastBackup, lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
 import { type ManagedState, managedStateOf, type Wait } from "../managed/state";
 import { freshMs, type MemberView } from "./member-state";
 import { judge, type Verdict } from "./verdict";
@@ -200,7 +200,11 @@ export class ClusterStatus {
       };
     });
     const alarms = members.find((member) => member.id === self)?.status?.alarms ?? [];
-    const schedule = scheduledBackups(state.namedRecords, this.#member.logTimeMs());
+    const schedule = scheduledBackups(
+      state.namedRecords,
+      this.#member.logTimeMs(),
+      this.#member.options.dataDirectory,
+    );
     const backupOverdue = schedule?.overdue;
     const managed = this.#member.managed.isEnabled
       ? managedStateOf(this.#member, waitingOf(members, self, known))
@@ -240,7 +244,7 @@ export class ClusterStatus {
     );
     const nameOf = (unnamed: string): string =>
       members.find((member) => member.id === unnamed)?.name || "Unnamed member";
-    const lastBackup = newest([
+    const lastBackup = lastBackupOf([
       schedule?.newest,
       ...members.map(({ name, status }) => placed(status?.lastSnapshot, name)),
     ]);

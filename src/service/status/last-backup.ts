@@ -2,7 +2,7 @@
  * Finds the newest backup: a scheduled one, a snapshot stored on a member, or one that a client downloaded.
  */
 import { readdir, readFile, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { backupProblems, healthByDestination } from "../../backup/health";
 import { type Records, storedRecipients } from "../../state/backup-records";
 
@@ -20,8 +20,20 @@ export interface LastBackup extends Taken {
   readonly scheduled?: boolean;
 }
 
-export function newest<Backup extends Taken>(backups: readonly (Backup | undefined)[]): Backup | undefined {
+function newest<Backup extends Taken>(backups: readonly (Backup | undefined)[]): Backup | undefined {
   return backups.filter((backup) => backup !== undefined).sort((a, b) => b.takenAtMs - a.takenAtMs)[0];
+}
+
+const inDataDirectory = "stored on";
+
+/** Whether a backup is in a member's data directory, and would be lost with it. */
+export function isInDataDirectory({ place }: Pick<LastBackup, "place">): boolean {
+  return place.startsWith(`${inDataDirectory} `);
+}
+
+/** The newest backup. One in a data directory is chosen only if there is no other. */
+export function lastBackupOf(backups: readonly (LastBackup | undefined)[]): LastBackup | undefined {
+  return newest(backups.filter((backup) => backup && !isInDataDirectory(backup))) ?? newest(backups);
 }
 
 /** Records that a client has downloaded a complete snapshot. Never rejects. */
@@ -46,7 +58,7 @@ async function described(path: string) {
   }
 }
 
-/** The member's newest snapshot. `name` is "" if it was downloaded by a client and not stored. Never rejects. */
+/** The last snapshot that a client downloaded, whose `name` is "". Otherwise the newest stored one. Never rejects. */
 export async function lastSnapshotIn(dataDirectory: string) {
   const folder = join(dataDirectory, "snapshots");
   const files = await readdir(folder).catch(() => []);
@@ -56,7 +68,8 @@ export async function lastSnapshotIn(dataDirectory: string) {
     .sort()
     .slice(-1)
     .map((file) => join(folder, file));
-  return newest(await Promise.all([...kept, join(dataDirectory, downloadName)].map(described)));
+  const found = await Promise.all([join(dataDirectory, downloadName), ...kept].map(described));
+  return found.find((one) => one !== undefined);
 }
 
 /** Adds the location to a result of {@link lastSnapshotIn}. */
@@ -65,7 +78,10 @@ export function placed(
   member: string,
 ): LastBackup | undefined {
   return (
-    snapshot && { ...snapshot, place: `${snapshot.name === "" ? "downloaded from" : "stored on"} ${member}` }
+    snapshot && {
+      ...snapshot,
+      place: `${snapshot.name === "" ? "downloaded from" : inDataDirectory} ${member}`,
+    }
   );
 }
 
@@ -73,16 +89,16 @@ export function placed(
  * Returns the newest scheduled backup, whether any destination is overdue, the worst problem, and what is encrypted.
  * Undefined if there is no schedule.
  */
-export function scheduledBackups(records: Records, nowMs: number) {
+export function scheduledBackups(records: Records, nowMs: number, dataDirectory: string) {
   const all = healthByDestination(records, nowMs);
   if (all.length === 0) return undefined;
-  const last = newest(all.map((health) => health.newest));
-  const backup: LastBackup | undefined = last && {
-    takenAtMs: last.takenAtMs,
-    revision: last.revision,
-    place: "in a scheduled destination",
-    scheduled: true,
-  };
+  const backup = lastBackupOf(
+    all.map(({ destination, newest: last }) => {
+      const isInside = `${destination}/`.startsWith(`${resolve(dataDirectory)}/`);
+      const place = isInside ? `${inDataDirectory} this member` : "in a scheduled destination";
+      return last && { takenAtMs: last.takenAtMs, revision: last.revision, place, scheduled: true };
+    }),
+  );
   const problem = backupProblems.find((kind) => all.some((health) => health[kind] === true));
   const encryption = {
     encrypted: storedRecipients(records).length > 0,

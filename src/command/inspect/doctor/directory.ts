@@ -9,7 +9,7 @@ import { newestLevel } from "../../../base/feature-level";
 import { hex16 } from "../../../base/ids";
 import { AlarmType } from "../../../proto/gen/etcd/rpc_pb";
 import type { ServerOptions } from "../../../config/server-options";
-import { lastSnapshotIn, newest, placed, scheduledBackups } from "../../../service/status/last-backup";
+import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "../../../service/status/last-backup";
 import { volumeFileName } from "../../../start/managed/volume";
 import { withKeys } from "../../../state/database/sealer";
 import { StateMachine } from "../../../state/state-machine";
@@ -146,8 +146,8 @@ async function examineState(
   const nameOf = (id: bigint): string => state.members().find(({ ID }) => ID === id)?.name || hex16(id);
   const knowsQuota = quotaBytes > 0 && (hasSettings || settingOrigins["quota-backend-bytes"] !== undefined);
   const compactedAtMs = compactedRevision < 0 ? undefined : state.timeOf(compactedRevision);
-  const schedule = scheduledBackups(state.namedRecords, nowMs);
-  const last = newest([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
+  const schedule = scheduledBackups(state.namedRecords, nowMs, dataDirectory);
+  const last = lastBackupOf([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
   const voters = state.configuration().voters.length;
   return [
     self !== undefined && state.isRemovedMember(self)
@@ -261,7 +261,7 @@ export async function examineDirectory(
     ...(state === undefined ? [] : await examineState(state, self, options, hasSettings)),
     ...(await examineStoredEncryption(
       options,
-      state && scheduledBackups(state.namedRecords, Date.now())?.encryption,
+      state && scheduledBackups(state.namedRecords, Date.now(), dataDirectory)?.encryption,
     )),
   ];
 }

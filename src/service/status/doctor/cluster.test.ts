@@ -107,6 +107,10 @@ test.each<[Change, string]>([
     },
     "fail: Migration: Read-only.",
   ],
+  [
+    { lastBackup: { takenAt: time, revision: "9", place: "stored on m1" } },
+    "warn: The latest backup is 0 s old, stored on m1. It is in the data directory, and would be lost with it.",
+  ],
   [{ time: "2030-01-13T00:00:00Z" }, "warn: The latest backup is 3 d old, here."],
   [{ time: "2030-01-13T00:00:00Z", backupSchedule: { overdue: false } }, ""],
 ])("doctor finds %j", (change, text) => expect(problemsWith(change)).toBe(text));

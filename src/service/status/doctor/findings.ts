@@ -3,6 +3,7 @@ import { backupProblemTexts } from "../../../backup/health";
 import { bytesOf, countOf, millisecondsOf, percentOf, plural, spanOf, written } from "../../../base/format";
 import { isFreezeAlarm, unfreezeAdvice } from "../../../base/migration-freeze";
 import type { ScheduleReport } from "../report";
+import { isInDataDirectory } from "../last-backup";
 
 /** "unknown" means that the check could not be made. */
 export const findingStates = ["ok", "warn", "fail", "unknown"] as const;
@@ -209,11 +210,12 @@ export function judgeBackup(
     return warn("backup", `${text} ${backupProblemTexts[schedule.problem]}`, fix);
   if (schedule?.checkUnfinished === true)
     return unknown("backup", `${text} The check of the backup destination timed out.`);
-  if (last !== undefined && (schedule !== undefined || last.ageMs <= backupAgeMsMax))
+  const isExposed = last !== undefined && isInDataDirectory(last);
+  if (last !== undefined && !isExposed && (schedule !== undefined || last.ageMs <= backupAgeMsMax))
     return ok("backup", text);
   return warn(
     "backup",
-    text,
+    isExposed ? `${text} It is in the data directory, and would be lost with it.` : text,
     "Run keelson snapshot save backup.db, and start the members with --backup-schedule 1h --backup-to DIR.",
   );
 }
