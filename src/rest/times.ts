@@ -6,7 +6,7 @@ import { isExplicitPoint, pointHint } from "../base/history-point";
 import { parseInformalTimeMs, timeHint } from "../base/time";
 import { asWindowName, type WindowName, windowNames } from "../service/status/activity/windows";
 import type { ApiServices } from "../service/services";
-import { resolveReadablePoint } from "../transport/http/history-point";
+import { parsePoint, resolveReadablePoint } from "../transport/http/history-point";
 import { Problem } from "../transport/http/problem";
 import { choice, type Parameter } from "./parameters";
 
@@ -26,6 +26,23 @@ export const timeParameter: Parameter<number> = {
   example: "2030-01-02T03:04:05Z",
   read: (bytes, name) => parseInformalTimeMs(textOf(bytes), Date.now()) ?? invalid(name, timeHint),
 };
+
+/** Like {@link timeParameter}, for a time that is compared with log time. Convert it with {@link logTimeOf}. */
+export const logTimeParameter: Parameter<string> = {
+  ...timeParameter,
+  read(bytes, name) {
+    const text = textOf(bytes);
+    return parseInformalTimeMs(text, Date.now()) === undefined ? invalid(name, timeHint) : text;
+  },
+};
+
+/** A relative time counts back from log time. */
+export function logTimeOf(text: string, call: Call, services: ApiServices): number {
+  const nowMs = Date.now();
+  const point = parsePoint({ services, call, nowMs }, text.replace(/^\s*now\s*$/i, "0s"));
+  if (point instanceof Problem) throw point;
+  return point.kind === "time" ? point.timeMs : parseInformalTimeMs(text, nowMs)!;
+}
 
 /** One of the time windows of activity and metrics, in any form of a duration. */
 export function windowParameter(description: string): Parameter<WindowName> {

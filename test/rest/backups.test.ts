@@ -56,6 +56,20 @@ test("a clock that is eight days ahead for a while deletes no moment and hides n
   expect(await api.ok("GET", "/moments")).toMatchObject({ moments: { length: 2 } });
 });
 
+test("a relative time counts back from the cluster's time, not from the system clock", async () => {
+  await api.put({ relative: "1" });
+  const revision = String(store.server.member.revision);
+  await Bun.sleep(20);
+  const now = Date.now;
+  const clock = spyOn(Date, "now").mockImplementation(() => now() - 8 * dayMs);
+  try {
+    for (const time of ["10ms", "now"])
+      expect(await preview(`time=${time}`)).toMatchObject({ holds: { revision } });
+  } finally {
+    clock.mockRestore();
+  }
+});
+
 test("a verification compares the end of the log, and reports a damaged backup that a preview bypasses", async () => {
   await api.run("/backups");
   await api.put({ last: "1" });

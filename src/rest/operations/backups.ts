@@ -12,7 +12,7 @@ import { Problem } from "../../transport/http/problem";
 import { operation, type Operation, type RestRequest } from "../operation";
 import { decimal, flag, textParameter, word } from "../parameters";
 import { Decimal, HexId, named, Time } from "../schemas";
-import { timeParameter } from "../times";
+import { logTimeOf, logTimeParameter } from "../times";
 import { accepted, acceptedAnswer } from "./maintenance";
 import { identitiesIn, identityHeader } from "./identity-header";
 import { opening, openingAnswer } from "./restore";
@@ -318,7 +318,7 @@ export const backupOperations: readonly Operation[] = [
       ),
       revision: decimal("Open the store as of this revision.", 1n),
       time: {
-        ...timeParameter,
+        ...logTimeParameter,
         description: "Open the store as of this time, such as 5 min ago, 15:40 or an RFC 3339 time.",
       },
       series: seriesParameter,
@@ -334,8 +334,10 @@ export const backupOperations: readonly Operation[] = [
         given: { name: { operation: "listBackups", at: ["backups", 0, "name"] } },
       },
     ],
-    async handle(request, { backups, previews }) {
-      const { name, revision, time: timeMs, series } = request.query;
+    async handle(request, services) {
+      const { backups, previews } = services;
+      const { name, revision, time, series } = request.query;
+      const timeMs = time === undefined ? undefined : logTimeOf(time, request.call(), services);
       const point = { name, revision: revision === undefined ? undefined : Number(revision), timeMs, series };
       const found = await backups.find(await destinationOf(request, backups), point, identitiesIn(request));
       return opening(previews.open(found, request.call()));
