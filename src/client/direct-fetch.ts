@@ -18,7 +18,7 @@ export async function fetchMember(
   init: RequestInit = {},
   tls: ClientTls = {},
 ): Promise<Response> {
-  if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls, false);
+  if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls);
   const unix = socketPathOf(endpoint);
   if (unix !== undefined) return fetch(`http://localhost${path}`, { ...init, unix });
   return fetch(endpoint.replace(/\/$/, "") + path, { ...init, proxy: false });
@@ -29,16 +29,12 @@ async function fetchSecurely(
   path: string,
   init: RequestInit,
   tls: ClientTls,
-  mayUseProxy: boolean,
+  proxy?: URL,
 ): Promise<Response> {
   // Loaded here, because a health check without TLS starts faster without them.
-  const [{ httpsProxyFor, secureFetch }, { readClientTls }] = await Promise.all([
-    import("./secure-fetch"),
-    import("./tls"),
-  ]);
+  const [{ secureFetch }, { readClientTls }] = await Promise.all([import("./secure-fetch"), import("./tls")]);
   const base = socketPathOf(endpoint) === undefined ? endpoint.replace(/\/$/, "") : "https://localhost";
   const url = new URL(base + path);
-  const proxy = mayUseProxy ? httpsProxyFor(url) : undefined;
   return secureFetch(url, serverAddressOf(endpoint), init, readClientTls(tls), proxy);
 }
 
@@ -54,8 +50,9 @@ export async function fetchServer(
 ): Promise<Response> {
   if (socketPathOf(endpoint) !== undefined || isThisMachine(new URL(endpoint).hostname))
     return fetchMember(endpoint, path, init, tls);
-  if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls, true);
-  return fetch(endpoint.replace(/\/$/, "") + path, init);
+  const proxy = (await import("./proxy")).proxyFor(new URL(endpoint));
+  if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls, proxy);
+  return fetch(endpoint.replace(/\/$/, "") + path, { ...init, proxy: proxy?.href ?? false });
 }
 
 /** Whether a connection to this host stays on this machine. */

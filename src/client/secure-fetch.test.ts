@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { scratchDir } from "../../test/tools/server";
 import { TestCa } from "../transport/tls/test-support";
 import { fetchMember } from "./direct-fetch";
-import { httpsProxyFor, secureFetch } from "./secure-fetch";
+import { secureFetch } from "./secure-fetch";
 import { readClientTls } from "./tls";
 
 const authority = new TestCa(scratchDir("secure-fetch"));
@@ -63,19 +63,4 @@ test("the server is verified through a proxy's tunnel", async () => {
   expect(heads[0]).toContain(`Basic ${btoa("me:p@ss")}`);
   await expect(ask("127.0.0.2")).rejects.toThrow("certificate is valid for 127.0.0.1, not 127.0.0.2");
   proxy.close();
-});
-
-test.each([
-  ["", true],
-  ["other.test, ample.test", true],
-  ["db.example.test:1", true],
-  ["*", false],
-  ["other.test,.example.test", false],
-  ["db.example.test:2379", false],
-])("with no_proxy=%p, the proxy is used: %p", (list, isUsed) => {
-  const proxy = httpsProxyFor(new URL("https://db.example.test:2379"), {
-    HTTPS_PROXY: "p:3128",
-    no_proxy: list,
-  });
-  expect(proxy?.href).toBe(isUsed ? "http://p:3128/" : undefined);
 });

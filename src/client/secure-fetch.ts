@@ -3,7 +3,6 @@ import { type IncomingMessage, request, type RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { withoutBrackets } from "../base/loopback";
 import { isSecure, openSecureSocket, openSocket, type ServerAddress, serverAddressOf } from "./connect";
 import { readClientTls, type TlsOptions } from "./tls";
 
@@ -91,21 +90,6 @@ async function openTunnel(proxy: URL, authority: string, signal: RequestInit["si
   const { statusCode } = await exchange(socket, { method: "CONNECT", path: authority, headers });
   if (statusCode === 200) return socket;
   socket.destroy();
-  throw new Error(`the proxy ${proxy.host} refused the connection with status ${statusCode}`);
-}
-
-/** The proxy that `https_proxy` and `no_proxy` select for a URL. */
-export function httpsProxyFor({ hostname, port }: URL, environment = process.env): URL | undefined {
-  const variable = (name: string): string => environment[name] || environment[name.toUpperCase()] || "";
-  const proxy = variable("https_proxy");
-  const isExempt = variable("no_proxy")
-    .toLowerCase()
-    .split(/[\s,]+/)
-    .map((entry) => entry.replace(/^\*?\./, ""))
-    .some((entry) =>
-      [hostname, withoutBrackets(hostname), `${hostname}:${port || 443}`].some(
-        (host) => entry === "*" || host === entry || (entry !== "" && host.endsWith(`.${entry}`)),
-      ),
-    );
-  return proxy === "" || isExempt ? undefined : new URL(proxy.includes("://") ? proxy : `http://${proxy}`);
+  const message = `the proxy ${proxy.host} refused the connection with status ${statusCode}`;
+  throw Object.assign(new Error(message), { code: `ProxyStatus${statusCode}` });
 }

@@ -91,6 +91,18 @@ test("a transient failure is retried, and expired credentials are renewed", asyn
   ]);
 });
 
+test.each([
+  [
+    413,
+    "raise the request size limit of the server or its proxy (in nginx, client_max_body_size) to at least 8 MiB",
+  ],
+  [407, "check HTTPS_PROXY"],
+  [403, "denied access"],
+])("a proxy's error page with status %i is explained", async (status, advice) => {
+  using s3 = startS3Mock({ intercept: () => new Response("<html><hr></html>", { status }) });
+  await expect(storeAt(s3.endpoint).write("file", [small])).rejects.toThrow(advice);
+});
+
 test("a multipart upload that fails is aborted, also after the status 200", async () => {
   for (const [failing, status] of [
     ["partNumber=1", 403],

@@ -126,6 +126,25 @@ describe("temporary credentials", () => {
     expect(problem).not.toContain("second-jwt");
   });
 
+  test("are requested again after a transient failure of STS, but not after a rejection", async () => {
+    const failure = (Code: string) =>
+      new Response(Bun.XML.stringify({ ErrorResponse: { Error: { Code } } }), { status: 400 });
+    const failures = [failure("AccessDenied"), new Response(null, { status: 503 }), failure("Throttling")];
+    const AssumeRoleWithWebIdentityResponse = {
+      AssumeRoleWithWebIdentityResult: { Credentials: { ...keys, SessionToken: "session" } },
+    };
+    using sts = mock(
+      () => failures.shift() ?? new Response(Bun.XML.stringify({ AssumeRoleWithWebIdentityResponse })),
+    );
+    const access = s3AccessProvider(settings, {
+      AWS_ENDPOINT_URL_STS: sts.url,
+      AWS_ROLE_ARN: "arn:aws:iam::1:role/backup",
+      AWS_WEB_IDENTITY_TOKEN_FILE: file("token", "jwt"),
+    });
+    await expect(access()).rejects.toThrow("AccessDenied");
+    expect(await access()).toMatchObject(expected);
+  });
+
   test("come from a container agent, with its token", async () => {
     using agent = mock(({ headers, url }) =>
       headers.get("authorization") === "pod" && url.endsWith("/v1/credentials?id=1")

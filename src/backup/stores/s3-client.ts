@@ -12,11 +12,12 @@ import type { S3Access, S3AccessProvider } from "./s3-access";
 import { bucketUrl } from "./s3-address";
 import {
   codeOf,
-  isCertificateError,
+  isTransient,
   memberAt,
   parseXml,
   pathStyleRefused,
   readText,
+  retryDelaysMs,
   s3ProblemOf,
   ServiceError,
   textAt,
@@ -44,8 +45,6 @@ interface S3Response {
 const uploadTimeoutFactor = 9;
 /** The body size that the upload timeout is meant for. A larger body gets a proportionally longer timeout. */
 export const usualBodyBytes = 8 * 1024 ** 2;
-/** The pauses before the second and later attempts. */
-const retryDelaysMs = [100, 400];
 /** A page of a listing has at most 1,000 keys of 1 KiB. */
 const xmlBytesMax = 4 * 1024 ** 2;
 /** Hashing this much takes about a millisecond. */
@@ -178,7 +177,7 @@ export class S3Client {
     const problem =
       code === "Timeout"
         ? `did not respond within ${formatDurationMs(this.#timeoutMs(request))}; check the network (${code})`
-        : s3ProblemOf(error, server);
+        : s3ProblemOf(error, server, Math.max(usualBodyBytes, request.body?.length ?? 0));
     return new BackupError("unavailable", `${text}: ${endpoint} ${problem}`);
   }
 }
@@ -202,17 +201,6 @@ async function checksumHeaders(body: Uint8Array | undefined): Promise<Record<str
     "x-amz-content-sha256": sha256.digest("hex"),
     ...(body !== undefined && { "content-md5": md5.digest("base64") }),
   };
-}
-
-/** A timeout is not retried, because it has already delayed the caller for long. */
-function isTransient(error: unknown): boolean {
-  if (error instanceof BackupError || isCertificateError(error)) return false;
-  if (!(error instanceof ServiceError)) return true;
-  const { code, status = 0 } = error;
-  return (
-    [429, 500, 502, 503, 504].includes(status) ||
-    /^(?:InternalError|SlowDown|RequestTimeout|BadDigest)$|SHA256Mismatch$/.test(code)
-  );
 }
 
 /** Aborts the request and throws if `step` takes longer than `timeoutMs`. */

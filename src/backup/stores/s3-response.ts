@@ -1,4 +1,5 @@
 /** Reads the responses of S3 and of credential services, and explains their errors. */
+import { BackupError } from "../backup-error";
 import type { S3Server } from "./s3-address";
 
 /** Reads a stream as text. Throws an error with the code "ResponseTooLarge" if it has more than `bytesMax` bytes. */
@@ -62,6 +63,22 @@ export function isCertificateError(error: unknown): boolean {
   return /CERT|LEAF_SIGNATURE/.test(codeOf(error)) || /\bx509: /.test(textAt(error, "message"));
 }
 
+/** The pauses before the second and later attempts. */
+export const retryDelaysMs = [100, 400];
+
+/** A timeout is not retried, because it has already delayed the caller for long. */
+export function isTransient(error: unknown): boolean {
+  if (error instanceof BackupError || isCertificateError(error) || codeOf(error) === "Timeout") return false;
+  if (!(error instanceof ServiceError)) return true;
+  const { code, status = 0 } = error;
+  return (
+    [429, 500, 502, 503, 504].includes(status) ||
+    /^(?:InternalError|SlowDown|RequestTimeout|BadDigest|IDPCommunicationError)$|^Throttl|SHA256Mismatch$/.test(
+      code,
+    )
+  );
+}
+
 /** The codes with which stores refuse a bucket name in the path. */
 export const pathStyleRefused =
   /^(?:SecondLevelDomainForbidden|PathStyleDomainForbidden|VirtualHostDomainRequired|InvalidPathAccess)$/;
@@ -70,7 +87,11 @@ const problems: readonly (readonly [code: RegExp, problem: string])[] = [
   [/^InvalidAccessKeyId$/, "does not recognize the access key; check the credentials"],
   [/^SignatureDoesNotMatch$/, "rejected the secret key; check the credentials"],
   [/Token/, "rejected the session token; renew the credentials"],
-  [/^AccessDenied$/, "denied access; the credentials need permission to list, get, put and delete objects"],
+  [/^(?:ProxyStatus\d+|Http407)$/, "was refused by the proxy; check HTTPS_PROXY, HTTP_PROXY and NO_PROXY"],
+  [
+    /^(?:AccessDenied|Http40[13])$/,
+    "denied access; the credentials need permission to list, get, put and delete objects",
+  ],
   [
     /^NoSuchBucket$/,
     "reports that the bucket does not exist; create it first, or check --s3-addressing-style",
@@ -90,9 +111,22 @@ const problems: readonly (readonly [code: RegExp, problem: string])[] = [
   [/Connection|Socket|DNS|^E[A-Z_]+$/, "is unreachable; check --s3-endpoint and the network"],
 ];
 
-/** Says what is wrong with an S3 server, and what to do. The text follows the server's URL in a message. */
-export function s3ProblemOf(error: unknown, { region: signedRegion, caFile }: S3Server): string {
+/**
+ * Says what is wrong with an S3 server, and what to do. The text follows the server's URL in a message. `bodyBytesMax`
+ * is the size of the largest request.
+ */
+export function s3ProblemOf(
+  error: unknown,
+  { region: signedRegion, caFile }: S3Server,
+  bodyBytesMax: number,
+): string {
   const code = codeOf(error);
+  if (code === "EntityTooLarge" || (error instanceof ServiceError && error.status === 413)) {
+    return (
+      "rejected an upload as too large; raise the request size limit of the server or its proxy (in nginx, " +
+      `client_max_body_size) to at least ${Math.ceil(bodyBytesMax / 1024 ** 2)} MiB (${code})`
+    );
+  }
   if (isCertificateError(error)) {
     const reason = /ALTNAME/.test(code)
       ? "has a certificate for another host name; check --s3-endpoint and --s3-addressing-style"

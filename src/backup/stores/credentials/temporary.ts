@@ -1,13 +1,16 @@
 /** Fetches temporary credentials: from STS, a container agent, the instance metadata service, or a program. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { fetchMember, fetchServer } from "../../../client/direct-fetch";
 import { BackupError } from "../../backup-error";
 import type { Variables } from "../s3-address";
 import {
   codeOf,
   isCertificateError,
+  isTransient,
   memberAt,
   parseXml,
   readText,
+  retryDelaysMs,
   ServiceError,
   textAt,
 } from "../s3-response";
@@ -28,11 +31,11 @@ export async function fetchCredentials(
   try {
     switch (source.kind) {
       case "webIdentity":
-        return await assumeRole(source, caFile);
+        return await withRetries(() => assumeRole(source, caFile));
       case "container":
-        return await askContainerAgent(new URL(source.url), environment, caFile);
+        return await withRetries(() => askContainerAgent(new URL(source.url), environment, caFile));
       case "instanceRole":
-        return await askInstanceMetadata(source.endpoint);
+        return await withRetries(() => askInstanceMetadata(source.endpoint));
       case "process":
         return await runProcess(source.command, environment);
     }
@@ -47,6 +50,18 @@ export async function fetchCredentials(
       `cannot get S3 credentials from ${name} (${codeOf(error)}); ${advice}`,
     );
   }
+}
+
+async function withRetries(ask: () => Promise<TemporaryCredentials>): Promise<TemporaryCredentials> {
+  for (const delayMs of retryDelaysMs) {
+    try {
+      return await ask();
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      await sleep(delayMs);
+    }
+  }
+  return ask();
 }
 
 function describe(source: TemporarySource): { readonly name: string; readonly fix: string } {
@@ -86,6 +101,7 @@ async function textOf(response: Response): Promise<string> {
   if (response.ok) return text;
   throw new ServiceError(
     textAt(parseXml(text), "ErrorResponse", "Error", "Code") || `Http${response.status}`,
+    response.status,
   );
 }
 
