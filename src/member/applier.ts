@@ -15,6 +15,7 @@ import type { WatchHub } from "../watch/hub";
 import { decodeCommand } from "./requests/command-codec";
 import type { Lessor, LeaseSource, LeaseTiming } from "./leases/lessor";
 import type { Clock } from "../ports";
+import type { WriteCharges } from "./quotas/write-charges";
 import type { Proposal, Proposals } from "./requests/proposals";
 import type { Scheduler } from "./scheduling/scheduler";
 import { type SlowApplyFields, slowCommand } from "./slow-apply";
@@ -56,6 +57,7 @@ interface ApplierParts {
   readonly hub: WatchHub;
   readonly leases: Lessor;
   readonly scheduler: Pick<Scheduler, "noticeApplied">;
+  readonly charges: Pick<WriteCharges, "noticeApplied">;
   readonly clock: Clock;
   readonly host: ApplierHost;
   readonly observer: ApplyObserver | undefined;
@@ -202,7 +204,7 @@ export class Applier {
       return "again";
     }
     this.#long = undefined;
-    const { hub, clock, observer, warningApplyMs } = this.#parts;
+    const { state, hub, charges, clock, observer, warningApplyMs } = this.#parts;
     const { result, changes } = applied;
     if (changes !== undefined) hub.publish(changes);
     if (result.kind !== "put") this.#notifyParts(work.entry, work.command, result);
@@ -213,6 +215,7 @@ export class Applier {
       this.slowCount++;
       this.#parts.host.slow(slowCommand(work.command, tookMs, warningApplyMs));
     }
+    if (work.proposal !== undefined) charges.noticeApplied(result, changes, state.copiedBytes);
     work.proposal?.trace?.applied(work.startedAtMs, tookMs);
     if (result.kind === "oversized") work.proposal?.reject(refuse("responseDropped"));
     else work.proposal?.resolve(result);

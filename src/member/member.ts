@@ -107,7 +107,7 @@ export class Member {
     this.headers = new Headers(this.clusterId, this.id, () => core.view.term);
     this.scheduler = core.scheduler;
     this.hub = watchHubOf(this, core.ports, core.fatal);
-    this.quotas = new QuotaLimiter(core.state, core.clock);
+    this.quotas = new QuotaLimiter(core);
     this.quotaMonitor = new QuotaMonitor({ ...core, meters: this.quotas.meters });
     core.lifecycle.onStop(() => this.quotaMonitor.stop());
     const requests = assembleRequests(this, core);
@@ -201,17 +201,21 @@ export class Member {
     if (author !== undefined && this.state.refusalOf(author.caller, operation) !== undefined) {
       await this.#refuseForbidden(operation, author);
     }
-    const release = author && this.quotas.admitWrite(author, operation);
+    const admitted = author && this.quotas.admitWrite(author, operation);
+    const finish = admitted instanceof Promise ? await admitted : admitted;
+    let result: ApplyResult;
     try {
-      const result = await (author !== undefined && this.scheduler.schedulesWrites
+      result = await (author !== undefined && this.scheduler.schedulesWrites
         ? this.scheduler.write(operation, author, () => this.propose(operation, author))
         : this.propose(operation, author));
-      if (result.kind !== "refused") return result as Extract<ApplyResult, { kind: Kind }>;
-      if (result.breach !== undefined) this.quotas.recordRefusal(author, result.breach);
-      throw refuseApplied(result);
-    } finally {
-      release?.();
+    } catch (error) {
+      finish?.({ kind: "failed", error });
+      throw error;
     }
+    finish?.(result);
+    if (result.kind !== "refused") return result as Extract<ApplyResult, { kind: Kind }>;
+    if (result.breach !== undefined) this.quotas.recordRefusal(author, result.breach);
+    throw refuseApplied(result);
   }
 
   /**

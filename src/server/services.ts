@@ -50,6 +50,7 @@ export function createServices(
     deleteRange: kv.deleteRange.bind(kv),
     txn: kv.txn.bind(kv),
     leaseGrant: lease.leaseGrant.bind(lease),
+    discardLease: lease.discard.bind(lease),
   };
   const auth = new AuthService(member, access, options.bcryptCost);
   const services = {

@@ -33,6 +33,11 @@ export interface WatchBackend {
   refusal?(request: WatchCreateRequest, call: Call): StoreError | undefined;
   /** Absent in backends without quotas. */
   readonly quotas?: Pick<QuotaLimiter, "watches" | "isWatchLimited" | "refusalOfWatch">;
+  /** Counts a watch that begins in the history against the request rate. Undefined for other watches. */
+  reserveCatchUp?(
+    request: WatchCreateRequest,
+    call: Call,
+  ): ReturnType<QuotaLimiter["reserveCatchUp"]> | undefined;
   pause?(durationMs: number): Promise<void>;
   /** Calls `listener` when permissions may have changed. Absent in backends without authentication. */
   onAuthChange?(listener: () => void): void;
@@ -51,4 +56,5 @@ export interface KvBackend {
   deleteRange: UnaryHandler<typeof DeleteRangeRequestSchema, typeof DeleteRangeResponseSchema>;
   txn: UnaryHandler<typeof TxnRequestSchema, typeof TxnResponseSchema>;
   leaseGrant: UnaryHandler<typeof LeaseGrantRequestSchema, typeof LeaseGrantResponseSchema>;
+  discardLease(id: bigint): Promise<void>;
 }

@@ -231,6 +231,10 @@ export class FakeBackend implements KvBackend, WatchBackend {
     return create(LeaseGrantResponseSchema, { header: this.#header(), ID, TTL: request.TTL });
   }
 
+  async discardLease(): Promise<void> {
+    await this.#enter("discardLease");
+  }
+
   async #enter(operation: string): Promise<void> {
     await Promise.resolve();
     this.before(operation);

@@ -57,6 +57,8 @@ export interface ApplyContext {
   readonly kept: StoredResults;
   readonly times: TimeMarks;
   readonly slice: Slice;
+  /** See `StateMachine.copiedBytes`. */
+  readonly copied: { bytes: number };
   /** Whether a client waits on this member for the result of the command that is being applied. */
   isAwaited: boolean;
 }
@@ -101,7 +103,7 @@ function* applyAndKeep(
 ): Steps<ApplyResult> {
   const outcome = applyOperation(context, term, command);
   const result = "kind" in outcome ? outcome : yield* outcome;
-  context.kept.keep(command, nowMs, result);
+  context.copied.bytes += context.kept.keep(command, nowMs, result);
   return result;
 }
 
@@ -173,7 +175,7 @@ function applyOperation(
     case "putWithRollback":
       return orRefused(
         store,
-        context.rollbacks.put(operation.value, command, growthCheckOf(context, command)),
+        context.rollbacks.put(operation.value, command, growthCheckOf(context, command), context.copied),
       );
     case "endRollback":
       return orRefused(store, context.rollbacks.end(operation.value));

@@ -27,6 +27,8 @@ interface Rules<Op> {
   readonly spaceBytes: (operation: Op) => number;
   /** Whether a member refuses it while a full disk keeps that member from applying entries. */
   readonly needsWritableLog: (operation: Op) => boolean;
+  /** Whether it also stores a copy of the version that its put replaces. */
+  readonly savesPrevious: boolean;
   /** Whether the leader can send its result to a follower (`idempotency/result-codec.ts`). */
   readonly hasPortableResult: boolean;
 }
@@ -45,6 +47,7 @@ const administration: Rules<unknown> = {
   work: () => undefined,
   spaceBytes: () => 0,
   needsWritableLog: () => false,
+  savesPrevious: false,
   hasPortableResult: false,
 };
 
@@ -54,6 +57,7 @@ const table: { readonly [Name in Case]: Rules<OperationOf<Name>> } = {
     work: (operation) => operation,
     spaceBytes: ({ value }) => putOverheadBytes + value.key.length + value.value.length,
     needsWritableLog: () => true,
+    savesPrevious: false,
     hasPortableResult: true,
   },
   putWithRollback: {
@@ -61,6 +65,7 @@ const table: { readonly [Name in Case]: Rules<OperationOf<Name>> } = {
     work: ({ value: { put } }) => put && { case: "put", value: put },
     spaceBytes: ({ value: { put } }) => (put === undefined ? 0 : spaceBytesOf({ case: "put", value: put })),
     needsWritableLog: () => true,
+    savesPrevious: true,
     hasPortableResult: false,
   },
   txn: {
@@ -68,6 +73,7 @@ const table: { readonly [Name in Case]: Rules<OperationOf<Name>> } = {
     work: (operation) => operation,
     spaceBytes: ({ value }) => txnSpaceBytes(value),
     needsWritableLog: () => true,
+    savesPrevious: false,
     hasPortableResult: true,
   },
   deleteRange: {
@@ -75,6 +81,7 @@ const table: { readonly [Name in Case]: Rules<OperationOf<Name>> } = {
     work: (operation) => operation,
     spaceBytes: () => 0,
     needsWritableLog: () => true,
+    savesPrevious: false,
     hasPortableResult: true,
   },
   leaseGrant: {
@@ -82,6 +89,7 @@ const table: { readonly [Name in Case]: Rules<OperationOf<Name>> } = {
     work: (operation) => operation,
     spaceBytes: () => leaseGrantBytes,
     needsWritableLog: () => true,
+    savesPrevious: false,
     hasPortableResult: true,
   },
   leaseRevoke: {
@@ -130,6 +138,10 @@ export function spaceBytesOf(operation: Operation): number {
 
 export function needsWritableLog(operation: Operation): boolean {
   return rulesOf(operation).needsWritableLog(operation);
+}
+
+export function savesPrevious(operation: Operation): boolean {
+  return rulesOf(operation).savesPrevious;
 }
 
 export function hasPortableResult(operation: Operation): boolean {

@@ -17,6 +17,7 @@ import {
   UnknownLevelError,
   usersLevel,
 } from "../base/feature-level";
+import type { Idempotency } from "../base/idempotency";
 import type { LeaseId, LogIndex, MemberId, Revision, Term } from "../base/ids";
 import { applyCommitBytes } from "../base/limits";
 import type { AlarmMember, AlarmType, Member, RangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
@@ -200,6 +201,10 @@ export class StateMachine {
   get flushedIndex(): LogIndex {
     return this.#now.journal.committedIndex;
   }
+  /** What the last command stored besides its revision: an idempotent result, and a version for a rollback. */
+  get copiedBytes(): number {
+    return this.#context.copied.bytes;
+  }
   /** True while an entry is only partly applied. Call {@link resume} to continue applying it. */
   get pending(): boolean {
     return this.#pending !== undefined;
@@ -218,6 +223,7 @@ export class StateMachine {
       throw new UnknownLevelError(`log entry ${index}`, level, this.#newestLevel);
     this.#command = command;
     this.#context.isAwaited = isAwaited;
+    this.#context.copied.bytes = 0;
     this.#proposedAtMs = Number(command?.proposedAtMs ?? 0n);
     if (level >= timeGoesBackLevel) this.#now.proposedAt(this.#proposedAtMs);
     const outcome =
@@ -277,6 +283,7 @@ export class StateMachine {
 
   #recordsChanged(): void {
     this.#recordsVersion = this.#now.namedRecords.version;
+    this.#now.quotas.countSavedVersions();
     for (const listener of this.#recordListeners) listener();
   }
 
@@ -563,9 +570,9 @@ export class StateMachine {
   get leaseOwners(): Pick<LeaseOwners, "of"> {
     return this.#now.leaseOwners;
   }
-  /** Whether a result is stored under this idempotency key of a user. */
-  hasStoredResult(user: string, idempotencyKey: Uint8Array): boolean {
-    return this.#now.kept.has(user, idempotencyKey);
+  /** Whether a user's request would get a stored result at the log time `nowMs`. */
+  hasStoredResult(user: string, idempotency: Idempotency, nowMs: number): boolean {
+    return this.#now.kept.has(user, idempotency, nowMs);
   }
 
   lease(id: LeaseId): LeaseInfo | undefined {
@@ -661,7 +668,7 @@ export class StateMachine {
 }
 
 function contextOf(generation: Generation, keys: number): ApplyContext {
-  return { ...generation, slice: { keys, left: keys }, isAwaited: true };
+  return { ...generation, slice: { keys, left: keys }, copied: { bytes: 0 }, isAwaited: true };
 }
 
 function nothing(revision: Revision): ApplyResult {

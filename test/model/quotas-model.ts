@@ -1,8 +1,9 @@
 /** An obvious model of prefix quotas: it counts all keys before and after each write. */
-import { hardeningLevel } from "../../src/base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../src/base/feature-level";
 import type { QuotaBreach, QuotaLimits } from "../../src/base/quota";
 import type { Command, RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import type { KvModel } from "./kv-model";
+import type { SafeguardsModel } from "./safeguards-model";
 
 interface CountedKey {
   readonly key: string;
@@ -22,8 +23,11 @@ export function usageOf(keys: readonly CountedKey[], prefix: string) {
 export class QuotasModel {
   readonly prefixes = new Map<string, QuotaLimits>();
 
-  constructor(readonly keys: KvModel) {
-    keys.breachesOf = (command) => this.#breachesOf(command);
+  readonly keys: KvModel;
+
+  constructor(readonly safeguards: SafeguardsModel) {
+    this.keys = safeguards.keys;
+    this.keys.breachesOf = (command) => this.#breachesOf(command);
   }
 
   /** Called with each change of a record that was not refused. */
@@ -42,12 +46,32 @@ export class QuotasModel {
       const usage = usageOf(counted, prefix);
       return usageLine(
         prefix,
-        usage.bytes,
+        usage.bytes + this.#retainedBytes(prefix, this.keys.revision),
         usage.keys,
         limits.leases === undefined ? undefined : usage.leases,
       );
     });
     return lines.sort();
+  }
+
+  /** Long keys that are deleted at `revision` but not compacted, and the versions that rollbacks have saved. */
+  #retainedBytes(prefix: string, revision: number): number {
+    const { keys, safeguards } = this;
+    const deleted = keys.versions.filter(
+      (one) =>
+        one.key.length > 1024 &&
+        one.version === 0 &&
+        one.main > keys.compacted &&
+        keys.before(one.key, revision + 1) === one,
+    );
+    const adding = revision > keys.revision && safeguards.adding !== undefined ? [safeguards.adding] : [];
+    return [
+      ...deleted.map(({ key }) => ({ key, savedBytes: key.length })),
+      ...safeguards.pending.values(),
+      ...adding,
+    ]
+      .filter(({ key }) => key.startsWith(prefix))
+      .reduce((sum, { savedBytes }) => sum + savedBytes, 0);
   }
 
   #breachesOf({ version, isRestore }: Command): QuotaBreach[] {
@@ -56,6 +80,10 @@ export class QuotasModel {
     const [earlier, later] = [this.keys.live("\0", "\0", revision), this.keys.live("\0", "\0", revision + 1)];
     return [...this.prefixes].flatMap(([name, limits]) => {
       const [before, after] = [usageOf(earlier, name), usageOf(later, name)];
+      if (version >= accountingLevel) {
+        before.bytes += this.#retainedBytes(name, revision);
+        after.bytes += this.#retainedBytes(name, revision + 1);
+      }
       return (["bytes", "keys"] as const)
         .filter(
           (limit) => !limits.warnOnly && after[limit] > Math.max(before[limit], limits[limit] ?? Infinity),

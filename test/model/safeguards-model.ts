@@ -2,6 +2,7 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { fromBinaryString, toBinaryString } from "../../src/base/bytes";
 import type { RefusalName } from "../../src/base/errors";
+import { accountingLevel } from "../../src/base/feature-level";
 import type { RequestOp } from "../../src/proto/gen/etcd/rpc_pb";
 import { type Command, CommandSchema, type RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import type { KvModel, ModelResult, ModelVersion } from "./kv-model";
@@ -10,6 +11,8 @@ import { within } from "./rules";
 interface Pending {
   readonly key: string;
   readonly previous: ModelVersion | undefined;
+  /** What `previous` counts for against byte quotas. */
+  readonly savedBytes: number;
 }
 
 export class SafeguardsModel {
@@ -17,6 +20,8 @@ export class SafeguardsModel {
   /** The revision of each moment. Names are not used twice. */
   readonly moments = new Map<string, number>();
   readonly pending = new Map<number, Pending>();
+  /** The rollback that the put under way adds, unless it is refused. */
+  adding: Pending | undefined;
   rolledBack = 0;
   /** The record versions that a conditional change has replaced. */
   readonly #replaced = new Set<string>();
@@ -67,8 +72,15 @@ export class SafeguardsModel {
       case "putWithRollback": {
         const key = toBinaryString(value.put!.key);
         const current = this.#current(key);
-        const pending = this.pending.get(current?.main ?? 0) ?? { key, previous: current };
+        const isCharged = current !== undefined && command.version >= accountingLevel;
+        const added = {
+          key,
+          previous: current,
+          savedBytes: isCharged ? key.length + current.value.length : 0,
+        };
+        const pending = this.pending.get(current?.main ?? 0) ?? (this.adding = added);
         const result = keys.apply({ ...command, operation: { case: "put", value: value.put! } });
+        this.adding = undefined;
         if (result.kind === "refused") return result;
         this.pending.delete(current?.main ?? 0);
         this.pending.set(keys.revision, pending);

@@ -118,7 +118,7 @@ export class SimulatedQuotas {
         this.counts.changes++;
       } else {
         const key = this.#key();
-        const prefix = key.slice(0, 1 + rng.below(key.length));
+        const prefix = key.slice(0, 1 + rng.below(Math.min(key.length, 100)));
         await service.set(target(prefix), this.#limits(prefix), ownCall, { replace: true });
         this.counts.changes++;
       }
@@ -140,6 +140,7 @@ export class SimulatedQuotas {
       [limit]: Math.max(0, usage[limit] - 1 + rng.below(limit === "bytes" ? 40 : 3)),
       ...(rng.below(3) === 0 && { leases: rng.below(3) }),
       ...(rng.below(6) === 0 && { requestsPerSecond: 5 + rng.below(100) }),
+      ...(rng.below(6) === 0 && { writeBytesPerSecond: 1_000 + rng.below(20_000) }),
       warnOnly: rng.below(6) === 0,
     };
   }
@@ -148,7 +149,8 @@ export class SimulatedQuotas {
   async #write(member: Member): Promise<void> {
     const { rng } = this.#context;
     const success = Array.from({ length: 2 + rng.below(3) }, () => {
-      const key = fromBinaryString(this.#key());
+      // Long keys still count after they are deleted.
+      const key = fromBinaryString(this.#key().padEnd(rng.below(8) === 0 ? 1_024 + rng.below(2) : 0, "q"));
       if (rng.below(5) > 1)
         return {
           request: { case: "requestPut", value: { key, value: Buffer.alloc(rng.below(30) ** 2, "q") } },
@@ -163,7 +165,7 @@ export class SimulatedQuotas {
 }
 
 function usageLinesOf({ quotas }: StateMachine): string[] {
-  return Array.from(quotas.all(), ({ target, bytes, keys, leases }) =>
-    usageLine(target.name, bytes, keys, leases?.size),
+  return Array.from(quotas.all(), ({ target, chargedBytes, keys, leases }) =>
+    usageLine(target.name, chargedBytes, keys, leases?.size),
   ).sort();
 }

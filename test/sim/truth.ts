@@ -38,7 +38,7 @@ export interface Step {
 export class Truth implements CheckerTruth {
   readonly model = new KvModel();
   readonly safeguards = new SafeguardsModel(this.model);
-  readonly quotas = new QuotasModel(this.model);
+  readonly quotas = new QuotasModel(this.safeguards);
   readonly users = new UsersModel();
   readonly restores = new RestoresModel(this.safeguards, this.users);
   readonly migration = new MigrationModel(this.model, this.users);

@@ -10,12 +10,14 @@ import { CurrentDatabase } from "../snapshots/current-database";
 import { PinnedSnapshots } from "../snapshots/pinned";
 import { SnapshotTransfers } from "../snapshots/transfers";
 import type { ClusterParts } from "./cluster";
+import type { QuotaLimiter } from "../quotas/limiter";
 import type { AuthListener, Core, HostOf } from "./core";
 import type { HealthParts } from "./health";
 import type { LeaseParts } from "./leases";
 import type { RequestParts } from "./requests";
 
-type Host = HostOf<typeof Housekeeping> & HostOf<typeof OnlineRestore> & { readonly hub: WatchHub };
+type Host = HostOf<typeof Housekeeping> &
+  HostOf<typeof OnlineRestore> & { readonly hub: WatchHub; readonly quotas: Pick<QuotaLimiter, "charges"> };
 
 export interface StorageParts {
   readonly housekeeping: Housekeeping;
@@ -65,6 +67,7 @@ export function assembleStorage(
     ...core,
     proposals: parts.proposals,
     hub: member.hub,
+    charges: member.quotas.charges,
     leases: parts.lessor,
     observer: core.events.applyObserver,
     warningApplyMs: core.options.warningApplyMs,

@@ -1,12 +1,12 @@
 /**
  * Computes how much a request counts against each quota. This happens before the request is proposed, when the outcome
- * of a transaction is still unknown, so its larger branch counts.
+ * of a transaction is still unknown, so its larger branch counts. `write-charges.ts` corrects the bytes afterwards.
  */
 import { toBinaryString } from "../../base/bytes";
 import type { LeaseId } from "../../base/ids";
-import type { PutRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
+import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
-import { workOf } from "../../state/commands";
+import { savesPrevious, workOf } from "../../state/commands";
 import { contentBytesOf } from "../../state/mvcc/content";
 import type { MvccStore } from "../../state/mvcc/store";
 import type { Meter } from "./meter";
@@ -21,16 +21,22 @@ export interface Demand {
 /** Has an entry for each quota against which the request counts. */
 export type Demands = Map<Meter, Demand>;
 
+/** Reads one request. */
 export class DemandReader {
+  /** Set if the request copies stored values, whose size may change before it is applied. */
+  copiesValues = false;
+
   constructor(
     private readonly meters: Meters,
     private readonly store: Pick<MvccStore, "index">,
     private readonly user: string,
+    /** Whether the response is stored under an idempotency key. */
+    private readonly storesResult: boolean,
   ) {}
 
-  /** A range counts against the prefixes of its first key. */
-  ofRead(key: Uint8Array, demands: Demands = new Map()): Demands {
-    for (const meter of this.meters.covering(this.user, toBinaryString(key))) demandOn(demands, meter);
+  /** A range counts against the prefixes of its first key. A read without a key counts only against its user. */
+  ofRead(key: Uint8Array | undefined, demands: Demands = new Map()): Demands {
+    for (const meter of this.meters.covering(this.user, key && toBinaryString(key))) demandOn(demands, meter);
     return demands;
   }
 
@@ -40,9 +46,9 @@ export class DemandReader {
     if (work === undefined) return undefined;
     switch (work.case) {
       case "put":
-        return this.#ofPut(work.value, new Map());
+        return this.#ofPut(work.value, new Map(), savesPrevious(operation));
       case "txn":
-        return isDelete(work.value) ? undefined : this.ofTxn(work.value);
+        return isDelete(work.value, this.storesResult) ? undefined : this.ofTxn(work.value);
       case "leaseGrant": {
         const meter = this.meters.ofUser(this.user);
         return meter && new Map([[meter, { bytes: 0, leases: new Set([work.value.ID]) }]]);
@@ -66,17 +72,24 @@ export class DemandReader {
     for (const { request } of operations) {
       if (request.case === "requestPut") this.#ofPut(request.value, demands);
       else if (request.case === "requestTxn") merge(demands, this.ofTxn(request.value), (a, b) => a + b);
-      else if (request.case === "requestRange") this.ofRead(request.value.key, demands);
+      else if (request.case === "requestRange") {
+        this.ofRead(request.value.key, demands);
+        this.copiesValues ||= this.storesResult && readsValues(request.value);
+      } else this.copiesValues ||= this.storesResult && request.value?.prevKv === true;
     }
     return demands;
   }
 
-  #ofPut(put: PutRequest, demands: Demands): Demands {
+  #ofPut(put: PutRequest, demands: Demands, isPreviousSaved = false): Demands {
     const key = toBinaryString(put.key);
     // With `ignore_value`, the current value is written to the history again.
-    const bytes = put.ignoreValue
-      ? contentBytesOf(key, this.store.index.find(key))
-      : key.length + put.value.length;
+    const copies =
+      Number(put.ignoreValue) + Number(isPreviousSaved) + Number(put.prevKv && this.storesResult);
+    let bytes = put.ignoreValue ? 0 : key.length + put.value.length;
+    if (copies > 0) {
+      this.copiesValues = true;
+      bytes += copies * contentBytesOf(key, this.store.index.find(key));
+    }
     for (const meter of this.meters.covering(this.user, key)) {
       const demand = demandOn(demands, meter);
       demand.bytes += bytes;
@@ -100,18 +113,32 @@ function merge(into: Demands, other: Demands, combine: (a: number, b: number) =>
   }
 }
 
+function readsValues({ keysOnly, countOnly, rangeEnd }: RangeRequest): boolean {
+  // Without values, a range can still return any number of keys.
+  return !countOnly && (!keysOnly || rangeEnd.length > 0);
+}
+
 /**
  * Whether a transaction is a conditional delete, as Kubernetes and locks send it. Such a transaction is exempt from the
- * limits. It may read single keys but no ranges, or a client could exempt any read by adding a delete.
+ * limits. It may compare only keys that it deletes, and each branch may read one of them. Otherwise a client could
+ * exempt any read by adding a delete that never runs.
  */
-function isDelete({ compare, success, failure }: TxnRequest): boolean {
-  const operations = [...success, ...failure].map(({ request }) => request);
+function isDelete({ compare, success, failure }: TxnRequest, storesResult: boolean): boolean {
+  const deletedKeys = new Set<string>();
+  const reads: RangeRequest[] = [];
+  for (const branch of [success, failure]) {
+    const readsBefore = reads.length;
+    for (const { request } of branch) {
+      if (request.case === "requestDeleteRange") deletedKeys.add(toBinaryString(request.value.key));
+      else if (request.case === "requestRange" && reads.length === readsBefore) reads.push(request.value);
+      else return false;
+    }
+  }
   return (
-    operations.some((op) => op.case === "requestDeleteRange") &&
-    compare.every(({ rangeEnd }) => rangeEnd.length === 0) &&
-    operations.every(
-      (op) =>
-        op.case === "requestDeleteRange" || (op.case === "requestRange" && op.value.rangeEnd.length === 0),
+    deletedKeys.size > 0 &&
+    !(storesResult && reads.some(readsValues)) &&
+    [...compare, ...reads].every(
+      ({ key, rangeEnd }) => rangeEnd.length === 0 && deletedKeys.has(toBinaryString(key)),
     )
   );
 }

@@ -3,7 +3,7 @@
  * check permissions first, so that nobody can use up the limits of a prefix to which they have no access.
  */
 import { toBinaryString } from "../../base/bytes";
-import { QuotaError } from "../../base/errors";
+import { QuotaError, refuse } from "../../base/errors";
 import type { LeaseId } from "../../base/ids";
 import type { LimitName, PoolName, QuotaBreach } from "../../base/quota";
 import type { Clock } from "../../ports";
@@ -13,10 +13,13 @@ import { mayReadPrefix } from "../../state/quotas/growth";
 import type { StateMachine } from "../../state/state-machine";
 import { hostOf } from "../requests/client-address";
 import type { Author } from "../requests/envelopes";
+import { scheduledKeyOf, writeBytesOf } from "../scheduling/costs";
 import { DemandReader, type Demands } from "./demand";
 import type { Meter, RateName } from "./meter";
 import { Meters, type MeteredState } from "./meters";
 import { WatchCounts } from "./watch-counts";
+import { type Outcome, WriteCharges } from "./write-charges";
+import { takeTurn } from "./write-turns";
 
 /** `isRefused` is false if warn-only mode let the request pass. */
 type ExcessListener = (limit: LimitName | PoolName, isRefused: boolean) => void;
@@ -31,17 +34,34 @@ interface Overrun {
 
 type LimiterState = MeteredState & Pick<StateMachine, "auth" | "store" | "hasStoredResult">;
 
+interface LimiterParts {
+  readonly state: LimiterState;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly logClock: { nowMs(): number };
+  readonly requestTimeoutMs: number;
+}
+
+/** Must be called exactly once, when an admitted write has succeeded or failed. */
+type FinishWrite = (outcome: Outcome) => void;
+
+/** A watch may reserve a request this far ahead of its quota's rate. */
+const catchUpAheadMs = 1_000;
+
 export class QuotaLimiter {
   readonly meters: Meters;
   readonly watches: WatchCounts;
+  readonly charges: WriteCharges;
+  readonly #parts: LimiterParts;
   readonly #state: LimiterState;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #listeners: ExcessListener[] = [];
 
-  constructor(state: LimiterState, clock: Pick<Clock, "monotonicMs">) {
-    this.#state = state;
-    this.#clock = clock;
-    this.meters = new Meters(state);
+  constructor(parts: LimiterParts) {
+    this.#parts = parts;
+    this.#state = parts.state;
+    this.#clock = parts.clock;
+    this.meters = new Meters(parts.state);
+    this.charges = new WriteCharges(this.meters);
     this.watches = new WatchCounts(this.meters);
   }
 
@@ -49,8 +69,8 @@ export class QuotaLimiter {
     this.#listeners.push(listener);
   }
 
-  /** Counts a read of a key, or of a range that starts there. @throws {QuotaError} */
-  admitRead(author: Author, key: Uint8Array): void {
+  /** Counts a read of a key, of a range that starts there, or of leases if there is no key. @throws {QuotaError} */
+  admitRead(author: Author, key?: Uint8Array): void {
     if (this.#applies(author)) this.#admit(author, this.#readerFor(author).ofRead(key));
   }
 
@@ -59,16 +79,90 @@ export class QuotaLimiter {
     if (this.#applies(author)) this.#admit(author, this.#readerFor(author).ofTxn(request));
   }
 
-  /** Counts a write. If it returns a function, call that when the write has succeeded or failed. @throws {QuotaError} */
-  admitWrite(author: Author, operation: Command["operation"]): (() => void) | undefined {
-    const demands = this.#applies(author) ? this.#readerFor(author).ofOperation(operation) : undefined;
-    if (demands === undefined || demands.size === 0) return undefined;
-    // Never refuse the retry of a write that was already applied. The client would conclude that it was not applied.
-    const { idempotency, caller } = author;
-    if (idempotency !== undefined && this.#state.hasStoredResult(caller.user, idempotency.key))
-      return undefined;
-    this.#admit(author, demands);
-    return reserveLeases(demands);
+  /** Counts a write, after waiting for its turn if it needs one (`write-turns.ts`). @throws {QuotaError} */
+  admitWrite(
+    author: Author,
+    operation: Command["operation"],
+  ): FinishWrite | undefined | Promise<FinishWrite> {
+    if (!this.#applies(author)) return undefined;
+    const reader = this.#readerFor(author);
+    const demands = reader.ofOperation(operation);
+    if (demands === undefined) return this.#admitExempt(author, operation);
+    const limited = reader.copiesValues ? [...demands.keys()].filter(enforcesWriteRate) : [];
+    if (limited.length === 0 || this.#isRepeated(author))
+      return this.#admitWrite(author, demands, reader.copiesValues);
+    return this.#admitInTurn(author, operation, limited);
+  }
+
+  async #admitInTurn(
+    author: Author,
+    operation: Command["operation"],
+    meters: readonly Meter[],
+  ): Promise<FinishWrite> {
+    const untilMs = this.#clock.monotonicMs() + this.#parts.requestTimeoutMs;
+    const turn = takeTurn(meters, writeBytesOf(operation));
+    await turn.begun;
+    try {
+      if (this.#clock.monotonicMs() >= untilMs) throw refuse("overloaded");
+      const finish = this.#admitWrite(author, this.#readerFor(author).ofOperation(operation)!, true);
+      return (outcome) => {
+        finish?.(outcome);
+        turn.end();
+      };
+    } catch (error) {
+      turn.end();
+      throw error;
+    }
+  }
+
+  #admitWrite(author: Author, demands: Demands, copiesValues: boolean): FinishWrite | undefined {
+    if (demands.size === 0 || this.#isRepeated(author)) return undefined;
+    // Even if the estimate is 0, such a write must not pass while earlier ones are unpaid.
+    if (copiesValues) for (const demand of demands.values()) demand.bytes ||= 1;
+    const settle = this.#openCharge(author, demands, this.#admit(author, demands));
+    const release = reserveLeases(demands);
+    if (settle === undefined || release === undefined) return settle ?? release;
+    return (outcome) => {
+      settle(outcome);
+      release();
+    };
+  }
+
+  /** The retry of a write that was already applied is never refused. The client would conclude that it was not applied. */
+  #isRepeated({ caller, idempotency }: Author): boolean {
+    return (
+      idempotency !== undefined &&
+      this.#state.hasStoredResult(caller.user, idempotency, this.#parts.logClock.nowMs())
+    );
+  }
+
+  /** A delete is never refused, but its stored result may hold the deleted values, and is charged afterwards. */
+  #admitExempt(author: Author, operation: Command["operation"]): FinishWrite | undefined {
+    const key = author.idempotency && scheduledKeyOf(operation);
+    return key && this.#openCharge(author, this.#readerFor(author).ofRead(key), []);
+  }
+
+  #openCharge({ caller }: Author, demands: Demands, overruns: readonly Overrun[]): FinishWrite | undefined {
+    let estimates: Map<Meter, number> | undefined;
+    for (const [meter, { bytes }] of demands)
+      if (takesTokens(meter, "writeBytesPerSecond", overruns)) (estimates ??= new Map()).set(meter, bytes);
+    return estimates && this.charges.open(caller.user, estimates);
+  }
+
+  /**
+   * Counts a watch that begins in the history as a request. It is delayed instead of refused, because clients resume
+   * all their watches at once after a reconnect, and treat a refusal as final. The watch may start after `waitMs` if it
+   * `isCounted`; otherwise ask again then.
+   */
+  reserveCatchUp(author: Author, key: Uint8Array): { readonly waitMs: number; readonly isCounted: boolean } {
+    const meters = this.#applies(author) ? [...this.#readerFor(author).ofRead(key).keys()] : [];
+    const overruns: Overrun[] = [];
+    for (const meter of meters) checkRate(meter, "requestsPerSecond", 1, this.#clock.monotonicMs(), overruns);
+    const waitMs = Math.max(0, ...overruns.filter(isEnforced).map(({ retryAfterMs }) => retryAfterMs!));
+    if (waitMs > catchUpAheadMs) return { waitMs, isCounted: false };
+    const unenforced = overruns.filter((overrun) => !isEnforced(overrun));
+    for (const meter of meters) charge(meter, "requestsPerSecond", 1, unenforced);
+    return { waitMs, isCounted: true };
   }
 
   /** Whether {@link refusalOfWatch} would refuse. Counts nothing. */
@@ -92,8 +186,8 @@ export class QuotaLimiter {
     return this.meters.size > 0 && author.isRestore !== true && author.caller.kind !== "member";
   }
 
-  #readerFor({ caller }: Author): DemandReader {
-    return new DemandReader(this.meters, this.#state.store, caller.user);
+  #readerFor({ caller, idempotency }: Author): DemandReader {
+    return new DemandReader(this.meters, this.#state.store, caller.user, idempotency !== undefined);
   }
 
   #watchOverruns(author: Author, key: Uint8Array): Overrun[] {
@@ -104,9 +198,12 @@ export class QuotaLimiter {
       .map((meter) => ({ meter, limit: "watches", usage: meter.watches, requested: 1 }));
   }
 
-  /** Charges the request to its quotas, or throws a `QuotaError`. A refused request is not charged. */
-  #admit(author: Author, demands: Demands): void {
-    if (demands.size === 0) return;
+  /**
+   * Charges the request to its quotas, or throws a `QuotaError`. A refused request is not charged. Returns the overruns
+   * that warn-only mode has let pass.
+   */
+  #admit(author: Author, demands: Demands): readonly Overrun[] {
+    if (demands.size === 0) return [];
     const nowMs = this.#clock.monotonicMs();
     // A request counts once, even if it takes several operations, as a lock or a console page does.
     const counted = author.trace && (author.trace.countedBy ??= []);
@@ -124,6 +221,7 @@ export class QuotaLimiter {
       counted?.push(meter);
       charge(meter, "requestsPerSecond", 1, overruns);
     }
+    return overruns;
   }
 
   #checkLeases(meter: Meter, wanted: ReadonlySet<LeaseId>, overruns: Overrun[]): void {
@@ -172,6 +270,10 @@ function isEnforced({ meter }: Overrun): boolean {
   return meter.quota.limits.warnOnly !== true;
 }
 
+function enforcesWriteRate({ quota: { limits } }: Meter): boolean {
+  return limits.writeBytesPerSecond !== undefined && limits.warnOnly !== true;
+}
+
 function checkRate(meter: Meter, limit: RateName, cost: number, nowMs: number, overruns: Overrun[]): void {
   const perSecond = meter.quota.limits[limit];
   if (perSecond === undefined) return;
@@ -181,14 +283,20 @@ function checkRate(meter: Meter, limit: RateName, cost: number, nowMs: number, o
     overruns.push({ meter, limit, usage: bucket.used(perSecond), requested: cost, retryAfterMs });
 }
 
+function charge(meter: Meter, limit: RateName, cost: number, overruns: readonly Overrun[]): void {
+  meter.admitted[limit] += cost;
+  if (takesTokens(meter, limit, overruns)) meter.buckets[limit].take(cost);
+}
+
 /**
  * In warn-only mode, a request above the limit takes no tokens, just as if it had been refused. The counts then show
  * what enforcing the limit would refuse.
  */
-function charge(meter: Meter, limit: RateName, cost: number, overruns: readonly Overrun[]): void {
-  meter.admitted[limit] += cost;
-  if (meter.quota.limits[limit] === undefined) return;
-  if (!overruns.some((one) => one.meter === meter && one.limit === limit)) meter.buckets[limit].take(cost);
+function takesTokens(meter: Meter, limit: RateName, overruns: readonly Overrun[]): boolean {
+  return (
+    meter.quota.limits[limit] !== undefined &&
+    !overruns.some((one) => one.meter === meter && one.limit === limit)
+  );
 }
 
 /** Reserves leases when a request is admitted. Otherwise concurrent requests could together exceed the limit. */

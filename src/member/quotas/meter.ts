@@ -31,6 +31,8 @@ export class Meter {
   watches = 0;
   /** For each lease that would be new to this quota: the number of writes in flight that grant or attach it. */
   readonly pendingLeases = new Map<LeaseId, number>();
+  /** The queue of `write-turns.ts`: the end of the last turn, and the size of the requests in the queue. */
+  readonly turns = { last: Promise.resolve(), bytes: 0 };
   /** Requests since this member started that were refused, or that warn-only mode let pass. */
   exceeded = 0;
   /** The clients that exceeded a limit most recently, newest last. */
@@ -56,7 +58,7 @@ export class Meter {
 
   sample(elapsedMs: number): void {
     for (const name of rateNames) {
-      this.rates[name] = (1_000 * this.admitted[name]) / elapsedMs;
+      this.rates[name] = (1_000 * Math.max(0, this.admitted[name])) / elapsedMs;
       this.admitted[name] = 0;
     }
   }

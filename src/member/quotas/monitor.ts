@@ -73,7 +73,8 @@ export class QuotaMonitor {
 
   /** Bytes, keys and leases are those of the cluster. Rates and watches are those of this member. */
   usageOf(meter: Meter, limit: LimitName): number {
-    if (limit === "bytes" || limit === "keys") return meter.quota[limit];
+    if (limit === "bytes") return meter.quota.chargedBytes;
+    if (limit === "keys") return meter.quota.keys;
     if (limit === "leases") return this.#parts.meters.leasesOf(meter).size;
     return limit === "watches" ? meter.watches : Math.round(meter.rates[limit]);
   }

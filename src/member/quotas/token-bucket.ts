@@ -20,7 +20,7 @@ export class TokenBucket {
     return Math.ceil(perSecond - this.#tokens);
   }
 
-  /** Call this directly after {@link waitMs}. */
+  /** A negative cost is a refund. */
   take(cost: number): void {
     this.#tokens -= cost;
   }

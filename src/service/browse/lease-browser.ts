@@ -86,7 +86,8 @@ export class LeaseBrowser {
   }
 
   /** The ids of the leases that match and that the caller may read, in the requested order. */
-  select(question: LeaseQuestion, call: Call): Promise<LeaseId[]> {
+  async select(question: LeaseQuestion, call: Call): Promise<LeaseId[]> {
+    this.#member.quotas.admitRead(call);
     return this.#gate.pass(async () => (await this.#select(question, call)).ids, call);
   }
 
@@ -101,6 +102,7 @@ export class LeaseBrowser {
     call: Call,
   ): Promise<{ readonly rows: ListedLease[]; readonly count: number }> {
     const member = this.#member;
+    member.quotas.admitRead(call);
     const name = JSON.stringify([
       question,
       call.caller.kind,
@@ -185,8 +187,10 @@ export class LeaseBrowser {
    * The first `namesMax` names of locks and elections, starting at `from`. They are recognised by keys of the form
    * `<name>/<id of the key's lease>`.
    */
-  async queueNames(from: string, namesMax: number, { caller }: Call): Promise<string[]> {
-    const { state } = this.#member;
+  async queueNames(from: string, namesMax: number, call: Call): Promise<string[]> {
+    const { caller } = call;
+    const { state, quotas } = this.#member;
+    quotas.admitRead(call);
     if (this.#queues.revision !== state.revision && this.#member.monotonicMs() >= this.#queues.untilMs)
       await this.#findQueues();
     const page: string[] = [];

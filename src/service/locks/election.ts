@@ -41,8 +41,8 @@ import {
   range,
   rangeOp,
   runLockCall,
-  sessionLease,
   waitForTurn,
+  withSessionLease,
 } from "./queue";
 import type { QueueEntry } from "./queue";
 
@@ -60,47 +60,50 @@ export class ElectionService {
   /** Enters the election, and waits until the caller has won. */
   campaign(request: CampaignRequest, call: Call): Promise<CampaignResponse> {
     const kv = this.#kv;
-    return runLockCall(call, this.#watch, async (lifeline) => {
-      const lease = await sessionLease(kv, request.lease, call);
-      const key = placeKey(request.name, lease);
-      const entered = await guarded(
-        kv,
-        { key, createRevision: 0n },
-        [putOp(key, request.value, lease)],
-        [rangeOp(keyRequest(key))],
-        call,
-      );
-      let rev = entered.header!.revision;
-      if (!entered.succeeded) {
-        const present = foundBy(entered, 0)[0]!;
-        rev = present.createRevision;
-        if (compareBytes(present.value, request.value) !== 0) {
-          await this.#proclaim({ key, createRevision: rev }, request.value, lease, call);
+    return runLockCall(call, this.#watch, (lifeline) =>
+      withSessionLease(kv, request.lease, call, async (lease) => {
+        const key = placeKey(request.name, lease);
+        const entered = await guarded(
+          kv,
+          { key, createRevision: 0n },
+          [putOp(key, request.value, lease)],
+          [rangeOp(keyRequest(key))],
+          call,
+        );
+        let rev = entered.header!.revision;
+        if (!entered.succeeded) {
+          const present = foundBy(entered, 0)[0]!;
+          rev = present.createRevision;
+          if (compareBytes(present.value, request.value) !== 0) {
+            await this.#proclaim({ key, createRevision: rev }, request.value, lease, call);
+          }
         }
-      }
-      const place = { key, createRevision: rev };
-      let own;
-      try {
-        own = await waitForTurn(kv, this.#watch, queuePrefix(request.name), place, call, lifeline);
-      } catch (error) {
-        if (lifeline.ended !== undefined || error instanceof QuotaError) await leaveQuietly(kv, place, call);
-        throw error;
-      }
-      if (own === undefined) throw lockError("election: not leader");
-      return create(CampaignResponseSchema, {
-        header: entered.header!,
-        leader: { name: request.name, key, rev, lease },
-      });
-    });
+        const place = { key, createRevision: rev };
+        let own;
+        try {
+          own = await waitForTurn(kv, this.#watch, queuePrefix(request.name), place, call, lifeline);
+        } catch (error) {
+          if (lifeline.ended !== undefined || error instanceof QuotaError)
+            await leaveQuietly(kv, place, call);
+          throw error;
+        }
+        if (own === undefined) throw lockError("election: not leader");
+        return create(CampaignResponseSchema, {
+          header: entered.header!,
+          leader: { name: request.name, key, rev, lease },
+        });
+      }),
+    );
   }
 
   /** Changes the leader's value. Fails if the caller is no longer the leader of the election. */
   proclaim(request: ProclaimRequest, call: Call): Promise<ProclaimResponse> {
     return runLockCall(call, this.#watch, async () => {
       const leader = present(request.leader);
-      const lease = await sessionLease(this.#kv, leader.lease, call);
       const place = { key: leader.key, createRevision: leader.rev };
-      const answer = await this.#proclaim(place, request.value, lease, call);
+      const answer = await withSessionLease(this.#kv, leader.lease, call, (lease) =>
+        this.#proclaim(place, request.value, lease, call),
+      );
       return create(ProclaimResponseSchema, { header: answer.header! });
     });
   }

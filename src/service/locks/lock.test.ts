@@ -140,7 +140,7 @@ test("a caller that left while it was given a lease does not enter the queue", a
   const holder = lock(0n, call);
   await holder.done;
   expect(holder.outcome.error?.code).toBe(GrpcCode.canceled);
-  expect(operations).toHaveLength(1);
+  expect(operations).toEqual(["leaseGrant", "discardLease"]);
 });
 
 test("a stopping member ends waiting with Unavailable", async () => {

@@ -20,8 +20,8 @@ import {
   queuePrefix,
   rangeOp,
   runLockCall,
-  sessionLease,
   waitForTurn,
+  withSessionLease,
 } from "./queue";
 
 function stillQueued(): StoreError {
@@ -50,45 +50,46 @@ export class LockService {
    */
   lock(request: LockRequest, call: Call, queued: () => void = () => {}): Promise<LockResponse> {
     const kv = this.#kv;
-    return runLockCall(call, this.#watch, async (lifeline) => {
-      const lease = await sessionLease(kv, request.lease, call);
-      const prefix = queuePrefix(request.name);
-      const key = placeKey(request.name, lease);
-      const oldest = rangeOp(oldestRequest(prefix));
-      const entered = await guarded(
-        kv,
-        { key, createRevision: 0n },
-        [putOp(key, emptyBytes, lease), oldest],
-        [rangeOp(keyRequest(key)), oldest],
-        call,
-      );
-      const createRevision = entered.succeeded
-        ? entered.header!.revision
-        : foundBy(entered, 0)[0]!.createRevision;
-      const place = { key, createRevision };
-      const holder = foundBy(entered, 1)[0];
-      if (holder === undefined || holder.createRevision === createRevision) {
-        // If the call was aborted during the put, the client will never learn that it got the lock. So release the
-        // lock.
-        if (lifeline.ended !== undefined && entered.succeeded) await leaveQuietly(kv, place, call);
-        lifeline.check();
-        return create(LockResponseSchema, { header: entered.header!, key });
-      }
-      let own;
-      try {
-        queued();
-        own = await waitForTurn(kv, this.#watch, prefix, place, call, lifeline);
-      } catch (error) {
-        const left = await leaveQuietly(kv, place, call);
-        // If the caller's key could not be deleted, the caller may still get the lock later. So report "still queued"
-        // instead of "canceled". The client of a canceled call may yet see the error, for example if a REST wait timed
-        // out.
-        if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
-        throw error;
-      }
-      if (own === undefined) throw lockError("mutex: session is expired", "leaseNotFound");
-      return create(LockResponseSchema, { header: own.header!, key });
-    });
+    return runLockCall(call, this.#watch, (lifeline) =>
+      withSessionLease(kv, request.lease, call, async (lease) => {
+        const prefix = queuePrefix(request.name);
+        const key = placeKey(request.name, lease);
+        const oldest = rangeOp(oldestRequest(prefix));
+        const entered = await guarded(
+          kv,
+          { key, createRevision: 0n },
+          [putOp(key, emptyBytes, lease), oldest],
+          [rangeOp(keyRequest(key)), oldest],
+          call,
+        );
+        const createRevision = entered.succeeded
+          ? entered.header!.revision
+          : foundBy(entered, 0)[0]!.createRevision;
+        const place = { key, createRevision };
+        const holder = foundBy(entered, 1)[0];
+        if (holder === undefined || holder.createRevision === createRevision) {
+          // If the call was aborted during the put, the client will never learn that it got the lock. So release the
+          // lock.
+          if (lifeline.ended !== undefined && entered.succeeded) await leaveQuietly(kv, place, call);
+          lifeline.check();
+          return create(LockResponseSchema, { header: entered.header!, key });
+        }
+        let own;
+        try {
+          queued();
+          own = await waitForTurn(kv, this.#watch, prefix, place, call, lifeline);
+        } catch (error) {
+          const left = await leaveQuietly(kv, place, call);
+          // If the caller's key could not be deleted, the caller may still get the lock later. So report "still queued"
+          // instead of "canceled". The client of a canceled call may yet see the error, for example if a REST wait timed
+          // out.
+          if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
+          throw error;
+        }
+        if (own === undefined) throw lockError("mutex: session is expired", "leaseNotFound");
+        return create(LockResponseSchema, { header: own.header!, key });
+      }),
+    );
   }
 
   /** Releases the lock by deleting its key. Succeeds too if the key no longer exists. */

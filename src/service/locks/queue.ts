@@ -90,14 +90,29 @@ export function placeKey(name: Uint8Array, lease: LeaseId): Uint8Array {
   return Buffer.concat([name, Buffer.from(`/${hexId(lease)}`)]);
 }
 
-/** Returns the caller's lease, or grants a new one with a TTL of 60 s. */
-export async function sessionLease(kv: KvBackend, lease: LeaseId, call: Call): Promise<LeaseId> {
-  if (lease !== 0n) return lease;
+/**
+ * Runs `work` with the caller's lease. If the caller has none, grants one with a TTL of 60 s, and revokes it again if
+ * `work` is rejected.
+ */
+export async function withSessionLease<Result>(
+  kv: KvBackend,
+  lease: LeaseId,
+  call: Call,
+  work: (lease: LeaseId) => Promise<Result>,
+): Promise<Result> {
+  if (lease !== 0n) return work(lease);
   const request = create(LeaseGrantRequestSchema, { TTL: sessionTtlSeconds });
   const granted = decodeAnswer(LeaseGrantResponseSchema, await kv.leaseGrant(request, call)).ID;
-  // The call may have been canceled during the grant. Stop here, so that it does not join the queue.
-  if (call.canceled) throw refuse("canceled");
-  return granted;
+  try {
+    // The call may have been canceled during the grant. Stop here, so that it does not join the queue.
+    if (call.canceled) throw refuse("canceled");
+    return await work(granted);
+  } catch (error) {
+    // After a timeout, a revocation could delay the response by a second timeout.
+    const isRejected = error instanceof StoreError && (error.definite || call.canceled);
+    if (isRejected) await kv.discardLease(granted);
+    throw error;
+  }
 }
 
 /** Builds the request for the oldest key of a queue. That key's owner holds the lock or has won the election. */

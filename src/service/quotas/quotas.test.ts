@@ -1,4 +1,4 @@
-import { afterEach, expect, test } from "bun:test";
+import { afterEach, describe, expect, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
 import type { AuditEvent } from "../../api/audit";
@@ -8,11 +8,14 @@ import { QuotaError } from "../../base/errors";
 import type { QuotaBreach, QuotaTarget } from "../../base/quota";
 import { Trace } from "../../base/trace";
 import type { Member } from "../../member/member";
+import { CampaignRequestSchema } from "../../proto/gen/etcd/election_pb";
 import { LockRequestSchema } from "../../proto/gen/etcd/lock_pb";
 import { WatchRequestSchema, WatchResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { bytes, type Operation, rangeOf } from "../../state/test-support";
+import { LeaseBrowser } from "../browse/lease-browser";
 import { KvService } from "../kv/kv";
+import { ElectionService } from "../locks/election";
 import { LockService } from "../locks/lock";
 import { LeaseService } from "../rpc/lease";
 import { FakeStream } from "../test-support";
@@ -68,6 +71,17 @@ function start(size = 1) {
     write: (operation: Operation, call = as("alice"), on: Member = member) =>
       on.write(create(CommandSchema, { operation }).operation, undefined, call),
     get: (key: string, name = "alice") => kv.range({ ...rangeOf(key), serializable: true }, as(name)),
+  };
+}
+
+function backendOf(member: Member, kv: KvService) {
+  const lease = new LeaseService(member);
+  return {
+    range: kv.range.bind(kv),
+    deleteRange: kv.deleteRange.bind(kv),
+    txn: kv.txn.bind(kv),
+    leaseGrant: lease.leaseGrant.bind(lease),
+    discardLease: (id: bigint) => lease.discard(id),
   };
 }
 
@@ -131,6 +145,145 @@ test("a refused request uses up no other limit, and a value larger than the burs
   clock.run(9_100);
   const touch = { case: "put", value: { key: bytes("ab"), ignoreValue: true } } as const;
   expect(outcomes(write(touch))).toMatchObject([{ figures: { requested: 1_000 } }]);
+});
+
+describe("the write rate is charged for the bytes that are written", () => {
+  const getOp = (key: string) => ({ request: { case: "requestRange", value: rangeOf(key) } }) as const;
+  const overRate = { limit: "writeBytesPerSecond" };
+  const copies: Record<string, (key: string) => Operation> = {
+    ignore_value: (key) => ({ case: "put", value: { key: bytes(key), ignoreValue: true } }),
+    "a rollback": (key) => ({ case: "putWithRollback", value: { put: putOf(key, 1).value, seconds: 60 } }),
+    "a stored result": (key) => ({
+      case: "txn",
+      value: { success: [getOp(key), { request: { case: "requestPut", value: putOf("a-other").value } }] },
+    }),
+    "a stored result of a delete that never runs": (key) => ({
+      case: "txn",
+      value: {
+        success: [getOp(key)],
+        failure: [{ request: { case: "requestDeleteRange", value: { key: bytes(key) } } }],
+      },
+    }),
+  };
+  for (const [name, copy] of Object.entries(copies)) {
+    test(`pipelined requests that copy a new value for ${name} stay within the limit`, () => {
+      const { set, outcomes, write } = start(3);
+      set(user("alice"), { writeBytesPerSecond: 10_000 });
+      const large = write(putOf("a", 4_000), as("bob"));
+      const pipelined = Array.from({ length: 50 }, (_, at) => write(copy("a"), as("alice", `key ${at}`)));
+      const [, ...results] = outcomes(large, ...pipelined);
+      expect(results.slice(0, 2)).toEqual(["ok", "ok"]);
+      expect(results.slice(4)).toMatchObject(Array.from({ length: 46 }, () => overRate));
+    });
+  }
+
+  test("only the branch of a transaction that ran counts", () => {
+    const { set, outcomes, write } = start();
+    set(prefix("a"), { writeBytesPerSecond: 1_000 });
+    const large = [{ request: { case: "requestPut", value: putOf("a", 900).value } } as const];
+    for (const value of [{ failure: large }, { failure: large }, { success: large }])
+      expect(outcomes(write({ case: "txn", value }))).toEqual(["ok"]);
+    expect(outcomes(write(putOf("a", 900)))).toMatchObject([overRate]);
+  });
+
+  test("a rejected write is refunded, unless a quota rejected it after it entered the log", () => {
+    const { clock, set, outcomes, write } = start();
+    set(prefix("a"), { writeBytesPerSecond: 1_000, bytes: 500 });
+    expect(() => clock.settle(write(putOf("a", 900, 7n)))).toThrow("lease not found");
+    expect(outcomes(write(putOf("a", 900)))).toMatchObject([{ limit: "bytes" }]);
+    expect(outcomes(write(putOf("a", 400)))).toMatchObject([overRate]);
+  });
+
+  test("a delete is never rejected, but the values in its stored result count", () => {
+    const { set, outcomes, write } = start();
+    outcomes(write(putOf("a", 5_000)));
+    set(prefix("a"), { writeBytesPerSecond: 1_000 });
+    outcomes(write(putOf("a1", 900)));
+    const remove = { case: "deleteRange", value: { key: bytes("a"), prevKv: true } } as const;
+    expect(outcomes(write(remove, as("alice", "once")))).toEqual(["ok"]);
+    expect(outcomes(write(putOf("a")))).toMatchObject([overRate]);
+  });
+
+  test("an idempotency key that has expired exempts nothing", () => {
+    const { clock, set, outcomes, write } = start();
+    set(prefix("a"), { writeBytesPerSecond: 1_000 });
+    outcomes(write(putOf("a"), as("alice", "once")));
+    clock.run(16 * 60_000);
+    expect(outcomes(write(putOf("a", 900)), write(putOf("a", 900), as("alice", "once")))).toMatchObject([
+      "ok",
+      overRate,
+    ]);
+  });
+});
+
+test("a conditional delete is exempt from the request rate only if it reads nothing but a deleted key", () => {
+  const { set, outcomes, write, get } = start();
+  set(user("alice"), { requestsPerSecond: 1 });
+  const conditional = (compared: string, ...read: string[]) =>
+    write({
+      case: "txn",
+      value: {
+        compare: [{ key: bytes(compared), result: 1 }],
+        success: [{ request: { case: "requestDeleteRange", value: { key: bytes("a") } } }],
+        failure: read.map((key) => ({ request: { case: "requestRange", value: rangeOf(key) } })),
+      },
+    });
+  const overRate = { limit: "requestsPerSecond" };
+  outcomes(get("a"));
+  expect(
+    outcomes(conditional("a", "a"), conditional("a", "b"), conditional("a", "a", "a"), conditional("b")),
+  ).toMatchObject(["ok", overRate, overRate, overRate]);
+});
+
+test("reads of leases count against the request rate", () => {
+  const { member, set, outcomes, get } = start();
+  const [lease, browser] = [new LeaseService(member), new LeaseBrowser(member)];
+  set(user("alice"), { requestsPerSecond: 1 });
+  outcomes(get("a"));
+  const reads = [
+    lease.leaseLeases({}, as("alice")),
+    lease.describe(1n, 0, as("alice")),
+    browser.select({ search: "", sort: "granted", descending: false }, as("alice")),
+    browser.queueNames("", 10, as("alice")),
+  ];
+  expect(outcomes(...reads)).toMatchObject(reads.map(() => ({ limit: "requestsPerSecond" })));
+});
+
+test("watches that begin in the history are delayed to the request rate, and never rejected", () => {
+  const { clock, member, set, outcomes, write } = start();
+  outcomes(write(putOf("a")));
+  set(user("alice"), { requestsPerSecond: 2 });
+  const [stream, call] = [
+    new FakeStream<typeof WatchRequestSchema, typeof WatchResponseSchema>(),
+    as("alice"),
+  ];
+  const ended = Promise.allSettled([new WatchService(watchBackendOf(member)).watch(stream, call)]);
+  for (const startRevision of [0n, 0n, 0n, 1n, 1n, 1n, 1n, 1n]) {
+    const value = { key: bytes("a"), startRevision };
+    stream.push(create(WatchRequestSchema, { requestUnion: { case: "createRequest", value } }));
+  }
+  const createdAfter = (durationMs: number): number => {
+    clock.run(durationMs);
+    const answers = stream.sent.map((answer) => decodeAnswer(WatchResponseSchema, answer));
+    return answers.filter(({ created, canceled }) => created && !canceled).length;
+  };
+  expect([100, 500, 1_000].map(createdAfter)).toEqual([5, 6, 8]);
+  call.cancel();
+  clock.settle(ended);
+});
+
+test("a rejected lock or campaign does not leave the lease that was granted for it", () => {
+  const { member, kv, set, outcomes } = start();
+  const backends = [backendOf(member, kv), watchBackendOf(member)] as const;
+  set(prefix("l/"), { keys: 0 });
+  const name = bytes("l");
+  expect(
+    outcomes(
+      new LockService(...backends).lock(create(LockRequestSchema, { name }), as("alice")),
+      new ElectionService(...backends).campaign(create(CampaignRequestSchema, { name }), as("alice")),
+    ),
+  ).toMatchObject([{ limit: "keys" }, { limit: "keys" }]);
+  expect(member.state.leases.size).toBe(0);
 });
 
 test("above every limit, deletes, revocations and keep-alives work, and root removes the quota", () => {
@@ -268,16 +421,7 @@ test("a watch that waits for its quota delays only later creates, and what refer
 
 test("a lock is one request, and a full prefix refuses new waiters with ResourceExhausted", () => {
   const { clock, member, kv, set, outcomes, write } = start();
-  const lease = new LeaseService(member);
-  const locks = new LockService(
-    {
-      range: kv.range.bind(kv),
-      deleteRange: kv.deleteRange.bind(kv),
-      txn: kv.txn.bind(kv),
-      leaseGrant: lease.leaseGrant.bind(lease),
-    },
-    watchBackendOf(member),
-  );
+  const locks = new LockService(backendOf(member, kv), watchBackendOf(member));
   const lock = (name: string) => locks.lock(create(LockRequestSchema, { name: bytes("l") }), as(name));
   set(prefix("l/"), { keys: 2 });
   set(user("bob"), { requestsPerSecond: 1 });

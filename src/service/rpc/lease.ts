@@ -2,7 +2,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { assert } from "../../base/assert";
 import { fromBinaryString } from "../../base/bytes";
-import { refuse } from "../../base/errors";
+import { refuse, StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { leaseTtlSecondsMax, waitingRangesMax } from "../../base/limits";
 import type { Member } from "../../member/member";
@@ -108,6 +108,15 @@ export class LeaseService {
     await this.#member.write({ case: "leaseRevoke", value });
   }
 
+  /** Revokes a lease that was granted for a request which then failed. If that is not possible, the lease expires. */
+  async discard(id: bigint): Promise<void> {
+    try {
+      if (this.#member.state.featureLevel >= hardeningLevel) await this.revokeIfUnused(id);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+    }
+  }
+
   /** Sends one response per request, in order. A response's header has the revision from before the renewal. */
   async leaseKeepAlive(
     stream: ServerStream<typeof LeaseKeepAliveRequestSchema, typeof LeaseKeepAliveResponseSchema>,
@@ -158,7 +167,8 @@ export class LeaseService {
 
   /** Returns a lease and at most `keysMax` of its keys, sorted; fewer if they are long. Undefined if it does not exist. */
   async describe(id: bigint, keysMax: number, call: Call): Promise<DescribedLease | undefined> {
-    const { state } = this.#member;
+    const { state, quotas } = this.#member;
+    quotas.admitRead(call);
     const left = await this.#member.leaseTimeToLive(id);
     if (left === undefined || state.lease(id) === undefined) return undefined;
     if (keysMax > 0) checkLease(this.#member, call, id, "read");
@@ -173,6 +183,7 @@ export class LeaseService {
 
   /** Lists all leases, soonest expiry first. As in etcd, the list comes from local state and may be stale. */
   async leaseLeases(_request: unknown, call: Call): Promise<Answer<typeof LeaseLeasesResponseSchema>> {
+    this.#member.quotas.admitRead(call);
     const header = this.#member.headers.message(this.#member.revision);
     const ids = await this.#lists.pass(() => this.#leaseIds(call), call);
     if (ids.length <= sliceMax) {

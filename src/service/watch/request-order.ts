@@ -1,5 +1,5 @@
 /**
- * Orders the requests of one watch stream. A create request that exceeds a quota waits for a free slot. Later create
+ * Orders the requests of one watch stream. A create request that exceeds a quota waits for a free slot, or for the request rate. Later create
  * requests wait behind it, because clients match responses to requests by their order. Requests for existing watches do
  * not wait.
  */
@@ -21,12 +21,21 @@ interface RequestOrderParts {
   readonly backend: Pick<WatchBackend, "pause" | "monotonicMs">;
   readonly watching: Pick<WatchStream, "closed" | "watchers">;
   isOverQuota(request: WatchCreateRequest): boolean;
+  reserveCatchUp(request: WatchCreateRequest): ReturnType<NonNullable<WatchBackend["reserveCatchUp"]>>;
   handle(request: Request): void;
   fail(error: unknown): void;
 }
 
+interface Waiting {
+  readonly request: Request;
+  /** When it stops waiting for a free slot. */
+  readonly untilMs: number;
+  /** When the request rate lets it start. Undefined until it has been counted. */
+  startAtMs?: number;
+}
+
 export class RequestOrder {
-  readonly #waiting: { readonly request: Request; readonly untilMs: number }[] = [];
+  readonly #waiting: Waiting[] = [];
   #timer: Promise<void> | undefined;
 
   constructor(private readonly parts: RequestOrderParts) {}
@@ -53,20 +62,31 @@ export class RequestOrder {
   }
 
   #release(): void {
-    const { backend, watching, isOverQuota, handle, fail } = this.parts;
+    const { backend, watching, handle, fail } = this.parts;
     while (this.#waiting.length > 0 && !watching.closed) {
-      const { request, untilMs } = this.#waiting[0]!;
-      const leftMs = untilMs - backend.monotonicMs();
-      if (request.case === "createRequest" && leftMs >= 1 && isOverQuota(request.value)) {
+      const waitMs = this.#waitMsOf(this.#waiting[0]!);
+      if (waitMs >= 1) {
         this.#timer ??= backend
-          .pause?.(leftMs)
+          .pause?.(waitMs)
           .finally(() => (this.#timer = undefined))
           .then(() => this.#release())
           .catch(fail);
         return;
       }
-      this.#waiting.shift();
-      handle(request);
+      handle(this.#waiting.shift()!.request);
     }
+  }
+
+  #waitMsOf(waiting: Waiting): number {
+    const { request, untilMs } = waiting;
+    if (request.case !== "createRequest") return 0;
+    const nowMs = this.parts.backend.monotonicMs();
+    if (untilMs - nowMs >= 1 && this.parts.isOverQuota(request.value)) return untilMs - nowMs;
+    if (waiting.startAtMs === undefined) {
+      const { waitMs = 0, isCounted = true } = this.parts.reserveCatchUp(request.value) ?? {};
+      if (!isCounted) return waitMs;
+      waiting.startAtMs = nowMs + waitMs;
+    }
+    return waiting.startAtMs - nowMs;
   }
 }

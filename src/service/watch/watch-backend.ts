@@ -28,6 +28,12 @@ export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBac
       audit.record(call, { action: "Watch/Watch", detail, error });
       return error;
     },
+    reserveCatchUp({ key, rangeEnd, startRevision }, call) {
+      if (member.quotas.meters.size === 0 || startRevision <= 0n || startRevision > member.revision)
+        return undefined;
+      const isDenied = refusalOfRead(member, call, key.length === 0 ? firstKey : key, rangeEnd) !== undefined;
+      return isDenied ? undefined : member.quotas.reserveCatchUp(call, key);
+    },
     onAuthChange: (listener) =>
       member.onAuthChange((result) => {
         if (result?.kind !== "login") listener();

@@ -105,6 +105,7 @@ export class WatchService {
       backend: this.#backend,
       watching,
       isOverQuota: ({ key }) => this.#backend.quotas?.isWatchLimited(open.call, key) === true,
+      reserveCatchUp: (request) => this.#backend.reserveCatchUp?.(request, open.call),
       handle: (request) => this.#handle(request, watching, open),
       fail: open.fail,
     });

@@ -7,6 +7,7 @@ import type { Statement } from "bun:sqlite";
 import { toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
+import type { Idempotency } from "../../base/idempotency";
 import { idempotencyRetentionMs as keptMs, storedResultsBytesMax } from "../../base/limits";
 import type { QuotaBreach } from "../../base/quota";
 import { SharedPool } from "../../base/shared-pool";
@@ -104,8 +105,14 @@ export class StoredResults {
     else this.#byUser.set(user, own);
   }
 
-  has(user: string, idempotencyKey: Uint8Array): boolean {
-    return this.#kept.has(toBinaryString(user === "" ? idempotencyKey : userKeyOf({ idempotencyKey, user })));
+  /** Whether a request with this key and hash would get a stored result at the log time `nowMs`. */
+  has(user: string, { key: idempotencyKey, requestHash }: Idempotency, nowMs: number): boolean {
+    const kept = this.#kept.get(
+      toBinaryString(user === "" ? idempotencyKey : userKeyOf({ idempotencyKey, user })),
+    );
+    return (
+      kept !== undefined && kept.timeMs + keptMs > nowMs && Buffer.from(kept.requestHash).equals(requestHash)
+    );
   }
 
   /** Number of results kept. */
@@ -192,11 +199,13 @@ export class StoredResults {
     return isLive && Buffer.from(kept.requestHash).equals(command.requestHash) ? kept : undefined;
   }
 
-  keep(command: Command, nowMs: number, result: ApplyResult): void {
+  /** Returns the size of the stored result. */
+  keep(command: Command, nowMs: number, result: ApplyResult): number {
     const message = encodeResult(result);
-    if (message === undefined) return;
+    if (message === undefined) return 0;
     const row = plainResultRow(storedKeyOf(command), nowMs, command.requestHash, message);
     this.#hold(keptOf(row, this.insert(row)));
+    return message.length;
   }
 
   /**

@@ -2,13 +2,21 @@
  * The content size of a key is the length of the key plus the uncompressed length of its current value. Prefix quotas
  * limit the sum of these sizes.
  */
+import type { Revision } from "../../base/ids";
 import { varintSize } from "../../proto/wire";
 import type { Lease } from "../lease/lease-table";
 import type { KeyEntry } from "./key-entry";
 
-/** Notified of each write, before the index changes. `contentBytes` is 0 for a delete. */
 export interface ContentObserver {
-  writing(key: string, before: KeyEntry | undefined, contentBytes: number, lease: Lease | undefined): void;
+  /** Called for each write, before the index changes. `contentBytes` is 0 for a delete. */
+  writing(
+    key: string,
+    before: KeyEntry | undefined,
+    contentBytes: number,
+    lease: Lease | undefined,
+    revision: Revision,
+  ): void;
+  compacted(revision: Revision): void;
 }
 
 /**

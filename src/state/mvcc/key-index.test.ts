@@ -1,3 +1,4 @@
+import { heapStats } from "bun:jsc";
 import { expect, test } from "bun:test";
 import { SeededRng } from "../../base/rng";
 import { KeyIndex } from "./key-index";
@@ -146,4 +147,19 @@ test("an entry that a reader holds keeps answering for its revision after its ke
   index.removeOldest("b");
   index.add("c", 2, 6, 2, 1, undefined, 0);
   expect([a.sequenceAt(2), a.sequenceAt(3), b.sequenceAt(3)]).toEqual([2, 3, 0]);
+});
+
+test("the memory of long keys is freed when they are removed, also if short keys remain beside them", () => {
+  const usedBytes = (): number => {
+    Bun.gc(true);
+    return heapStats().extraMemorySize;
+  };
+  const before = usedBytes();
+  const index = new KeyIndex();
+  const keysOf = (at: number) => [1, 2].map((last) => `${at}`.padEnd(500_000, "k") + last);
+  for (let at = 100; at < 200; at++)
+    for (const key of [...keysOf(at), `${at}z`]) index.add(key, 1, index.size + 1, 1, 1, undefined, 1);
+  for (let at = 100; at < 200; at++) for (const key of keysOf(at)) index.removeOldest(key);
+  expect(usedBytes() - before).toBeLessThan(15_000_000);
+  for (let at = 100; at < 200; at++) expect(index.find(`${at}z`)?.live).toBe(true);
 });

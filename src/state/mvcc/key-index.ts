@@ -123,7 +123,18 @@ export class KeyIndex {
       for (const column of [this.#leaves, this.#firsts, this.#liveCounts]) column.splice(this.#leafAt, 1);
       this.#sought = undefined;
       this.#leafAt = 0;
-    } else if (leaf.isSparse) this.#leaves[this.#leafAt] = leaf.packed(0, leaf.size, 0);
+    } else if (leaf.isSparse) {
+      const at = this.#leafAt;
+      this.#leaves[at] = leaf.packed(0, leaf.size, 0);
+      // The old separator may be as long as a removed key.
+      if (at > 0) this.#firsts[at] = separator(this.#lastKeyOf(at - 1), leaf.key(0));
+      this.#sought = undefined;
+    }
+  }
+
+  #lastKeyOf(at: number): string {
+    const leaf = this.#leaves[at]!;
+    return leaf.key(leaf.size - 1);
   }
 
   #recount({ usage }: KeyLeaf): void {

@@ -31,6 +31,9 @@ const loopBytesMax = 128;
  */
 const singleKeysMax = 16;
 
+/** Up to this many bytes of removed keys never make a leaf sparse. */
+const removedBytesMax = 16 * 1024;
+
 export type Visit = (key: string, entry: KeyEntry) => boolean;
 
 export class KeyLeaf {
@@ -39,6 +42,8 @@ export class KeyLeaf {
   newest: Revision = 0;
   size = 0;
   #slots = 0;
+  /** The bytes in `#keys` whose keys were removed. */
+  #removedBytes = 0;
   /** The slot of each position. */
   readonly #order: Uint16Array;
   /** The key of a slot is `#keys[#starts[slot] .. #starts[slot + 1])`. */
@@ -164,6 +169,8 @@ export class KeyLeaf {
 
   /** Whether most of the memory is unused. */
   get isSparse(): boolean {
+    if (this.#removedBytes > removedBytesMax && this.#removedBytes * 2 > this.#starts[this.#slots]!)
+      return true;
     return this.size * 4 < this.#order.length && this.#order.length > leafKeysMax / 8;
   }
 
@@ -251,6 +258,7 @@ export class KeyLeaf {
     if (older === undefined && numbers[at + olderSequenceAt] === 0) {
       this.usage.countVersion(numbers[at + sequenceAt]! > 0, numbers[at + bytesAt]!, -1);
       this.#setLease(slot, undefined);
+      this.#removedBytes += this.#starts[slot + 1]! - this.#starts[slot]!;
       this.#order.copyWithin(position, position + 1, this.size--);
       return;
     }

@@ -83,6 +83,7 @@ export class MvccStore {
     this.journal.write(0);
     this.trail = new CompactionTrail(this.compactedRevision, revision);
     this.journal.position.compactedRevision = revision;
+    this.contentObserver?.compacted(revision);
   }
 
   /** The revision that the write in progress sees: `revision + 1` once it has changed a key, else `revision` (E7). */
@@ -211,7 +212,7 @@ export class MvccStore {
     const entry = this.index.find(key);
     const main = this.revision + 1;
     const sub = this.#changes.length;
-    this.contentObserver?.writing(key, entry, key.length + value.length, lease);
+    this.contentObserver?.writing(key, entry, key.length + value.length, lease, main);
     const live = entry !== undefined && entry.live;
     const create = live ? entry.create : main;
     const version = live ? entry.version + 1 : 1;
@@ -224,8 +225,8 @@ export class MvccStore {
 
   /** Writes a tombstone for an existing key into the revision under way. */
   delete(key: string): void {
-    this.contentObserver?.writing(key, this.index.find(key), 0, undefined);
     const main = this.revision + 1;
+    this.contentObserver?.writing(key, this.index.find(key), 0, undefined, main);
     const sub = this.#changes.length;
     const record = encodeTombstone(fromBinaryString(key), main);
     const sequence = this.rows.append(main, sub, record);
@@ -243,7 +244,7 @@ export class MvccStore {
     const sequence = this.rows.append(mod, sub, record);
     const attached = lease === 0n ? undefined : this.leases.get(lease);
     const contentBytes = version === 0 ? 0 : key.length + valueEnd - valueStart;
-    this.contentObserver?.writing(key, this.index.find(key), contentBytes, attached);
+    this.contentObserver?.writing(key, this.index.find(key), contentBytes, attached, mod);
     this.indexVersion(
       this.index.find(key),
       key,

@@ -3,7 +3,7 @@
  * counts, and only growth is refused.
  */
 import { toBinaryString } from "../../base/bytes";
-import { hardeningLevel } from "../../base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import type { QuotaBreach } from "../../base/quota";
 import type { PutRequest, RequestOp } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
@@ -14,6 +14,7 @@ import { prefixEndOf } from "../mvcc/listing";
 import type { MvccStore } from "../mvcc/store";
 import { batchKeys, type Slice, spend, type Steps } from "../slices";
 import { DeletedKeys } from "../txn/deleted-keys";
+import { bytesAfterDelete, deletedBytesOf } from "./long-keys";
 import type { Quota, QuotaTable } from "./quota-table";
 
 export interface GrowthContext {
@@ -31,7 +32,7 @@ interface Growth {
 export function growthCheckOf(context: GrowthContext, command: Command): GrowthCheck | undefined {
   if (!context.quotas.hasPrefixes || command.version < hardeningLevel || command.isRestore === true)
     return undefined;
-  return new GrowthCheck(context, command.user);
+  return new GrowthCheck(context, command.user, command.version >= accountingLevel);
 }
 
 /** Whether a user may learn the usage of a prefix. */
@@ -43,14 +44,18 @@ export class GrowthCheck {
   constructor(
     private readonly context: GrowthContext,
     private readonly user: string,
+    /** Whether the versions that rollbacks save count, and deleted long keys. */
+    private readonly countsRetained: boolean,
   ) {}
 
-  ofPut(put: PutRequest, key: string): QuotaBreach | undefined {
-    let node = put.ignoreValue ? undefined : this.context.quotas.innermost(key);
+  /** `savedBytes` is the size of the version that the put saves for a rollback. */
+  ofPut(put: PutRequest, key: string, savedBytes = 0): QuotaBreach | undefined {
+    let node = this.context.quotas.innermost(key);
     if (node === undefined) return undefined;
-    const growth = this.#growthOf(put, key);
+    const growth = put.ignoreValue ? { bytes: 0, keys: 0 } : this.#growthOf(put, key);
+    growth.bytes += savedBytes;
     for (; node !== undefined; node = node.parent) {
-      if (exceededBy(node.value, growth) !== undefined) return this.#breachOf(node.value, growth);
+      if (this.#exceededBy(node.value, growth) !== undefined) return this.#breachOf(node.value, growth);
     }
     return undefined;
   }
@@ -58,7 +63,7 @@ export class GrowthCheck {
   /** `operations` are those that a transaction will run, in order, without nesting. */
   *ofOperations(operations: readonly RequestOp[], slice: Slice): Steps<QuotaBreach | undefined> {
     const growths = new Map<Quota, Growth>();
-    /** The keys that have a new value after the transaction. */
+    /** The keys whose state after the transaction is counted in `growths`. */
     const written = new Set<string>();
     const deletedLater = new DeletedKeys();
     const deletes: KeyRange[] = [];
@@ -68,25 +73,29 @@ export class GrowthCheck {
         deletes.push(keyRange(request.value.key, request.value.rangeEnd));
       } else if (request.case === "requestPut" && !request.value.ignoreValue) {
         const key = toBinaryString(request.value.key);
-        if (!written.has(key) && !deletedLater.has(key)) this.#addPut(request.value, key, growths, written);
+        const growth = written.has(key)
+          ? undefined
+          : deletedLater.has(key)
+            ? this.#growthOfShortLived(key)
+            : this.#growthOf(request.value, key);
+        if (growth !== undefined) this.#add(growth, key, growths, written);
       }
       yield* spend(slice, 1 / 4);
     }
     let sorted: KeyRange[] | undefined;
     for (const [quota, growth] of growths) {
-      if (exceededBy(quota, growth) === undefined) continue;
+      if (this.#exceededBy(quota, growth) === undefined) continue;
       sorted ??= deletes.toSorted((a, b) => (a.low < b.low ? -1 : a.low > b.low ? 1 : 0));
       yield* this.#subtractDeletes(quota, growth, sorted, written, slice);
-      if (exceededBy(quota, growth) !== undefined) return this.#breachOf(quota, growth);
+      if (this.#exceededBy(quota, growth) !== undefined) return this.#breachOf(quota, growth);
     }
     return undefined;
   }
 
-  #addPut(put: PutRequest, key: string, growths: Map<Quota, Growth>, written: Set<string>): void {
+  #add({ bytes, keys }: Growth, key: string, growths: Map<Quota, Growth>, written: Set<string>): void {
     let node = this.context.quotas.innermost(key);
     if (node === undefined) return;
     written.add(key);
-    const { bytes, keys } = this.#growthOf(put, key);
     for (; node !== undefined; node = node.parent) {
       const sum = growths.get(node.value) ?? { bytes: 0, keys: 0 };
       growths.set(node.value, { bytes: sum.bytes + bytes, keys: sum.keys + keys });
@@ -94,13 +103,23 @@ export class GrowthCheck {
   }
 
   #growthOf({ value }: PutRequest, key: string): Growth {
-    const bytesBefore = contentBytesOf(key, this.context.store.index.find(key));
-    return { bytes: key.length + value.length - bytesBefore, keys: bytesBefore === 0 ? 1 : 0 };
+    const { index, compactedRevision } = this.context.store;
+    const entry = index.find(key);
+    const bytesBefore = contentBytesOf(key, entry);
+    const deletedBytes = this.countsRetained ? deletedBytesOf(key, entry, compactedRevision) : 0;
+    return { bytes: key.length + value.length - bytesBefore - deletedBytes, keys: bytesBefore === 0 ? 1 : 0 };
+  }
+
+  /** For a key that a transaction puts and then deletes. Undefined if it exists already, so that the delete counts. */
+  #growthOfShortLived(key: string): Growth | undefined {
+    const { index, compactedRevision } = this.context.store;
+    const entry = index.find(key);
+    if (!this.countsRetained || entry?.live === true) return undefined;
+    return { bytes: bytesAfterDelete(key) - deletedBytesOf(key, entry, compactedRevision), keys: 0 };
   }
 
   /**
-   * Subtracts the keys that the transaction deletes from `growth`. Stops as soon as the write fits the quota, so the
-   * number of keys subtracted is bounded by the size of the request.
+   * Subtracts the keys that the transaction deletes from `growth`. Stops as soon as the write fits the quota.
    */
   *#subtractDeletes(
     quota: Quota,
@@ -120,11 +139,12 @@ export class GrowthCheck {
         const { keys, entries } = this.context.store.liveKeys({ ...range, high }, reached, batchKeys);
         for (const [at, key] of keys.entries()) {
           if (written.has(key)) continue;
-          growth.bytes -= contentBytesOf(key, entries[at]);
+          growth.bytes -=
+            contentBytesOf(key, entries[at]) - (this.countsRetained ? bytesAfterDelete(key) : 0);
           growth.keys--;
         }
         yield* spend(slice, keys.length / 4);
-        if (exceededBy(quota, growth) === undefined) return;
+        if (this.#exceededBy(quota, growth) === undefined) return;
         hasMore = keys.length === batchKeys;
         if (hasMore) reached = `${keys.at(-1)!}\0`;
         else if (high === undefined) return;
@@ -136,14 +156,20 @@ export class GrowthCheck {
 
   #breachOf(quota: Quota, growth: Growth): QuotaBreach {
     const { target, limits } = quota;
-    const limit = exceededBy(quota, growth)!;
+    const limit = this.#exceededBy(quota, growth)!;
     if (!mayReadPrefix(this.context.auth, this.user, target.name)) return { target, limit };
-    return { target, limit, figures: { max: limits[limit]!, usage: quota[limit], requested: growth[limit] } };
+    const usage = limit === "bytes" ? this.#bytesOf(quota) : quota.keys;
+    return { target, limit, figures: { max: limits[limit]!, usage, requested: growth[limit] } };
   }
-}
 
-function exceededBy({ limits, bytes, keys }: Quota, growth: Growth): "bytes" | "keys" | undefined {
-  if (limits.warnOnly === true) return undefined;
-  if (growth.bytes > 0 && bytes + growth.bytes > (limits.bytes ?? Infinity)) return "bytes";
-  return growth.keys > 0 && keys + growth.keys > (limits.keys ?? Infinity) ? "keys" : undefined;
+  #bytesOf(quota: Quota): number {
+    return this.countsRetained ? quota.chargedBytes : quota.bytes;
+  }
+
+  #exceededBy(quota: Quota, growth: Growth): "bytes" | "keys" | undefined {
+    const { limits, keys } = quota;
+    if (limits.warnOnly === true) return undefined;
+    if (growth.bytes > 0 && this.#bytesOf(quota) + growth.bytes > (limits.bytes ?? Infinity)) return "bytes";
+    return growth.keys > 0 && keys + growth.keys > (limits.keys ?? Infinity) ? "keys" : undefined;
+  }
 }

@@ -3,7 +3,7 @@
  * a quota is loaded or created, and then updated on each write.
  */
 import { toBinaryString } from "../../base/bytes";
-import type { LeaseId } from "../../base/ids";
+import type { LeaseId, Revision } from "../../base/ids";
 import type { QuotaLimits, QuotaTarget } from "../../base/quota";
 import type { RecordChange } from "../../proto/gen/keelson/command_pb";
 import { DamagedStateError } from "../database/damage";
@@ -13,7 +13,9 @@ import { contentBytesOf, type ContentObserver } from "../mvcc/content";
 import type { KeyEntry } from "../mvcc/key-entry";
 import { prefixEndOf } from "../mvcc/listing";
 import type { MvccStore } from "../mvcc/store";
+import { savedVersionsOf } from "../safeguards/rollbacks";
 import { type Slice, spend, type Steps } from "../slices";
+import { bytesAfterDelete, DeletedKeyBytes, deletedBytesOf } from "./long-keys";
 import { type PrefixNode, PrefixTable } from "./prefix-table";
 import { quotaKind, recordNameOf, targetOf } from "./quota-records";
 
@@ -22,9 +24,12 @@ const countedPerWrite = 16;
 const loadSliceKeys = 500;
 
 export class Quota {
-  /** The usage of a prefix. Always 0 for a user. */
+  /** The current keys of a prefix. Always 0 for a user. */
   bytes = 0;
   keys = 0;
+  /** The previous versions that pending rollbacks have saved. */
+  savedBytes = 0;
+  readonly deleted = new DeletedKeyBytes();
   /** For a prefix with a limit on leases: how many of its keys are attached to each lease. */
   leases: Map<LeaseId, number> | undefined;
 
@@ -32,6 +37,11 @@ export class Quota {
     readonly target: QuotaTarget,
     public limits: QuotaLimits,
   ) {}
+
+  /** What counts against the limit on bytes, from feature level 6 on. */
+  get chargedBytes(): number {
+    return this.bytes + this.savedBytes + this.deleted.total;
+  }
 
   /** Adds (`sign` 1) or subtracts (-1) an existing key. */
   count(contentBytes: number, lease: Lease | undefined, sign: 1 | -1): void {
@@ -55,6 +65,8 @@ export class QuotaTable implements ContentObserver {
   readonly #byName = new Map<string, Quota>();
   readonly #users = new Map<string, Quota>();
   readonly #prefixes = new PrefixTable<Quota>();
+  /** The quotas whose `savedBytes` is not 0. */
+  readonly #saving = new Set<Quota>();
 
   constructor(records: NamedRecords, store: MvccStore) {
     this.#records = records;
@@ -92,18 +104,48 @@ export class QuotaTable implements ContentObserver {
     return own * (node?.value.limits.weight ?? 1);
   }
 
-  writing(key: string, before: KeyEntry | undefined, contentBytes: number, lease: Lease | undefined): void {
+  writing(
+    key: string,
+    before: KeyEntry | undefined,
+    contentBytes: number,
+    lease: Lease | undefined,
+    revision: Revision,
+  ): void {
     let node = this.innermost(key);
-    const bytesBefore = node === undefined ? 0 : contentBytesOf(key, before);
+    if (node === undefined) return;
+    const { compactedRevision } = this.#store;
+    const bytesBefore = contentBytesOf(key, before);
+    const deletedBefore = deletedBytesOf(key, before, compactedRevision);
+    const deletedAfter = contentBytes === 0 && revision > compactedRevision ? bytesAfterDelete(key) : 0;
     for (; node !== undefined; node = node.parent) {
       if (contentBytes > 0) node.value.count(contentBytes, lease, 1);
       if (bytesBefore > 0) node.value.count(bytesBefore, before!.lease, -1);
+      if (deletedBefore > 0) node.value.deleted.add(before!.main, -deletedBefore);
+      if (deletedAfter > 0) node.value.deleted.add(revision, deletedAfter);
+    }
+  }
+
+  compacted(revision: Revision): void {
+    for (const quota of this.#byName.values()) quota.deleted.compacted(revision);
+  }
+
+  /** Call this after each entry that has changed a named record. */
+  countSavedVersions(): void {
+    for (const quota of this.#saving) quota.savedBytes = 0;
+    this.#saving.clear();
+    if (!this.hasPrefixes) return;
+    for (const { key, savedBytes } of savedVersionsOf(this.#records)) {
+      for (let node = this.innermost(key); node !== undefined; node = node.parent) {
+        node.value.savedBytes += savedBytes;
+        this.#saving.add(node.value);
+      }
     }
   }
 
   /** Call this after the named records and the key index are loaded. */
-  load(): Steps<void> {
-    return this.#refreshAll(this.#records.namesOf(quotaKind), { keys: loadSliceKeys, left: loadSliceKeys });
+  *load(): Steps<void> {
+    yield* this.#refreshAll(this.#records.namesOf(quotaKind), { keys: loadSliceKeys, left: loadSliceKeys });
+    this.countSavedVersions();
   }
 
   /** Call this after applying changes of named records. No key may be written until it has finished. */
@@ -170,6 +212,7 @@ export class QuotaTable implements ContentObserver {
       yield* this.#countRange(quota, from!, child.prefix, slice);
       quota.bytes += child.value.bytes;
       quota.keys += child.value.keys;
+      quota.deleted.addAll(child.value.deleted);
       from = prefixEndOf(child.prefix);
     }
     if (from !== undefined) yield* this.#countRange(quota, from, prefixEndOf(prefix), slice);
@@ -181,8 +224,9 @@ export class QuotaTable implements ContentObserver {
       const start: string = from;
       let visits = 0;
       from = undefined;
-      this.#store.index.walkLive(start, high, (key, entry) => {
+      this.#store.index.walk(start, high, (key, entry) => {
         if (entry.live) quota.count(contentBytesOf(key, entry), entry.lease, 1);
+        else quota.deleted.add(entry.main, deletedBytesOf(key, entry, this.#store.compactedRevision));
         if (++visits === visitsMax) from = `${key}\0`;
         return visits < visitsMax;
       });

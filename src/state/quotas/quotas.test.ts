@@ -3,8 +3,9 @@ import { create } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { KvModel } from "../../../test/model/kv-model";
 import { QuotasModel, usageLine } from "../../../test/model/quotas-model";
+import { SafeguardsModel } from "../../../test/model/safeguards-model";
 import { differenceOf } from "../../../test/sim/compare";
-import { hardeningLevel, recordsLevel } from "../../base/feature-level";
+import { accountingLevel, hardeningLevel, recordsLevel } from "../../base/feature-level";
 import type { QuotaLimits } from "../../base/quota";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
@@ -33,7 +34,9 @@ const usage = (state: StateMachine, name: string) => {
 
 test("random writes and changes of nested quotas agree with a recount, also after restarts", () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "\xff"), minLength: 1, maxLength: 3 });
-  const key = name.map(bytes);
+  const key = fc
+    .tuple(name, fc.constantFrom(0, 0, 0, 1_025))
+    .map(([text, length]) => bytes(text.padEnd(length, "a")));
   const putRequest = fc.record({
     key,
     value: fc.constantFrom(0, 1, 5, 126, 127, 128, 129, 16_383, 16_384).map((length) => Buffer.alloc(length)),
@@ -46,7 +49,7 @@ test("random writes and changes of nested quotas agree with a recount, also afte
   );
   const limits = fc.record(
     {
-      bytes: fc.constantFrom(0, 10, 300, 17_000),
+      bytes: fc.constantFrom(0, 10, 300, 2_500, 17_000),
       keys: fc.nat(4),
       leases: fc.nat(2),
       warnOnly: fc.boolean(),
@@ -60,6 +63,15 @@ test("random writes and changes of nested quotas agree with a recount, also afte
       case: "record",
       value: record(`prefix:${prefix}`, given),
     })),
+    putRequest.map((value) => ({ case: "putWithRollback", value: { put: value, seconds: 60 } })),
+    fc
+      .bigInt(1n, 30n)
+      .chain((revision) =>
+        fc.constantFrom<Operation[]>(
+          { case: "compaction", value: { revision } },
+          { case: "endRollback", value: { revision, byMember: true } },
+        ),
+      ),
     fc.constantFrom<(Operation | "restart")[]>(
       "restart",
       { case: "leaseGrant", value: { ID: 1n, TTL: 60n } },
@@ -69,25 +81,30 @@ test("random writes and changes of nested quotas agree with a recount, also afte
   );
   let refused = 0;
   fc.assert(
-    fc.property(fc.array(operation, { minLength: 60, maxLength: 100 }), (operations) => {
-      let state = open(1);
-      const model = new QuotasModel(new KvModel());
-      for (const one of operations) {
-        if (one === "restart") state = reopened(state);
-        else {
-          const command = create(CommandSchema, { version: hardeningLevel, operation: one });
-          const result = run(state, one);
-          expect(differenceOf(model.keys.apply(command), result)).toBeUndefined();
-          if (command.operation.case === "record") model.recordChanged(command.operation.value);
-          if (result.kind === "refused" && result.breach !== undefined) refused++;
+    fc.property(
+      fc.array(operation, { minLength: 60, maxLength: 100 }),
+      fc.nat(60),
+      (operations, raisedAt) => {
+        let state = open(1);
+        const model = new QuotasModel(new SafeguardsModel(new KvModel()));
+        for (const [at, one] of operations.entries()) {
+          if (one === "restart") state = reopened(state);
+          else {
+            const version = at < raisedAt ? hardeningLevel : accountingLevel;
+            const command = create(CommandSchema, { version, operation: one });
+            const result = run(state, one, { version });
+            expect(differenceOf(model.safeguards.apply(command), result)).toBeUndefined();
+            if (command.operation.case === "record") model.recordChanged(command.operation.value);
+            if (result.kind === "refused" && result.breach !== undefined) refused++;
+          }
+          const lines = Array.from(state.quotas.all(), (quota) =>
+            usageLine(quota.target.name, quota.chargedBytes, quota.keys, quota.leases?.size),
+          );
+          expect(lines.sort()).toEqual(model.usageLines());
         }
-        const lines = Array.from(state.quotas.all(), (quota) =>
-          usageLine(quota.target.name, quota.bytes, quota.keys, quota.leases?.size),
-        );
-        expect(lines.sort()).toEqual(model.usageLines());
-      }
-      state.database.close();
-    }),
+        state.database.close();
+      },
+    ),
     { numRuns: 60 },
   );
   expect(refused).toBeGreaterThan(20);
@@ -124,6 +141,44 @@ test("a transaction may replace many keys by one large value", () => {
     });
   expect(replace(5_998)).toMatchObject({ breach: { figures: { usage: 6_000, requested: 1 } } });
   expect(replace(5_997).kind).toBe("txn");
+});
+
+describe("a byte quota also counts", () => {
+  const runNewest = (state: StateMachine, operation: Operation) =>
+    run(state, operation, { version: accountingLevel });
+  const refusal = { breach: { limit: "bytes" } };
+
+  test("the version that a pending rollback has saved, also after a restart", () => {
+    let state = open();
+    limit(state, "a", { bytes: 1_000 });
+    runNewest(state, putOf("a1", 900));
+    const { revision } = runNewest(state, {
+      case: "putWithRollback",
+      value: { put: putOf("a1", 1).value, seconds: 60 },
+    });
+    expect(runNewest(state, putOf("a2", 900))).toMatchObject(refusal);
+    state = reopened(state);
+    expect(runNewest(state, putOf("a2", 900))).toMatchObject(refusal);
+    runNewest(state, { case: "endRollback", value: { revision: BigInt(revision), keep: true } });
+    expect(runNewest(state, putOf("a2", 900)).kind).toBe("put");
+  });
+
+  test("a long key that is deleted, until it is compacted", () => {
+    let state = open();
+    const [first, second] = ["a1", "a2"].map((key) => putOf(key.padEnd(2_000, "k")));
+    limit(state, "a", { bytes: 3_000 });
+    runNewest(state, first!);
+    runNewest(state, { case: "deleteRange", value: { key: first!.value.key } });
+    expect(runNewest(state, second!)).toMatchObject(refusal);
+    state = reopened(state);
+    const success = [
+      { request: { case: "requestPut", value: second!.value } },
+      { request: { case: "requestDeleteRange", value: { key: bytes("a"), rangeEnd: bytes("\0") } } },
+    ] as const;
+    expect(runNewest(state, { case: "txn", value: { success: [...success] } })).toMatchObject(refusal);
+    runNewest(state, { case: "compaction", value: { revision: BigInt(state.revision) } });
+    expect(runNewest(state, second!).kind).toBe("put");
+  });
 });
 
 test("a new quota counts a large prefix in slices", () => {

@@ -5,15 +5,17 @@
 import { Type } from "@sinclair/typebox";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import type { LeaseId, Revision } from "../../base/ids";
 import { SharedPool } from "../../base/shared-pool";
 import type { Command, EndRollback, PutWithRollback } from "../../proto/gen/keelson/command_pb";
 import { openPlain, sealPlain } from "../../base/seal";
 import { bytesCodec, jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
+import { DamagedStateError } from "../database/damage";
 import { declareBulk, declareRecords } from "../database/kinds";
 import { type NamedRecords, recordLimits } from "../database/named-records";
 import type { SettingsTable, StoredBulk } from "../database/settings-table";
+import { contentBytesOf } from "../mvcc/content";
 import { parseRecord, recordValue } from "../mvcc/record";
 import type { MvccStore } from "../mvcc/store";
 import type { GrowthCheck } from "../quotas/growth";
@@ -31,6 +33,8 @@ const RollbackShape = Type.Object({
   previousRevision: Type.Number(),
   /** Who made the put. Recorded from feature level 5 on, if the caller has a name. */
   user: Type.Optional(Type.String()),
+  /** The content size of the saved version, which counts against byte quotas. Recorded from feature level 6 on. */
+  savedBytes: Type.Optional(Type.Number()),
 });
 export type Rollback = JsonOf<typeof RollbackShape>;
 
@@ -55,6 +59,20 @@ export const rollbackVersionKind = declareBulk({
 });
 
 const pool = new SharedPool("rollbacks", recordLimits.perKind);
+
+/** The saved versions that count against byte quotas. An invalid record is skipped, because it must not stop a member. */
+export function* savedVersionsOf(
+  records: NamedRecords,
+): Generator<{ key: string; savedBytes: number }, void> {
+  for (const name of records.namesOf(rollbackKind)) {
+    try {
+      const { key, savedBytes } = records.get(rollbackKind, name)!.value;
+      if (savedBytes !== undefined) yield { key, savedBytes };
+    } catch (error) {
+      if (!(error instanceof DamagedStateError)) throw error;
+    }
+  }
+}
 
 export class Rollbacks {
   readonly #namedRecords: NamedRecords;
@@ -86,10 +104,12 @@ export class Rollbacks {
     return stored === undefined ? 0n : parseRecord(openPlain(stored)).lease;
   }
 
+  /** Adds the size of the saved version to `copied`. */
   put(
     { put: request, ifModRevision, seconds }: PutWithRollback,
     { proposedAtMs, user, version: level }: Command,
     growth: GrowthCheck | undefined,
+    copied: { bytes: number },
   ): ApplyResult | RefusalName {
     if (request === undefined) return "emptyKey";
     const store = this.#store;
@@ -99,10 +119,13 @@ export class Rollbacks {
     if (ifModRevision !== undefined && ifModRevision !== BigInt(currentRevision)) return "keyChanged";
     const resolved = resolvePut(store, request, key);
     if (resolved.refused !== undefined) return resolved.refused;
-    const breach = growth?.ofPut(request, key);
-    if (breach !== undefined) return refusedByQuota(breach, store.revision);
     // The key's current value may have a pending rollback too. The new rollback then restores the last confirmed value.
     const earlier = this.get(currentRevision);
+    const addedBytes =
+      earlier === undefined && level >= accountingLevel ? contentBytesOf(key, store.index.find(key)) : 0;
+    const breach = growth?.ofPut(request, key, addedBytes);
+    if (breach !== undefined) return refusedByQuota(breach, store.revision);
+    const savedBytes = earlier?.savedBytes ?? addedBytes;
     const revision = store.revision + 1;
     const previousRevision = earlier?.previousRevision ?? currentRevision;
     const untilMs = Number(proposedAtMs) + seconds * 1_000;
@@ -113,6 +136,7 @@ export class Rollbacks {
       untilMs,
       previousRevision,
       ...(isShared && user !== "" && { user }),
+      ...(savedBytes > 0 && { savedBytes }),
     };
     const total = this.#namedRecords.count(rollbackKind);
     if (isShared && earlier === undefined && total >= pool.capacity) {
@@ -130,7 +154,10 @@ export class Rollbacks {
     );
     if (refusal !== undefined) return refusal;
     const previous = earlier === undefined ? store.record(key, store.revision) : this.#take(earlier);
-    if (previous !== undefined) this.#versions.set(revision, sealPlain(previous));
+    if (previous !== undefined) {
+      this.#versions.set(revision, sealPlain(previous));
+      copied.bytes += key.length + recordValue(previous).length;
+    }
     this.#namedRecords.put(rollbackKind, String(revision), rollback);
     const version = store.put(key, request.key, resolved.value, resolved.lease);
     return { kind: "put", revision, version, previous: resolved.previous };
