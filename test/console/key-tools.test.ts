@@ -126,6 +126,18 @@ test("actions beside a search take its hits and nothing else", async () => {
   expect(await below("act/")).toEqual({ kept: "3", "old-3": "unseen" });
 });
 
+test("deleting several selected keys under a protected prefix requires the prefix", async () => {
+  await server.ask("PUT", "/protected/ticked/");
+  await put({ "ticked/a": "1", "ticked/b": "1", "ticked/c": "1" });
+  const preview = (...keys: string[]) =>
+    visitor.get(`/ui/keys/delete?${keys.map((key) => `k64=${coded(key)}`).join("&")}`);
+  const refused = await send(await preview("ticked/a", "ticked/b"), "/keys/delete");
+  expect(Object.keys(await below("ticked/"))).toHaveLength(3);
+  await send(refused, "/keys/delete", { "protected-0": "ticked/" });
+  await send(await preview("ticked/c"), "/keys/delete");
+  expect(await below("ticked/")).toEqual({});
+});
+
 test("a protected prefix has to be typed, for its range and for hits in it", async () => {
   await server.ask("PUT", "/protected/safe/");
   for (const query of ["prefix=safe/", "find=safe/a"]) {
@@ -550,11 +562,18 @@ test("users see and are offered only what their roles permit", async () => {
   const [from, lease] = [revision(), await grant()];
   await put({ "mine/needle": "1" });
   await put({ [`private/needle/${lease.toString(16)}`]: "1" }, lease);
+  for (const prefix of ["private/", "mine/", "mine/unused/"]) await server.ask("PUT", `/protected/${prefix}`);
   await enableUsers(client, { reader: [Permission.READ, "mine/"], writer: [Permission.READWRITE, "mine/"] });
   const signIn = async (user: string): Promise<void> => {
     visitor = new Visitor(server.url);
     await send(await visitor.get("/ui/login"), "/login", { user, token: passwordOf(user) });
   };
+  await signIn("writer");
+  const deletion = await visitor.finished("/ui/keys/delete?find=needle");
+  expect([deletion.html.includes("private/"), deletion.commands.join(" ").match(/--confirm=\S+/g)]).toEqual([
+    false,
+    ["--confirm=mine/"],
+  ]);
   const lists = [
     "keys?find=needle",
     "palette?find=needle&scan",

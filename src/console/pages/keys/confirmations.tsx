@@ -10,12 +10,18 @@ import type { Html } from "../../html";
 import type { PageRequest, PostRequest } from "../../page";
 import { plainLine } from "../../../values/visible";
 import type { Range } from "../../../bulk/store";
+import { maySome } from "./rights";
 
 const wordOf = (prefix: string): string => plainLine(fromBinaryString(prefix)).trim() || "all keys";
 
-/** Returns the protected prefixes that would be affected if `ranges` were deleted. The prefixes are binary strings. */
-export function protectedIn({ services }: PageRequest, ranges: readonly Range[]): string[] {
-  return [...new Set(ranges.flatMap(({ key, rangeEnd }) => services.protection.covering(key, rangeEnd)))];
+/**
+ * Returns the protected prefixes that would be affected if `ranges` were deleted, as binary strings. Those in which the
+ * user may delete nothing are left out, because they may belong to other tenants.
+ */
+export function protectedIn({ services, call }: PageRequest, ranges: readonly Range[]): string[] {
+  const may = services.rights.of(call);
+  const all = new Set(ranges.flatMap(({ key, rangeEnd }) => services.protection.covering(key, rangeEnd)));
+  return [...all].filter((prefix) => maySome(may, "write", fromBinaryString(prefix)));
 }
 
 export function isConfirmed(form: Form, prefixes: readonly string[]): boolean {

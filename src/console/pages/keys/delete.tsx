@@ -3,7 +3,7 @@
  * Deletes keys, prefixes, or search results, after a preview. Everything is deleted in one transaction, except for
  * large sets of search results, which are deleted in batches.
  */
-import { fromBinaryString, toBinaryString } from "../../../base/bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { Problem } from "../../../transport/http/problem";
 
 import { Empty, NoticeBox } from "../../components/boxes";
@@ -36,6 +36,7 @@ import {
   quietSince,
   unchanged,
 } from "../../../bulk/store";
+import { guardsOf } from "../../../bulk/rewrites";
 import { confirming } from "../../../service/safeguards/protection";
 import { pacer } from "../../../api/pacer";
 import { Query } from "../../query";
@@ -86,7 +87,11 @@ async function planOfHits(request: PageRequest, hits: Selection, revision: numbe
 }
 
 /** Deletes the keys that matched the search at `revision`, the preview's revision. Newer matches are kept. */
-async function deleteHits(request: PageRequest, hits: Selection, revision: number): Promise<Outcome> {
+async function deleteHits(
+  request: PageRequest,
+  hits: Selection,
+  { revision, guards }: Plan,
+): Promise<Outcome> {
   const writes: Write[] = [];
   const pace = pacer();
   for (const { key } of (await hitsOf(request, hits, revision, deletedKeysMax)).items) {
@@ -94,7 +99,7 @@ async function deleteHits(request: PageRequest, hits: Selection, revision: numbe
     const { mod } = request.services.browser.scans.row(key, revision, request.call);
     writes.push({ key: fromBinaryString(key), value: undefined, base: BigInt(mod) });
   }
-  const script = matchesCommand(request, hits, " --yes")?.text;
+  const script = matchesCommand(request, hits, guards, " --yes")?.text;
   return carryOut(request, {
     writes,
     script,
@@ -127,13 +132,16 @@ async function planOf(request: PageRequest, targets: Targets): Promise<Plan> {
       if (row.kind === "key") first.push({ key: fromBinaryString(row.key), valueBytes: row.valueBytes });
     }
   }
+  // Only a key that is deleted on its own needs no confirmation.
+  const deletions = count > 1 ? targets.keys.map((key) => ({ key, value: undefined, base: undefined })) : [];
+  const ofKeys = await guardsOf(request, emptyBytes, deletions);
   return {
     targets,
     revision,
     count,
     first: first.slice(0, shownKeys),
     fresh,
-    guards: protectedIn(request, rangesOf(targets)),
+    guards: [...new Set([...protectedIn(request, rangesOf(targets)), ...ofKeys])],
   };
 }
 
@@ -254,10 +262,10 @@ function Confirm({ request, plan }: { readonly request: PageRequest; readonly pl
 function matchesCommand(
   request: PageRequest,
   { prefix, search }: Selection,
+  guards: readonly string[],
   flags = "",
 ): Command | undefined {
-  const confirmed = confirmFlags(protectedIn(request, [prefixRange(prefix)]));
-  return ctl(request, `del --prefix${searchOptions(search)}${confirmed}${flags}`, prefix);
+  return ctl(request, `del --prefix${searchOptions(search)}${confirmFlags(guards)}${flags}`, prefix);
 }
 
 /** The `keelson` commands. Adds curl if one request is enough, or if `keelson` cannot express the keys. */
@@ -265,7 +273,7 @@ function deleteCommands(
   request: PageRequest,
   { targets: { keys, prefixes }, guards, hits }: Plan,
 ): Command[] {
-  if (hits !== undefined) return commands(matchesCommand(request, hits));
+  if (hits !== undefined) return commands(matchesCommand(request, hits, guards));
   const { origin } = request;
   const method = `-X DELETE${confirmOption(guards)}`;
   const byCurl = [
@@ -363,7 +371,7 @@ export const deleteKeys: Action = {
         `Cannot delete more than ${countOf(deletedKeysMax)} keys at a time.`,
       );
     if (plan.count > count) return moved();
-    if (hits !== undefined) return deleteHits(request, hits, plan.revision);
+    if (hits !== undefined) return deleteHits(request, hits, plan);
     const ranges = rangesOf(targets);
     const compares = [
       ...(await Promise.all(
