@@ -9,6 +9,8 @@ export interface RestOptions {
   readonly tls: ClientTls | undefined;
   /** Timeout for one {@link RestClient.request}, including its response body. */
   readonly timeoutMs: number;
+  /** Whether the user chose `timeoutMs`. It then applies to slow operations too. */
+  readonly isTimeoutFixed?: boolean;
   /** Aborts all requests. */
   readonly signal?: AbortSignal;
   /** Ignores `http_proxy` and `https_proxy`, as gRPC connections do. */
@@ -78,7 +80,10 @@ export class RestClient {
     content?: unknown,
     extras: RequestExtras = {},
   ): Promise<RestResponse<Body>> {
-    const timeout = AbortSignal.timeout(Math.max(this.options.timeoutMs, extras.timeoutMinMs ?? 0));
+    const { timeoutMs, isTimeoutFixed } = this.options;
+    const timeout = AbortSignal.timeout(
+      isTimeoutFixed ? timeoutMs : Math.max(timeoutMs, extras.timeoutMinMs ?? 0),
+    );
     const signal = this.options.signal ? AbortSignal.any([timeout, this.options.signal]) : timeout;
     const isRaw = content instanceof Uint8Array;
     const type = isRaw ? "application/octet-stream" : "application/json";

@@ -40,3 +40,16 @@ test("a field that 0.2.0 does not know is reported as a missing feature", async 
     error: expect.stringContaining("requires Keelson 0.3.0 or later"),
   });
 });
+
+test("--command-timeout also limits a request that has a longer default", async () => {
+  await using member = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: () => Bun.sleep(2_000).then(() => Response.json({}, { status: 400 })),
+  });
+  const words = ["--to-revision=2", "--command-timeout=50ms", `--endpoints=${member.url.origin}`];
+  expect(await runCaptured("keelson restore", await loadCommand("restore"), words)).toMatchObject({
+    code: 1,
+    error: expect.stringContaining("no response within --command-timeout"),
+  });
+});

@@ -45,6 +45,7 @@ export class Remote {
     readonly options: ClientOptions,
     private readonly authorization: string | undefined,
     private readonly timeoutMs: number,
+    private readonly isTimeoutFixed: boolean,
   ) {}
 
   static async of(flags: ValuesOf<typeof remoteFlags>): Promise<Remote> {
@@ -52,12 +53,19 @@ export class Remote {
     const timeoutMs =
       flags.commandTimeout ??
       (variable ? inPlace(variable.shownAs, () => timerDuration.parse(variable.text)) : 5_000);
+    // The variable is often set for all commands, so it does not shorten the slow requests.
+    const isFixed = flags.commandTimeout !== undefined;
     const options = await readConnection(flags, process.env, complain);
     if (flags.tokenFile === undefined)
-      return new Remote(options, basicAuthorization(options.login), timeoutMs);
+      return new Remote(options, basicAuthorization(options.login), timeoutMs, isFixed);
     const { readTokenFile } = await import("../token-file");
     try {
-      return new Remote(options, `Bearer ${readTokenFile(flags.tokenFile, "--token-file")}`, timeoutMs);
+      return new Remote(
+        options,
+        `Bearer ${readTokenFile(flags.tokenFile, "--token-file")}`,
+        timeoutMs,
+        isFixed,
+      );
     } catch (error) {
       throw new BadUsage(messageOf(error));
     }
@@ -110,6 +118,7 @@ export class Remote {
       authorization: this.authorization,
       tls: this.options.tls,
       timeoutMs: this.timeoutMs,
+      isTimeoutFixed: this.isTimeoutFixed,
       signal: this.#closed.signal,
       redirect: "manual",
     });
