@@ -6,6 +6,7 @@ import { systemDisk } from "../storage/disk";
 import { readMasterKeyFile } from "../storage/encryption/master-key";
 import { silentLogger } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
+import { setupWarnings } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
 import { readClusterSecrets } from "../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../transport/peer/peer-authentication";
@@ -77,7 +78,7 @@ function checkFiles(options: ServerOptions): { problem?: string; warnings: reado
     if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"));
     if (options.managed?.secretFile !== undefined)
       readClusterSecrets(options.managed.secretFile, (warning) => warnings.push(warning));
-    openApplyFile(options, process.env);
+    warnings.push(...setupWarnings(openApplyFile(options, process.env) ?? {}));
     // A command is not run, and a KMS is not called.
     for (const source of [options.encryption.key, options.encryption.oldKey])
       if (source?.kind === "file") readMasterKeyFile(source.value, source.flag);

@@ -1,10 +1,11 @@
 /** `keelson moment`, `protect`, `rollback` and `space`, and the commands that the console shows for them. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { join } from "node:path";
 import { splitLine } from "../../src/command/completion/shell-words";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Visitor } from "../console/visitor";
 import { GrpcClient } from "../tools/grpc-client";
-import { keelsonCommand } from "../tools/server";
+import { keelsonCommand, scratchDir } from "../tools/server";
 import { enableUsers, passwordOf } from "../tools/users";
 import { runCommand } from "./commands";
 import { at, RestHarness } from "./harness";
@@ -237,4 +238,18 @@ test("a user without the root role changes nothing, and sees only permitted keys
   expect(await ok(`ctl get app/key --rev shared -w fields ${login}`)).toContain('"Value" : "v"');
   expect(await ok(`moment show shared app/key ${login}`)).toBe("v");
   expect(await ok(`rollback list ${login}`)).toBe("No pending rollbacks.\n");
+});
+
+test("apply warns of prefixes that look like patterns or variables", async () => {
+  const file = join(scratchDir("apply"), "setup.yaml");
+  await Bun.write(
+    file,
+    'quotas: [{prefix: "shop/*", keys: 1}]\nprotectedPrefixes: ["${TENANT}/", fine/]\n' +
+      'roles: [{name: web, permissions: [{prefix: "web/*", access: read}]}]',
+  );
+  const { code, error } = await run(`apply -f ${file}`);
+  expect([code, error.match(/"[^"]+": \w+ are \w+/g)]).toEqual([
+    0,
+    ['"web/*": Prefixes are matched', '"${TENANT}/": Variables are not', '"shop/*": Prefixes are matched'],
+  ]);
 });

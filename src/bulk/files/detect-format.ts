@@ -52,6 +52,11 @@ const inspectedFieldsMax = 100;
 export function isJsonMap(text: string): boolean {
   const fields = topLevelFields(text);
   if (fields === undefined) return false;
+  if (fields.has("action") && fields.get("node") === "{" && /"(?:modifiedIndex|dir)"\s*:/.test(text)) {
+    throw new Problem("bad-body", "The file is a response of etcd's v2 API, which is not supported.", {
+      fix: "Convert it with: jq '[.node | .. | objects | select(.value) | {key, value}]'",
+    });
+  }
   const hasAny = (...names: string[]): boolean => names.some((name) => fields.has(name));
   const isEntry = hasAny("key", "key64", "Key") && hasAny("value", "value64", "Value", "create_revision");
   const isWrapper =

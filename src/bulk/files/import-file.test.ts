@@ -142,6 +142,23 @@ test("what is wrong is said with its place", async () => {
   expect(await problem(Buffer.from([0xc3, 0xb6, 0xff, 0x0a]))).toContain("UTF-8");
 });
 
+test("entries without revisions get a warning if they look like base64", async () => {
+  const entries = [{ key: base64("/shop/host"), value: base64("db-1") }];
+  expect(await doubt(JSON.stringify(entries))).toContain("specify the format etcdctl-json");
+  expect((await readImport(Buffer.from(JSON.stringify(entries)), { format: "json-list" })).warnings).toEqual(
+    [],
+  );
+  expect(
+    await doubt('[{"key": "host", "value": "prod"}, {"key": "app/name", "value": "shop"}]'),
+  ).toBeUndefined();
+});
+
+test("a response of etcd's v2 API is rejected as such", async () => {
+  const node = { key: "/shop/host", value: "db-1", modifiedIndex: 7 };
+  for (const one of [node, { key: "/shop", dir: true, nodes: [node] }])
+    expect(await problem(JSON.stringify({ action: "get", node: one }))).toContain("etcd's v2 API");
+});
+
 describe("keys from Consul", () => {
   test("are decoded, from consul kv export and from the HTTP API", async () => {
     const expected = { "web/port": "8443", "web/": "" };

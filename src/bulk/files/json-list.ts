@@ -26,6 +26,7 @@ export function readJsonList(text: string, found: FoundKeys, specified: ListForm
   let end: Fields | undefined;
   let hasLines = false;
   let hasValues = false;
+  let isEncoded = specified === undefined;
   for (const { kind, bytes, line } of jsonPieces(Buffer.from(text), ["keys", "kvs"])) {
     if (bytes.length > structureBytesMax && bytesOutsideStrings(bytes) > structureBytesMax)
       throw badLine(line, "the entry has too many fields. Use one object per key");
@@ -52,6 +53,7 @@ export function readJsonList(text: string, found: FoundKeys, specified: ListForm
     const { key, value } = atLine(line, () => entryReaders[own](entry));
     found.add(key, value, line);
     hasLines ||= kind !== "item";
+    isEncoded &&= own === "json-list" && looksEncoded(entry);
     hasValues ||= "value" in entry;
     if (own === "consul" && isSet(entry["flags"] ?? entry["Flags"]))
       found.warnAt(line, "the key has Consul flags, which are not imported");
@@ -65,6 +67,10 @@ export function readJsonList(text: string, found: FoundKeys, specified: ListForm
       'No key has a value, as in the output of etcdctl get --keys-only. Export the values as well, or add "value":"" if they are meant to be empty.',
     );
   }
+  if (isEncoded && found.keys.length > 0)
+    found.warn(
+      "The keys and values look like base64, but are imported as they are. To decode them, specify the format etcdctl-json.",
+    );
   const warning = end === undefined ? hasLines && missingEnd(format) : incomplete(end, found.keys.length);
   if (warning) found.warn(warning);
   return format;
@@ -73,6 +79,13 @@ export function readJsonList(text: string, found: FoundKeys, specified: ListForm
 /** Whether a field is present and not zero. Numbers may be written as strings. */
 function isSet(field: unknown): boolean {
   return !/^"?0*"?$/.test(JSON.stringify(field ?? 0));
+}
+
+/** Whether an entry could be etcdctl's with the revisions removed: its key is printable text in base64. */
+function looksEncoded({ key, value, modRevision }: Fields): boolean {
+  const isBase64 = (text: unknown): text is string =>
+    typeof text === "string" && Buffer.from(text, "base64").toString("base64") === text;
+  return modRevision === undefined && isBase64(key) && isBase64(value) && !/[^ -~]/.test(atob(key));
 }
 
 function formatOf(entry: Fields): ListFormat {

@@ -4,7 +4,7 @@ import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { ApplyJson } from "../../rest/operations/apply";
 import { detailText, objectText } from "../../service/setup/diff";
-import type { Setup } from "../../service/setup/setup";
+import { type Setup, setupWarnings } from "../../service/setup/setup";
 import { openSetupFile, parseSetupFile, setupBytesMax } from "../../service/setup/setup-file";
 import { command } from "../framework/command-line";
 import { file, flag } from "../framework/flag";
@@ -52,6 +52,7 @@ export const applyCommand = command({
   },
   async run({ flags, environment, say }) {
     const setup = await readInput(flags.file, environment);
+    for (const warning of setupWarnings(setup)) say(safe(`warning: ${warning}`));
     const request = { setup, dryRun: flags.dryRun === true, prune: flags.prune === true };
     const result = await sendSetup(request, flags, environment, say);
     if (flags.writeOut === "json") print(`${printableJson(result)}\n`);

@@ -1,5 +1,6 @@
 /** A setup: the users, roles and other settings that a cluster should have. Lists its sections. */
 import { type Static, type TOptional, type TSchema, Type } from "@sinclair/typebox";
+import { wildcardWarning } from "../../base/wildcard";
 import type { Field } from "./field";
 import { closedObject, type PasswordSources, type Plan, type Section } from "./section";
 import { authentication } from "./sections/authentication";
@@ -29,6 +30,21 @@ export function readSetup(document: Field, passwords: PasswordSources | undefine
   const context = { passwords, defined: { roles: new Set<string>(), users: new Set<string>() } };
   return Object.fromEntries(
     rows.flatMap(([name, { read }]) => (given[name] ? [[name, read(given[name], context)]] : [])),
+  );
+}
+
+/** Warns of prefixes that are valid, but probably mistyped. */
+export function setupWarnings({
+  roles = [],
+  protectedPrefixes: guarded = [],
+  quotas: limited = [],
+}: Setup): string[] {
+  const permitted = roles.flatMap(({ permissions = [] }) => permissions.map(({ prefix }) => prefix));
+  return [...new Set([...permitted, ...guarded, ...limited.map(({ prefix }) => prefix)])].flatMap(
+    (prefix = "") => {
+      const warning = wildcardWarning(prefix);
+      return warning === undefined ? [] : `prefix ${JSON.stringify(prefix)}: ${warning}`;
+    },
   );
 }
 

@@ -9,7 +9,7 @@ import type { Member } from "../../member/member";
 import { appliedFilesKind, appliedFilesName } from "../../state/setup";
 import { changeText } from "./diff";
 import type { Plan } from "./section";
-import { planSetup, type Setup } from "./setup";
+import { planSetup, type Setup, setupWarnings } from "./setup";
 import type { SetupService } from "./setup-service";
 
 const retryMs = 500;
@@ -34,6 +34,7 @@ export class StartupApply {
   /** Starts applying, and retries until it succeeds or the member stops. */
   constructor(parts: StartupParts) {
     this.#parts = parts;
+    for (const warning of setupWarnings(parts.setup)) parts.log.warn(warning, { file: parts.path });
     void this.#run();
   }
 
