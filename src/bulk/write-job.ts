@@ -18,14 +18,21 @@ export interface WriteJobResult {
   readonly revision: string;
 }
 
+interface WriteJobOptions {
+  readonly skipped?: number;
+  /** Whether the job writes only while a client polls it. A command that is killed cannot cancel its job. */
+  readonly isAttended?: boolean;
+}
+
 export function startWriteJob(
   { services, call }: ServiceAccess,
   writes: readonly Write[],
-  skipped?: number,
+  { skipped, isAttended = false }: WriteJobOptions = {},
 ): JobView {
   return services.jobs.start(kind, call, async (context): Promise<WriteJobResult> => {
     const tally = new Tally();
     const commit = async (txn: TxnRequest): Promise<boolean> => {
+      if (isAttended) await services.jobs.untilPolled(context);
       if (context.canceled) throw refuse("canceled");
       return (await services.browser.writeInOneStep(txn, context)).response.succeeded;
     };

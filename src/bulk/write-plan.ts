@@ -1,5 +1,6 @@
 /** Plans the writes of an import, copy, rename or undo by comparing them with the store. */
 import { pacer } from "../api/pacer";
+import type { QuotaError } from "../base/errors";
 import { bytesOf, written } from "../base/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { singleWrites, sizeOf, type Write } from "../service/kv/batches";
@@ -34,6 +35,8 @@ export interface WritePlan {
   readonly writes: readonly Write[];
   /** The first key to be written for which the user lacks write permission. */
   readonly forbidden: Uint8Array | undefined;
+  /** Set if the writes would exceed a quota. They must not be started then, because they would fail halfway. */
+  readonly overQuota?: QuotaError | undefined;
 }
 
 /**
@@ -119,7 +122,21 @@ export async function planWrites(
     if (!may.root) forbidden ??= singleWrites([write]).find((one) => !may.write(one.key))?.key;
     writes.push(write);
   }
-  return { revision, created, changed, deleted, same, skipped, conflicts, bytes, first, writes, forbidden };
+  const overQuota = forbidden ? undefined : await access.services.quotas.forecast(writes, access.call);
+  return {
+    revision,
+    created,
+    changed,
+    deleted,
+    same,
+    skipped,
+    conflicts,
+    bytes,
+    first,
+    writes,
+    forbidden,
+    overQuota,
+  };
 }
 
 /**

@@ -10,6 +10,9 @@ import { SharedPool } from "../base/shared-pool";
 const pool = new SharedPool("jobs", 4, 1_000);
 /** How many jobs are remembered. Beyond this number, finished jobs are forgotten, oldest first. */
 const rememberedMax = 256;
+/** A client that follows a job polls it several times per second. */
+const unattendedMs = 2_000;
+const abandonedMs = 60_000;
 
 type JobState = "running" | "done" | "failed" | "canceled";
 
@@ -43,6 +46,8 @@ interface Job {
 }
 
 class Work extends PlainCall implements JobContext {
+  polledAtMs = performance.now();
+
   constructor(
     readonly job: Job,
     { caller, remote }: Call,
@@ -115,7 +120,19 @@ export class Jobs {
   }
 
   get(id: string): JobView | undefined {
-    return this.#jobs.get(id)?.view;
+    const job = this.#jobs.get(id);
+    if (job?.work !== undefined) job.work.polledAtMs = performance.now();
+    return job?.view;
+  }
+
+  /** Pauses a job that nobody has polled recently, until somebody does. Cancels it if that takes too long. */
+  async untilPolled(context: JobContext): Promise<void> {
+    if (!(context instanceof Work)) return;
+    while (!context.canceled && performance.now() - context.polledAtMs > unattendedMs) {
+      // This also lets a poll through that has waited while this process was blocked.
+      await Bun.sleep(250);
+      if (performance.now() - context.polledAtMs > abandonedMs) context.cancel();
+    }
   }
 
   /** The user who started the job. */

@@ -55,6 +55,18 @@ test("an import waits for a rate limit instead of failing", async () => {
   expect(Number(at(json, "quotas", 0, "exceeded"))).toBeGreaterThan(0);
 });
 
+test("the preview of an import reports an exceeded quota", async () => {
+  await submit("", { name: "small/", keys: "1" });
+  const file = { name: "keys.env", bytes: Buffer.from("small/a=1\nsmall/b=2") };
+  const { text, forms } = await visitor.submit(
+    (await visitor.get("/ui/keys/import")).form("/ui/keys/import/preview"),
+    { file },
+  );
+  expect(text).toContain("(limit 1, usage 0, requested 2)");
+  expect(forms.map(({ action }) => action)).not.toContain("/ui/keys/write");
+  await submit("?prefix=small/", {}, "remove");
+});
+
 test("Space and Activity show usage, throttled and delayed clients, and are accessible", async () => {
   await submit("", { name: "<b>/", keys: "0" });
   await fetch(`${store.url}/api/v1/kv/%3Cb%3E/1`, { method: "PUT", body: "" });

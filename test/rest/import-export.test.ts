@@ -179,13 +179,41 @@ test("invalid input is explained and changes nothing", async () => {
   });
 });
 
-test("a quota stops an import", async () => {
-  await follower.ask("PUT", "/quotas?prefix=full/", { body: { keys: 1 } });
-  expect(await keelson("import", [saved("full.env", "a=1\nb=2"), "--prefix=full/", "--yes"])).toMatchObject({
-    code: 1,
-    error: expect.stringMatching(/the import failed: .*quota/),
+test("a preview reports an exceeded quota, and the writes are rejected before the first batch", async () => {
+  const file = saved("many.env", Array.from({ length: 70 }, (_, index) => `k${index}=1`).join("\n"));
+  await follower.ask("PUT", "/quotas?prefix=full/", { body: { keys: 69 } });
+  const reason = 'quota exceeded: keys of prefix "full/" (limit 69, usage 0, requested 70)';
+  for (const flag of ["--dry-run", "--yes"])
+    expect(await keelson("import", [file, "--prefix=full/", flag])).toMatchObject({
+      code: 1,
+      error: expect.stringContaining(reason),
+    });
+  expect((await keelson("import", [file, "--prefix=many/", "--yes"])).code).toBe(0);
+  const copy = await follower.ask("POST", "/keys/copy", {
+    body: { prefix: "many/", to: "full/", dryRun: true },
   });
+  expect(at(copy.json, "rejection")).toEndWith(reason);
   expect(await stored("full/")).toEqual([]);
+});
+
+test("an import writes no further batches once its command has been killed", async () => {
+  const file = saved("killed.env", Array.from({ length: 200 }, (_, index) => `k${index}=1`).join("\n"));
+  const words = ["import", file, "--prefix=killed/", "--yes", `--endpoints=${follower.url}`];
+  const { member } = follower.server;
+  const write = member.write.bind(member);
+  // The first batch takes as long as on a disk that hangs.
+  const spy = spyOn(member, "write").mockImplementationOnce((async (operation, kind, author) => {
+    command.kill("SIGKILL");
+    await command.exited;
+    await Bun.sleep(3_000);
+    return write(operation, kind, author);
+  }) as typeof write);
+  const command = Bun.spawn([...keelsonCommand(), ...words], { stdout: "ignore" });
+  await until("the first batch is written", async () => (await stored("killed/")).length > 0);
+  await Bun.sleep(500);
+  spy.mockRestore();
+  expect(await stored("killed/")).toHaveLength(64);
+  await follower.ask("DELETE", `/jobs/${at((await follower.ask("GET", "/jobs")).json, "jobs", 0, "id")}`);
 });
 
 test.each(["breaks off", "stalls"])("an export that %s fails and leaves no file", async (fault) => {

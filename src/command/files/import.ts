@@ -12,6 +12,7 @@ import type { ImportJson } from "../../rest/operations/import-export";
 import { plainLine } from "../../values/visible";
 import { command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
+import { Failure } from "../framework/failure";
 import { flag, inGroup, textAs, wholeNumber } from "../framework/flag";
 import { readRest } from "../framework/input";
 import { complain, printLines } from "../framework/output";
@@ -80,9 +81,10 @@ export const importCommand = command({
         method: "POST",
         path: `/import?${query.join("&")}`,
         body: file,
+        headers: { "keelson-attended": "true" },
         isReadOnly: step.dryRun === true,
         showsFix: true,
-        timeoutMinMs: flags.commandTimeout ?? planTimeoutMs,
+        timeoutMinMs: planTimeoutMs,
         checkWith: "--dry-run",
       });
       const { body, client } = await (flags.noProgress ? request : whileWaiting("Comparing keys", request));
@@ -95,6 +97,10 @@ export const importCommand = command({
     if (!isJson) printLines(previewLines(plan));
     else if (prompts) complain(previewLines(plan).join("\n"));
     for (const warning of plan.warnings) complain(`Warning: ${safe(warning)}`);
+    if (plan.rejection !== undefined) {
+      if (isJson && flags.dryRun) printLines([printableJson(plan)]);
+      throw new Failure(1, safe(`${plan.rejection}; raise the quota, or import fewer keys`));
+    }
     if (flags.dryRun)
       return printLines([
         isJson ? printableJson(plan) : `Dry run: ${plural(pending, "key")} would be written.`,

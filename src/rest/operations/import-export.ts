@@ -67,6 +67,7 @@ const ImportShape = named("ImportResult", {
   skipped: count("Changed keys that are not written because `overwrite` is not set."),
   conflicts: count("Keys that are not written because they were modified after `unchangedSince`."),
   preview: Type.Array(ImportedKeyShape, { description: "The first added or changed keys." }),
+  rejection: optionalText("Returned by a dry run whose writes would exceed a quota."),
   job: optionalText(
     "The ID of the job that writes the keys. Omitted for a dry run, and if there is nothing to write.",
   ),
@@ -177,11 +178,13 @@ async function runImport(
     skipped: plan.skipped,
     conflicts: plan.conflicts,
     preview: plan.first.map(previewJson),
+    ...(plan.overQuota && { rejection: plan.overQuota.message }),
   };
   if (dryRun || writes.length === 0) return json(200, result);
+  if (plan.overQuota !== undefined) access.services.quotas.reject(plan.overQuota, access.call);
   // A client that has disconnected could neither follow nor cancel the job.
   if (access.call.canceled) throw refuse("canceled");
-  const { id } = startWriteJob(access, writes);
+  const { id } = startWriteJob(access, writes, { isAttended: request.header("keelson-attended") === "true" });
   return json(202, { ...result, job: id }, { location: `${basePath}/jobs/${id}` });
 }
 
@@ -200,6 +203,12 @@ export const importExportOperations: readonly Operation[] = [
     write: "local",
     audited: true,
     query: importQuery,
+    headers: {
+      "Keelson-Attended": {
+        description:
+          "If `true`, the job writes only while the client polls it at least every 2 seconds, and is canceled after a minute without a poll.",
+      },
+    },
     body: {
       kind: "raw",
       description: "The file: at most 32 MiB and 200,000 keys.",

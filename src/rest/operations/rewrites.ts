@@ -45,6 +45,9 @@ const RewriteResult = named("RewriteResult", {
         "The required value of the Keelson-Confirm header. Returned by a dry run that would delete keys under protected prefixes.",
     }),
   ),
+  rejection: Type.Optional(
+    Type.String({ description: "Returned by a dry run whose writes would exceed a quota." }),
+  ),
   firstKeys: Type.Array(
     named("PlannedKey", {
       type: oneOf(["added", "changed", "deleted"]),
@@ -101,7 +104,8 @@ async function apply(
   const atomic = fitsOneTransaction(access, writes);
   let result = { written: 0, revision: plan.revision };
   if (!isDryRun && writes.length > 0) {
-    if (!atomic) return accepted(startWriteJob(access, writes, plan.skipped));
+    if (plan.overQuota !== undefined) access.services.quotas.reject(plan.overQuota, access.call);
+    if (!atomic) return accepted(startWriteJob(access, writes, { skipped: plan.skipped }));
     const { response, revision } = await access.services.browser.writeInOneStep(txnOf(writes), access.call);
     if (!response.succeeded)
       throw new Problem("conflict", "Another client changed one of the keys. Nothing was written.", {
@@ -114,6 +118,7 @@ async function apply(
   return json(200, {
     ...Object.fromEntries(figures.map(([name, figure]) => [name, String(figure)])),
     atomic,
+    rejection: plan.overQuota?.message,
     ...(isDryRun && guards.length > 0 && { confirm: confirmationOf(guards) }),
     firstKeys: plan.first.map(({ key, kind }) => ({
       type: kind === "new" ? "added" : kind,

@@ -1,16 +1,22 @@
 /** Lists, sets and removes quotas, for all interfaces. No limit applies to these calls, so root can always lift one. */
+import { create } from "@bufbuild/protobuf";
 import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
-import { isRefusal, refuse } from "../../base/errors";
+import { pacer } from "../../api/pacer";
+import { isRefusal, QuotaError, refuse } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { type LimitName, type QuotaLimits, type QuotaTarget, targetText } from "../../base/quota";
 import type { Member } from "../../member/member";
 import type { Meter } from "../../member/quotas/meter";
 import { type QuotaState, quotaStates } from "../../member/quotas/monitor";
 import { changeRecord } from "../../member/requests/change-record";
-import { mayReadPrefix } from "../../state/quotas/growth";
+import type { RequestOp } from "../../proto/gen/etcd/rpc_pb";
+import { CommandSchema } from "../../proto/gen/keelson/command_pb";
+import { growthCheckOf, mayReadPrefix } from "../../state/quotas/growth";
 import { quotaKind, recordNameOf } from "../../state/quotas/quota-records";
+import { batchKeys } from "../../state/slices";
 import { checkRoot } from "../auth/permissions";
+import { txnOf, type Write } from "../kv/batches";
 import { type MemberReport, MemberReports, type ReportRow } from "./member-reports";
 import { checkTarget, limitEntries, type QuotaInput, readLimits } from "./quota-input";
 
@@ -89,6 +95,32 @@ export class QuotaService {
     const meter = this.#member.quotas.meters.get(target);
     if (meter === undefined) throw refuse("recordChanged", false);
     return { quota: this.#viewOf(meter, await this.#reports.ask()), created: before === undefined };
+  }
+
+  /** Predicts from local state whether the writes, taken together, would exceed a limit on bytes or keys. */
+  async forecast(writes: readonly Write[], { caller }: Call): Promise<QuotaError | undefined> {
+    const { state } = this.#member;
+    const check = growthCheckOf(
+      state,
+      create(CommandSchema, { version: state.featureLevel, user: caller.user }),
+    );
+    if (check === undefined) return undefined;
+    const pace = pacer();
+    const operations: RequestOp[] = [];
+    for (const write of writes) {
+      operations.push(...txnOf([{ ...write, base: undefined }]).success);
+      await pace();
+    }
+    for (const steps = check.ofOperations(operations, { keys: batchKeys, left: batchKeys }); ; await pace()) {
+      const { done, value: breach } = steps.next();
+      if (done) return breach && new QuotaError(breach);
+    }
+  }
+
+  /** Counts a request as rejected because of a {@link forecast}, and throws. */
+  reject(error: QuotaError, call: Call): never {
+    this.#member.quotas.recordRefusal(call, error.breach);
+    throw error;
   }
 
   /** Returns false if there was no such quota. */

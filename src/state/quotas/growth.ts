@@ -15,11 +15,11 @@ import type { MvccStore } from "../mvcc/store";
 import { batchKeys, type Slice, spend, type Steps } from "../slices";
 import { DeletedKeys } from "../txn/deleted-keys";
 import { bytesAfterDelete, deletedBytesOf } from "./long-keys";
-import type { Quota, QuotaTable } from "./quota-table";
+import type { Quota, QuotaReader } from "./quota-table";
 
 export interface GrowthContext {
   readonly store: MvccStore;
-  readonly quotas: QuotaTable;
+  readonly quotas: QuotaReader;
   readonly auth: AuthTable;
 }
 

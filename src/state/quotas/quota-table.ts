@@ -55,7 +55,10 @@ export class Quota {
 }
 
 /** The read-only part of {@link QuotaTable}. */
-export type QuotaReader = Pick<QuotaTable, "size" | "version" | "get" | "all" | "innermost" | "weightOf">;
+export type QuotaReader = Pick<
+  QuotaTable,
+  "size" | "hasPrefixes" | "version" | "get" | "all" | "innermost" | "weightOf"
+>;
 
 export class QuotaTable implements ContentObserver {
   /** Changes whenever a quota is set or removed. Only comparable within this table. */

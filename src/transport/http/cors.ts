@@ -14,6 +14,7 @@ const requestHeaders = [
   "if-range",
   "range",
   "idempotency-key",
+  "keelson-attended",
   "keelson-confirm",
   "keelson-identity",
   "last-event-id",

@@ -5,6 +5,7 @@
  */
 import { utf8Text } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
+import { breachText } from "../../../base/quota";
 import { byteField } from "../../../transport/http/byte-fields";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -146,6 +147,10 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
         )}
         {forbidden !== undefined ? (
           <NoticeBox tone="warn" title={`You do not have permission to write ${plainLine(forbidden)}`} />
+        ) : plan.overQuota !== undefined ? (
+          <NoticeBox tone="warn" title="These changes would exceed a quota">
+            <p>{`Quota: ${breachText(plan.overQuota.breach)}. Raise the quota, or select fewer keys.`}</p>
+          </NoticeBox>
         ) : writes.length === 0 ? (
           <NoticeBox tone="ok" title="No changes to apply">
             <LinkButton href="/ui/keys">Back to Keys</LinkButton>
