@@ -91,6 +91,13 @@ export class Admission {
     if (this.member.hasData?.() === false && rules?.withoutData !== true) throw refuse("noDataYet");
   }
 
+  /** Throws if the caller of a download has lost its login or the role for it, or if a login has become necessary. */
+  checkAgain({ permission }: Pick<Rules, "permission">, caller: Caller): void {
+    const { member } = this;
+    const refusal = member.refusal?.(caller, "user") ?? member.refusal?.(caller, permission);
+    if (refusal !== undefined) throw refusal;
+  }
+
   #judgeLearner({ learner }: Rules, serializable: boolean): void {
     if (learner === "serve" || !this.member.isLearner()) return;
     if (learner !== "serializable" || !serializable) throw refuse("notSupportedForLearner");

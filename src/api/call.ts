@@ -44,6 +44,10 @@ export interface Call {
   readonly canceled: boolean;
   /** Calls `listener` once when the call is canceled, or immediately if it already is. */
   onCancel(listener: () => void): void;
+  /** On a call that stays open: cancels it as soon as its caller lacks this permission. */
+  requires?(key: Uint8Array, rangeEnd: Uint8Array, access: "read" | "write"): void;
+  /** Who removes what the call leaves behind, if its caller may have lost the permission for that. */
+  readonly cleanupCaller?: Caller;
   /** Throws `overloaded` if the responses that this API's clients have not read yet leave no space for `bytes` more. */
   refuseBesideUnread?(bytes: number): void;
 }

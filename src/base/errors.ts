@@ -193,7 +193,7 @@ export const refusals = {
     code: GrpcCode.unavailable,
     text: "keelson: this member has not received the cluster's data yet: use another member, or wait until a leader is elected and this member has caught up",
   },
-  /** Only Keelson has this error. It ends a watch that has no login. The code makes clients log in and resume. */
+  /** Only Keelson has this error. It ends a stream that has no login. The code makes clients log in and resume. */
   authJustEnabled: {
     code: GrpcCode.unavailable,
     text: "keelson: authentication was enabled: log in and watch again",

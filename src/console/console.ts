@@ -53,6 +53,8 @@ const unguardedText =
   "the REST API and the console accept local connections without authentication; " +
   "set --admin-token-file if a reverse proxy runs on this machine";
 
+const signOutCheckMs = 1_000;
+
 export class Console implements PathHandler {
   readonly #options: ConsoleOptions;
   readonly #sessions: Sessions;
@@ -99,7 +101,7 @@ export class Console implements PathHandler {
   async handle(message: IncomingMessage, response: ServerResponse): Promise<void> {
     const node = new NodeRequest(message, response, this.#budget);
     try {
-      await send(message, response, await this.#answer(node));
+      await send(message, response, await this.#answer(node, response));
     } catch (error) {
       // The error only affects this request, so the process continues.
       this.#options.log.error("failed to send a console response", { error });
@@ -112,7 +114,7 @@ export class Console implements PathHandler {
     this.#live.stop();
   }
 
-  async #answer(node: NodeRequest): Promise<Answer> {
+  async #answer(node: NodeRequest, response: ServerResponse): Promise<Answer> {
     const target = rawTarget(node.target)!;
     if (target.path.startsWith(assetsPath) && (node.method === "GET" || node.method === "HEAD")) {
       const asset = await assetAnswer(target.path, node.header("accept-encoding"));
@@ -127,6 +129,11 @@ export class Console implements PathHandler {
     const visit = this.#visitOf({ node, origin, session, identify, zone, theme: cookies.get(themeCookie) });
     // Typing into a form counts as activity. Polling does not.
     const renewed = !visit.isBackground || node.method === "POST" ? this.#sessions.touch(session) : undefined;
+    // Downloads and calls of the API explorer can stay open. Live updates end by themselves, and forms must be answered.
+    const mayStayOpen =
+      visit.path.startsWith(sessionApiPath) || (node.method === "GET" && visit.path !== livePath);
+    const hasSignedOut = mayStayOpen ? this.#sessions.signOutCheck(session) : undefined;
+    if (hasSignedOut !== undefined) resetOnSignOut(response, hasSignedOut);
     const answer = inZone(await this.#dispatch(visit), zone, this.#options.wallMs);
     if (visit.path !== livePath) this.#count(node, visit, answer);
     const headers: Record<string, string> = { ...answer.headers, "x-request-id": visit.requestId };
@@ -217,4 +224,12 @@ export class Console implements PathHandler {
     if (unexpected instanceof InvariantError) this.#options.onFatal?.(unexpected);
     return new Problem("internal", "Internal server error.");
   }
+}
+
+function resetOnSignOut(response: ServerResponse, hasSignedOut: () => boolean): void {
+  if (response.destroyed) return;
+  const timer = setInterval(() => {
+    if (hasSignedOut()) response.destroy();
+    if (response.destroyed || response.writableFinished) clearInterval(timer);
+  }, signOutCheckMs).unref();
 }

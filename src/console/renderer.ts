@@ -95,7 +95,8 @@ export class Renderer {
       const { body } = content;
       const answer = { ...content, headers: { ...pageHeaders, ...content.headers } };
       if (typeof body !== "function") return answer;
-      return { ...answer, body: (writer) => body(whileLoggedIn(writer, visit.call.caller)) };
+      const check = () => this.options.admission.checkAgain(page, visit.call.caller);
+      return { ...answer, body: (writer) => body(whileLoggedIn(writer, check)) };
     }
     return this.document(visit, request, content, {
       section: page.section,

@@ -57,6 +57,7 @@ interface Login {
   readonly stamp: string | undefined;
   readonly beganAtMs: number;
   usedAtMs: number;
+  isSignedOut?: true;
 }
 
 /** The URL that the browser uses, such as http://127.0.0.1:2379. */
@@ -130,6 +131,13 @@ export class Sessions {
     return login.user === undefined ? logins!.root : logins!.loginOf(login.user);
   }
 
+  /** Returns a function that tells whether the user has signed out since. Undefined if nobody is signed in. */
+  signOutCheck({ id, signed }: Session): (() => boolean) | undefined {
+    if (signed !== undefined) return () => this.#shared.isSignedOut(signed);
+    const login = this.#logins.get(id);
+    return login && (() => login.isSignedOut === true);
+  }
+
   /**
    * Resets the idle timeout. Call it for user actions, not for automatic page updates. Returns the Set-Cookie header, if
    * the browser needs a new cookie for that.
@@ -162,6 +170,8 @@ export class Sessions {
    * do not know yet.
    */
   async end({ id, signed }: Session, origin: string): Promise<{ cookie: string; isPending: boolean }> {
+    const login = this.#logins.get(id);
+    if (login !== undefined) login.isSignedOut = true;
     const name = signed !== undefined || this.#logins.delete(id) ? this.#loginName(origin) : this.#name;
     const isPending = signed !== undefined && !(await this.#shared.signOut(signed));
     return { cookie: `${cookieOf(name, "", origin)}; Max-Age=0`, isPending };

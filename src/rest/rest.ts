@@ -228,10 +228,11 @@ export class RestApi {
       this.#open.delete(exchange);
     };
     exchange.plain.onClose(end);
+    const check = () => this.#admission.checkAgain(operation.rules, exchange.caller);
     return async (writer) => {
       try {
         // An endless stream is a watch, which the watch service ends.
-        await body(operation.endless === true ? writer : whileLoggedIn(writer, exchange.caller));
+        await body(operation.endless === true ? writer : whileLoggedIn(writer, check));
       } catch (error) {
         // The client only sees a broken connection, so the error is logged.
         if (!(error instanceof StoreError || error instanceof Problem))

@@ -7,7 +7,7 @@ import { Access } from "../service/auth/access";
 import { AuthService } from "../service/auth/auth";
 import { ClusterService } from "../service/rpc/cluster";
 import { ElectionService } from "../service/locks/election";
-import { withGuardedStreams } from "../service/auth/guarded-streams";
+import { HeldCalls } from "../service/auth/held-calls";
 import { HttpLogins } from "../service/auth/http-logins";
 import type { JwtOptions } from "../service/auth/jwt";
 import { KvService } from "../service/kv/kv";
@@ -44,7 +44,8 @@ export function createServices(
     tokenTtlMs: options.tokenTtlMs,
     jwt: options.jwt === undefined ? undefined : jwtOptions(options.jwt),
   });
-  const watching = watchBackendOf(member, audit);
+  const heldCalls = new HeldCalls(member, access.root);
+  const watching = watchBackendOf(member, audit, heldCalls);
   const programs = {
     range: kv.range.bind(kv),
     deleteRange: kv.deleteRange.bind(kv),
@@ -76,7 +77,7 @@ export function createServices(
   return {
     auth,
     services,
-    methods: withAudit(withGuardedStreams(methods, member), audit),
+    methods: withAudit(heldCalls.guard(methods), audit),
     health,
     access,
     logins: new HttpLogins(member, access, options.namesUsers),

@@ -16,6 +16,7 @@ import type { Caller } from "../api/caller";
 import type { QuotaLimiter } from "../member/quotas/limiter";
 import type { WatchHub } from "../watch/hub";
 import type { WatchedRange } from "../watch/stream";
+import type { HeldCalls } from "./auth/held-calls";
 
 /** What a member offers for watches. */
 export interface WatchBackend {
@@ -31,6 +32,8 @@ export interface WatchBackend {
   onStop(listener: () => void): () => void;
   /** Returns an error if the caller may not watch this range. A backend without this method allows every watch. */
   refusal?(request: WatchCreateRequest, call: Call): StoreError | undefined;
+  /** Ends waiting calls whose login is revoked. Absent in backends without authentication. */
+  readonly heldCalls?: Pick<HeldCalls, "hold"> | undefined;
   /** Absent in backends without quotas. */
   readonly quotas?: Pick<QuotaLimiter, "watches" | "isWatchLimited" | "refusalOfWatch">;
   /** Counts a watch that begins in the history against the request rate. Undefined for other watches. */

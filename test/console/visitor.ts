@@ -161,12 +161,12 @@ export class Visitor {
   }
 
   /** Resolves when the headers have arrived, so the member has admitted the request. */
-  stream(path: string): Promise<Response> {
-    return this.#fetch(path, { method: "GET" });
+  stream(path: string, headers: Readonly<Record<string, string>> = {}): Promise<Response> {
+    return this.#fetch(path, { method: "GET" }, headers);
   }
 
-  #fetch(path: string, init: Sent): Promise<Response> {
-    const headers: Record<string, string> = { accept: "text/html", "sec-fetch-site": "same-origin" };
+  #fetch(path: string, init: Sent, more: Readonly<Record<string, string>> = {}): Promise<Response> {
+    const headers: Record<string, string> = { accept: "text/html", "sec-fetch-site": "same-origin", ...more };
     if (init.method === "POST") headers["origin"] = this.base;
     const cookies = [...this.#cookies].map(([name, value]) => `${name}=${value}`).join("; ");
     if (cookies !== "") headers["cookie"] = cookies;

@@ -26,6 +26,18 @@ export function checkRead(
   if (refusal !== undefined) throw refuse(refusal);
 }
 
+/** Throws if a user has lost the permission for a read that is under way. The age of the token does not matter. */
+export function checkStillReadable(
+  { state: { auth } }: Judge,
+  call: Pick<Call, "caller">,
+  { key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array },
+): void {
+  if (!auth.enabled) return;
+  check(call, ({ user }) =>
+    auth.permits(user, keyRange(key, rangeEnd), "read") ? undefined : "permissionDenied",
+  );
+}
+
 /** Throws unless the caller may read every key with this prefix. `prefix` is a binary string. */
 export function checkReadPrefix(member: Judge, call: Pick<Call, "caller">, prefix: string): void {
   checkRead(member, call, fromBinaryString(prefix || "\0"), prefixRangeEnd(fromBinaryString(prefix)));

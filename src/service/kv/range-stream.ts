@@ -18,7 +18,7 @@ import { varintSize, writeVarint } from "../../proto/wire";
 import type { SlicedRange } from "../../state/mvcc/range";
 import { type Call, type ServerStream } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
-import { checkRead } from "../auth/permissions";
+import { checkRead, checkStillReadable } from "../auth/permissions";
 import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
 import { Gate } from "../../api/gate";
 import type { FairGate } from "../../member/scheduling/fair-gate";
@@ -70,19 +70,26 @@ export class RangeStreams {
     const sliced = this.#member.state.rangeSliced(request);
     try {
       const at = request.revision > 0n ? Number(request.revision) : sliced.revision;
-      await this.#send(sliced, at, stream, call);
+      await this.#send(request, sliced, at, stream, call);
     } finally {
       sliced.close();
     }
   }
 
-  async #send(sliced: SlicedRange, at: Revision, stream: Stream, call: Call): Promise<void> {
+  async #send(
+    request: RangeRequest,
+    sliced: SlicedRange,
+    at: Revision,
+    stream: Stream,
+    call: Call,
+  ): Promise<void> {
     const header = this.#member.headers.field(sliced.revision);
     const partBytes = this.#requestBytesMax;
     let keysMax = firstPartKeys;
     let held: Uint8Array | undefined;
     for (;;) {
       const { encoded, done, more, count } = await this.#read(sliced, keysMax, 2 * partBytes, call);
+      checkStillReadable(this.#member, call, request);
       if (encoded.length > 0) {
         if (held !== undefined && !stream.send(part([held]))) await this.#drained(stream, at);
         held = encoded;

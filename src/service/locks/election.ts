@@ -1,6 +1,6 @@
 /** The Election service. It only uses the KV, lease and watch services, as in etcd (E18). */
 import { create } from "@bufbuild/protobuf";
-import { compareBytes, prefixRangeEnd, toBinaryString } from "../../base/bytes";
+import { compareBytes, prefixRangeEnd } from "../../base/bytes";
 import { QuotaError } from "../../base/errors";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { Event_EventType } from "../../proto/gen/etcd/kv_pb";
@@ -22,9 +22,8 @@ import {
   ProclaimResponseSchema,
   ResignResponseSchema,
 } from "../../proto/gen/etcd/election_pb";
-import type { ResponseHeader, TxnResponse } from "../../proto/gen/etcd/rpc_pb";
+import type { RangeResponse, ResponseHeader, TxnResponse } from "../../proto/gen/etcd/rpc_pb";
 import type { Call, ServerStream } from "../../api/call";
-import type { Caller } from "../../api/caller";
 import type { KvBackend, WatchBackend } from "../backend";
 import { InternalWatch, type Lifeline } from "./internal-watch";
 import {
@@ -41,6 +40,7 @@ import {
   range,
   rangeOp,
   runLockCall,
+  runWaitingCall,
   waitForTurn,
   withSessionLease,
 } from "./queue";
@@ -58,9 +58,9 @@ export class ElectionService {
   }
 
   /** Enters the election, and waits until the caller has won. */
-  campaign(request: CampaignRequest, call: Call): Promise<CampaignResponse> {
+  campaign(request: CampaignRequest, outer: Call): Promise<CampaignResponse> {
     const kv = this.#kv;
-    return runLockCall(call, this.#watch, (lifeline) =>
+    return runWaitingCall(outer, this.#watch, (call, lifeline) =>
       withSessionLease(kv, request.lease, call, async (lease) => {
         const key = placeKey(request.name, lease);
         const entered = await guarded(
@@ -132,7 +132,13 @@ export class ElectionService {
     for await (const request of stream.requests) {
       const prefix = queuePrefix(request.name);
       await runLockCall(call, this.#watch, async (lifeline) => {
-        for (;;) await this.#observeOne(stream, prefix, call, lifeline);
+        const find = () => range(this.#kv, oldestRequest(prefix), call);
+        let found = await find();
+        call.requires?.(prefix, prefixRangeEnd(prefix), "read");
+        for (; ; found = await find()) {
+          await this.#observeOne(stream, prefix, found, lifeline);
+          lifeline.check();
+        }
       });
     }
   }
@@ -141,11 +147,10 @@ export class ElectionService {
   async #observeOne(
     stream: ObserveStream,
     prefix: Uint8Array,
-    call: Call,
+    found: RangeResponse,
     lifeline: Lifeline,
   ): Promise<void> {
     lifeline.check();
-    const found = await range(this.#kv, oldestRequest(prefix), call);
     let header = found.header!;
     let kv = found.kvs[0];
     if (kv === undefined) {
@@ -154,8 +159,7 @@ export class ElectionService {
       kv = first.kv;
       header = { ...first.header, revision: kv.modRevision };
     }
-    const { caller } = call;
-    await this.#report(stream, header, kv, caller);
+    await this.#report(stream, header, kv, lifeline);
     const watch = new InternalWatch(this.#watch, lifeline);
     try {
       watch.watch(1n, { key: kv.key }, header.revision + 1n);
@@ -164,7 +168,7 @@ export class ElectionService {
         if (response.canceled) return;
         for (const event of response.events) {
           if (event.type === Event_EventType.DELETE) return;
-          await this.#report(stream, response.header!, event.kv!, caller);
+          await this.#report(stream, response.header!, event.kv!, lifeline);
         }
       }
     } finally {
@@ -192,11 +196,13 @@ export class ElectionService {
     }
   }
 
-  /** Sends the leader's key and value. Throws if the caller has lost permission to read the key. */
-  async #report(stream: ObserveStream, header: ResponseHeader, kv: KeyValue, caller: Caller): Promise<void> {
-    const key = toBinaryString(kv.key);
-    const refusal = this.#watch.refusalNow?.({ low: key, high: `${key}\0` }, caller);
-    if (refusal !== undefined) throw refusal;
+  async #report(
+    stream: ObserveStream,
+    header: ResponseHeader,
+    kv: KeyValue,
+    lifeline: Lifeline,
+  ): Promise<void> {
+    lifeline.check();
     if (!stream.send(create(LeaderResponseSchema, { header, kv }))) await stream.drained();
   }
 

@@ -20,6 +20,7 @@ import {
   queuePrefix,
   rangeOp,
   runLockCall,
+  runWaitingCall,
   waitForTurn,
   withSessionLease,
 } from "./queue";
@@ -48,9 +49,9 @@ export class LockService {
    * If the holder's lease expires, the next client gets the lock, though the old holder may still be working. So a
    * holder should write in transactions that compare the create revision of its lock key (the fencing token).
    */
-  lock(request: LockRequest, call: Call, queued: () => void = () => {}): Promise<LockResponse> {
+  lock(request: LockRequest, outer: Call, queued: () => void = () => {}): Promise<LockResponse> {
     const kv = this.#kv;
-    return runLockCall(call, this.#watch, (lifeline) =>
+    return runWaitingCall(outer, this.#watch, (call, lifeline) =>
       withSessionLease(kv, request.lease, call, async (lease) => {
         const prefix = queuePrefix(request.name);
         const key = placeKey(request.name, lease);

@@ -4,7 +4,7 @@
  * the lock or wins the election (E18).
  */
 import { create } from "@bufbuild/protobuf";
-import { prefixRangeEnd } from "../../base/bytes";
+import { emptyBytes, prefixRangeEnd } from "../../base/bytes";
 import { GrpcCode, QuotaError, type RefusalName, refuse, StoreError } from "../../base/errors";
 import { hexId, type LeaseId } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
@@ -71,6 +71,16 @@ export async function runLockCall<Result>(
   } finally {
     lifeline.release();
   }
+}
+
+/** Like {@link runLockCall}, for a call that waits in a queue. It ends if its login or its permission is revoked. */
+export function runWaitingCall<Result>(
+  call: Call,
+  watch: WatchBackend,
+  work: (call: Call, lifeline: Lifeline) => Promise<Result>,
+): Promise<Result> {
+  const run = (held: Call) => runLockCall(held, watch, (lifeline) => work(held, lifeline));
+  return watch.heldCalls?.hold(call, run) ?? run(call);
 }
 
 /** A participant's place in the queue. */
@@ -186,7 +196,7 @@ export async function leave(kv: KvBackend, place: QueueEntry, call: Call): Promi
  * lease expires.
  */
 export async function leaveQuietly(kv: KvBackend, place: QueueEntry, call: Call): Promise<boolean> {
-  const detached = new PlainCall(call.caller, undefined, call);
+  const detached = new PlainCall(call.cleanupCaller ?? call.caller, undefined, call);
   try {
     await leave(kv, place, detached);
     return true;
@@ -218,6 +228,8 @@ export async function waitForTurn(
     sortTarget: SortTarget.CREATE,
     maxCreateRevision: place.createRevision - 1n,
   });
+  call.requires?.(prefix, olderRequest.rangeEnd, "read");
+  call.requires?.(place.key, emptyBytes, "write");
   for (;;) {
     lifeline.check();
     const older = await range(kv, olderRequest, call);

@@ -6,13 +6,15 @@ import { WatchCreateRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { described } from "../audit/audited-rpcs";
 import type { WatchBackend } from "../backend";
 import { refusalOfRead } from "../auth/permissions";
+import type { HeldCalls } from "../auth/held-calls";
 
 /** The smallest possible key. If a watch request has an empty key, the permission check uses this key instead. */
 const firstKey = Uint8Array.of(0);
 
-export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBackend {
+export function watchBackendOf(member: Member, audit: Audit = noAudit, heldCalls?: HeldCalls): WatchBackend {
   return {
     hub: member.hub,
+    heldCalls,
     quotas: member.quotas,
     pause: (durationMs) => member.pause(durationMs),
     monotonicMs: () => member.monotonicMs(),

@@ -1,14 +1,11 @@
 /** Stops a download when the login that requested it ends. */
-import type { Caller } from "../../api/caller";
-import { refuse } from "../../base/errors";
 import type { BodyWriter } from "./answer";
 
-/** Returns a writer that throws once the caller's password has changed or its user was deleted. */
-export function whileLoggedIn(writer: BodyWriter, caller: Caller): BodyWriter {
-  if (caller.kind !== "user") return writer;
+/** Returns a writer that calls `check` before each piece. `check` throws once the caller may not continue. */
+export function whileLoggedIn(writer: BodyWriter, check: () => void): BodyWriter {
   return {
     write(piece) {
-      if (caller.hasBadToken === true) throw refuse("invalidAuthToken");
+      check();
       return writer.write(piece);
     },
     drained: () => writer.drained(),
