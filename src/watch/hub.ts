@@ -10,6 +10,7 @@ import type { Revision } from "../base/ids";
 import { toCounter } from "../base/ids";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { WatchCreateRequest_FilterType } from "../proto/gen/etcd/rpc_pb";
+import { isDamage } from "../state/database/damage";
 import type { History, PartlyRead } from "../state/mvcc/history";
 import type { RevisionChanges } from "../state/mvcc/changes";
 import { EncodedMessage } from "../proto/encoded-message";
@@ -224,22 +225,32 @@ export class WatchHub implements StreamHub {
     this.#revision = source.revision;
     if (this.#watchers === 0) return;
     const entry = new RevisionEvents(source, this.#history);
+    try {
+      if (!this.#queueAll(entry)) this.#deliverLater(entry);
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      // A previous value is damaged. Catching up cancels only the watchers that need it.
+      this.#deliverLater(entry);
+    }
+    this.#tail.push(entry);
+    if (this.#pendingEvents > pendingEventsMax || this.#pendingBytes > pendingBytesMax) this.flush();
+  }
+
+  /** Queues the events of a revision for its watchers. Stops and returns false if that is too much for one step. */
+  #queueAll(entry: RevisionEvents): boolean {
     const [events, bytes, entryBytes] = [this.#pendingEvents, this.#pendingBytes, entry.bytes];
-    for (let index = 0; index < source.changes.length; index++) {
+    for (let index = 0; index < entry.changes.length; index++) {
       if (
         index > 0 &&
         isTooLargeForLive(this.#pendingEvents - events, this.#pendingBytes - bytes, entry.bytes - entryBytes)
-      ) {
-        this.#deliverLater(entry);
-        break;
-      }
-      const { key } = source.changes[index]!;
+      )
+        return false;
+      const { key } = entry.changes[index]!;
       const exact = this.#exact.get(key);
       if (exact !== undefined) for (const group of exact) this.#queue(group, entry, index);
       if (this.#ranges.size > 0) this.#ranges.stab(key, (group) => this.#queue(group, entry, index));
     }
-    this.#tail.push(entry);
-    if (this.#pendingEvents > pendingEventsMax || this.#pendingBytes > pendingBytesMax) this.flush();
+    return true;
   }
 
   /** Takes back the events that were queued for a revision, and lets its watchers fall behind. */
@@ -368,7 +379,12 @@ export class WatchHub implements StreamHub {
     const { compactedRevision } = this.#history;
     const collecting = resumed !== undefined && "window" in resumed ? resumed : undefined;
     const reading = resumed !== undefined && "read" in resumed ? resumed.read : undefined;
-    const window = collecting?.window ?? this.#scan(lead, budget, reading);
+    let window;
+    try {
+      window = collecting?.window ?? this.#scan(lead, budget, reading);
+    } catch (error) {
+      return this.#cancelIfDamage(lead, error);
+    }
     if (window === undefined) return this.#cancelCompacted(lead);
     if (!("entries" in window)) {
       this.#unfinished = { lead, compactedRevision, read: window };
@@ -734,7 +750,12 @@ export class WatchHub implements StreamHub {
     // Watchers with the same group and the same next revision need the same events, so collect them only once.
     let batch = shared.get(group);
     if (batch === undefined || batch.position !== position) {
-      const found = collect(window, group.interest, position, resumed);
+      let found;
+      try {
+        found = collect(window, group.interest, position, resumed);
+      } catch (error) {
+        return this.#cancelIfDamage(watcher, error);
+      }
       if ("entry" in found) return found;
       batch = { position, ...found, bytes: bytesIn(found.events), message: undefined, id: 0n };
       shared.set(group, batch);
@@ -788,6 +809,12 @@ export class WatchHub implements StreamHub {
     if (stream.unsynced.size > 0) return;
     stream.catchUpFirst = stream.isDeferred = false;
     this.#runnable.delete(stream);
+  }
+
+  /** A damaged row fails only the watcher that needs it, as it fails only a range that does. Rethrows other errors. */
+  #cancelIfDamage(watcher: Watcher, error: unknown): undefined {
+    if (!isDamage(error)) throw error;
+    this.cancelWatcher(watcher.stream, watcher.id, `keelson: ${error.message}`);
   }
 
   #cancelCompacted(watcher: Watcher): void {

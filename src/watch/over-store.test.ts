@@ -13,6 +13,7 @@ import { StreamChecker } from "./test-support/checker";
 import { WatchHub } from "./hub";
 import { RevisionEvents } from "./revision-events";
 import { createRequest, Reader, testHeader } from "./test-support/fakes";
+import { DamagedStateError } from "../state/database/damage";
 
 const keys = ["a", "b", "b\0", "c", "\xff", "d/1", "d/2"];
 const ends = ["", "", "\0", "c", "d0", "\xff"];
@@ -215,4 +216,37 @@ test("a large old revision is read and encoded in steps, and a compaction in bet
   apply({ case: "compaction", value: { revision: BigInt(state.revision) } });
   while (overtaken.hub.work());
   expect(overtaken.reader.messages).toMatchObject([{ canceled: true, events: [] }]);
+});
+
+test("a damaged row cancels the watchers that need it, and no others", () => {
+  const database = openStateDatabase(":memory:");
+  const state = StateMachine.open(database);
+  let index = 0;
+  const put = (key: string) => {
+    const operation = { case: "put", value: { key: Buffer.from(key) } } as const;
+    const applied = state.apply(++index, 1, create(CommandSchema, { version: 1, operation }));
+    if (applied.pending) throw new Error("a put is applied in one step");
+    return applied.changes!;
+  };
+  put("a");
+  const damaged = () => {
+    throw new DamagedStateError("a row has a wrong checksum");
+  };
+  using _pages = spyOn(state.store.rows, "pageLazily").mockImplementation(damaged);
+  using _rows = spyOn(state.store.rows, "readLazily").mockImplementation(damaged);
+  const hub = new WatchHub({ history: state.history, header: testHeader });
+  const readers = [{ start: 2 }, { prevKv: true }, {}].map((options) => {
+    const reader = new Reader();
+    hub.openStream(reader, 0).create(createRequest("a", options));
+    reader.take();
+    return reader;
+  });
+  hub.publish(put("a"));
+  while (hub.work());
+  const canceled = [{ canceled: true, cancelReason: expect.stringContaining("damaged"), events: [] }];
+  expect(readers.map(({ messages }) => messages)).toMatchObject([
+    canceled,
+    canceled,
+    [{ canceled: false, events: [{ kv: { version: 2n } }] }],
+  ]);
 });
