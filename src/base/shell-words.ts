@@ -1,21 +1,26 @@
 /** Quotes the arguments of commands that are displayed for the user to paste into a shell. */
 import { isUtf8 } from "node:buffer";
 
-/** Quotes an argument for a POSIX shell. */
+const invisible = /[\p{C}\p{Zl}\p{Zp}]/u;
+
+/** Quotes an argument for a shell. The result has no control characters, on which a terminal would act. */
 export function shellQuoted(text: string): string {
+  if (invisible.test(text)) return escaped(Buffer.from(text));
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /** Quotes bytes as a shell argument. Undefined if they contain a NUL byte, because arguments cannot contain one. */
 export function argumentOf(bytes: Uint8Array): string | undefined {
   if (bytes.includes(0)) return undefined;
-  const text = Buffer.from(bytes).toString("utf8");
-  // Invisible characters and invalid UTF-8 are written as escapes that bash, zsh and ksh understand.
-  if (isUtf8(bytes) && !/[\p{C}\p{Zl}\p{Zp}]/u.test(text)) return text === "" ? "''" : shellQuoted(text);
+  return isUtf8(bytes) ? shellQuoted(Buffer.from(bytes).toString("utf8")) : escaped(bytes);
+}
+
+/** Writes all but printable ASCII as escapes that bash, zsh and ksh understand. */
+function escaped(bytes: Uint8Array): string {
   let quoted = "";
   for (const byte of bytes) {
-    const plain = byte > 0x20 && byte < 0x7f && byte !== 0x27 && byte !== 0x5c;
-    quoted += plain || byte === 0x20 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, "0")}`;
+    const plain = byte >= 0x20 && byte < 0x7f && byte !== 0x27 && byte !== 0x5c;
+    quoted += plain ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, "0")}`;
   }
   return `$'${quoted}'`;
 }
