@@ -144,7 +144,7 @@ export function createHttpApis(parts: HttpApiParts) {
     explorerPage,
   );
   const sharedSessions = new SharedSessions(member, wallMs);
-  if (options.managed !== undefined || options.hasPasswordListeners) void sharedSessions.ensureKeyInAdvance();
+  void sharedSessions.maintainKeys(options.managed !== undefined || options.hasPasswordListeners);
   const pages = new Console({
     sharedSessions,
     askRest: (request, callerOf) => rest.api.ask(request, callerOf),

@@ -63,3 +63,21 @@ test("more users than there are records can sign out, and expired records are re
   for (const id of ["b", "c", "d"]) expect(signOut(id, "late")).toBe(true);
   expect(cluster.leader().state.namedRecords.count(signOutsKind)).toBeLessThan(256);
 });
+
+test("the key is replaced daily, and the old one is valid until its sessions have expired", () => {
+  const { cluster, now, all } = started(1);
+  const sessions = all[0]!;
+  cluster.clock.settle(sessions.ensureKey());
+  const [first] = sessions.keys();
+  void sessions.maintainKeys(false);
+  const after = (durationMs: number): string[] => {
+    now.ms += durationMs;
+    cluster.clock.settle(cluster.leader().pause(61_000), 120_000);
+    return sessions.keys();
+  };
+  expect(after(2 * loginMs)).toEqual([first!]);
+  const [second, old] = after(loginMs);
+  expect(old).toBe(first!);
+  expect(after(loginMs - 1)).toEqual([second!, first!]);
+  expect(after(1)).toEqual([second!]);
+});

@@ -6,7 +6,7 @@ import { hardeningLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
 import { changeRecord } from "../../member/requests/change-record";
 import { sessionKeyKind, type SignOuts, signOutsKind } from "../../state/auth/session-records";
-import { recordLimits } from "../../state/database/named-records";
+import { type NamedRecord, recordLimits } from "../../state/database/named-records";
 import { remember } from "./remember";
 
 /** A session ends after this time, however much it is used. */
@@ -25,11 +25,15 @@ const writeMs = 2_000;
 const retryMs = 1_000;
 /** Beyond this many sign-outs of one user, their oldest sessions end too. */
 const signOutsOfUserMax = 100;
+const keyRotationMs = 24 * 3_600_000;
+const rotationCheckMs = 60_000;
 const uncommittedMax = 10_000;
 /** The record that applies to all users. It takes the sign-outs for which there is no free record. */
 const everyone = "*";
 const noSignOuts: SignOuts = { endedUpToMs: 0, sessions: [] };
 
+/** A key's name begins with its creation time. Keys of release 0.3.0 have none, and count as old. */
+const createdAtMsOf = (name: string): number => Number(/^(\d+)\./.exec(name)?.[1] ?? 0);
 const digestOf = (text: string): string => hash("sha256", text, "base64url").slice(0, 22);
 const recordNameOf = ({ user }: SessionIdentity): string => (user === undefined ? "token" : digestOf(user));
 
@@ -46,10 +50,19 @@ export class SharedSessions {
     this.#wallMs = wallMs;
   }
 
-  /** The keys that are valid. Empty until the first one is committed, as in a cluster with older members. */
+  /** The keys that are valid; the first signs. Empty until one is committed, as in a cluster with older members. */
   keys(): string[] {
-    const records = this.#member.state.namedRecords.list(sessionKeyKind);
-    return records.map(({ value }) => value).filter((key) => key !== "");
+    return this.#keyRecords().map(({ value }) => value);
+  }
+
+  /** The youngest first. A time in the future counts as age too, so that a wrong clock cannot stop the rotation. */
+  #keyRecords(): (NamedRecord<string> & { readonly ageMs: number })[] {
+    const nowMs = this.#wallMs();
+    return this.#member.state.namedRecords
+      .list(sessionKeyKind)
+      .filter(({ value }) => value !== "")
+      .map((record) => ({ ...record, ageMs: Math.abs(nowMs - createdAtMsOf(record.name)) }))
+      .sort((a, b) => a.ageMs - b.ageMs);
   }
 
   /** Waits briefly until this member has applied the sign-outs and password changes that others have confirmed. */
@@ -67,17 +80,31 @@ export class SharedSessions {
     await this.#within(writeMs, this.#creating);
   }
 
-  /** Creates the key as soon as authentication is on, so that it exists if the first sign-in is during an outage. */
-  async ensureKeyInAdvance(): Promise<void> {
+  /**
+   * Rotates the key until the member stops. With `createsInAdvance`, also creates the first key as soon as
+   * authentication is on, so that it exists if the first sign-in is during an outage.
+   */
+  async maintainKeys(createsInAdvance: boolean): Promise<void> {
     const member = this.#member;
-    while (!member.stopping && this.keys().length === 0) {
-      if (member.isLeader && member.state.auth.enabled) await this.ensureKey();
-      await member.pause(retryMs);
+    while (!member.stopping) {
+      const needsFirst = createsInAdvance && this.keys().length === 0;
+      if (member.isLeader && needsFirst && member.state.auth.enabled) await this.ensureKey();
+      if (member.isLeader) await this.#rotate();
+      await member.pause(needsFirst ? retryMs : rotationCheckMs);
     }
   }
 
+  async #rotate(): Promise<void> {
+    const [current, ...older] = this.#keyRecords();
+    if (current === undefined || current.ageMs < loginMs) return;
+    // All sessions that began before the current key have ended.
+    for (const { name, version } of older)
+      await succeeds(changeRecord(this.#member, { kind: sessionKeyKind, name }, thisMember, version));
+    if (current.ageMs >= keyRotationMs) await this.#createKey();
+  }
+
   async #createKey(): Promise<void> {
-    const name = randomBytes(9).toString("base64url");
+    const name = `${Math.floor(this.#wallMs())}.${randomBytes(9).toString("base64url")}`;
     const key = { kind: sessionKeyKind, name, value: randomBytes(32).toString("base64url") };
     await succeeds(changeRecord(this.#member, key, thisMember, undefined));
   }
