@@ -152,13 +152,13 @@ function isEncodedForm(name: string, fields: object): boolean {
 }
 
 function parametersOf(place: "path" | "query", parameters: Parameters, schemas: Schemas): Json[] {
-  return Object.entries(parameters).map(([name, { schema, description, example, mayBeEmpty }]) => ({
+  return Object.entries(parameters).map(([name, { schema, description, example, mayBeEmpty, required }]) => ({
     name,
     in: place,
     description: isEncodedForm(name, parameters)
       ? `${description} Cannot be combined with \`${name.slice(0, -2)}\`.`
       : description,
-    required: place === "path",
+    required: place === "path" || required === true,
     ...(place === "query" && mayBeEmpty === true ? { allowEmptyValue: true } : {}),
     schema: shapeOf(schema, schemas),
     ...(example === undefined ? {} : { example }),

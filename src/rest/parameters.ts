@@ -15,6 +15,8 @@ export interface Parameter<Value> {
   readonly description: string;
   /** An example value for the OpenAPI document. */
   readonly example?: string | number | boolean;
+  /** Marks a query parameter as required in the OpenAPI document. The operation rejects requests without it. */
+  readonly required?: boolean;
   /** Whether an empty value is allowed. */
   readonly mayBeEmpty?: boolean;
   /** Parses the percent-decoded value. If it is invalid, throws a Problem that names the parameter. */

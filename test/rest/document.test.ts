@@ -15,6 +15,7 @@ interface Parameter {
   readonly in: "path" | "query" | "header";
   readonly schema: Schema;
   readonly example?: string | number | boolean;
+  readonly required?: boolean;
   readonly allowEmptyValue?: boolean;
 }
 interface Schema {
@@ -211,6 +212,15 @@ describe("the document", () => {
           expect([route.operationId, type, isNamed(schema)]).toEqual([route.operationId, type, true]);
       }
     }
+  });
+
+  test("marks the query parameters that an operation requires", () => {
+    const required = routes().flatMap(({ route }) =>
+      (route.parameters ?? [])
+        .filter((parameter) => parameter.in === "query" && parameter.required === true)
+        .map(({ name }) => `${route.operationId} ${name}`),
+    );
+    expect(required.toSorted()).toEqual(["compareKeys from", "releaseLock lease"]);
   });
 
   test("an empty value is allowed exactly where it is taken", () => {

@@ -286,7 +286,7 @@ const compareKeys = operation({
     "Lists the keys under a prefix whose value or lease differs. A moment can be compared even after its revision has been compacted.",
   query: {
     ...pageQuery,
-    from: pointParameter("The earlier point in history. Required."),
+    from: { ...pointParameter("The earlier point in history."), required: true },
     to: pointParameter("The later point in history. Default: now."),
     keysOnly: flag("Omit `before` and `after`."),
   },

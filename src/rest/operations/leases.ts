@@ -433,7 +433,7 @@ export const lockOperations: readonly Operation[] = [
     write: "replicated",
     tail: lockName,
     query: {
-      lease: idOf("lease", "The ID of the lease that holds the lock."),
+      lease: { ...idOf("lease", "The ID of the lease that holds the lock."), required: true },
       revoke: flag("Also revoke the lease."),
     },
     answers: {
