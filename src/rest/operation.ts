@@ -133,9 +133,10 @@ interface Common {
   readonly auditedFields?: readonly string[];
   /**
    * A write that requires root is authorized on current state, so it needs a quorum. Set this if the operation changes
-   * only this member, or to "dry-run" if only its dry run does. A member that has no leader then uses the state that it has.
+   * only this member, or say where `dryRun` is if that holds only for a dry run. A member that has no leader then uses
+   * the state that it has.
    */
-  readonly worksWithoutQuorum?: true | "dry-run";
+  readonly worksWithoutQuorum?: true | { readonly dryRunIn: "query" | "body" };
   /** The response may take very long or never end, so the request is canceled when the server stops. */
   readonly endless?: boolean;
   readonly tail?: TailParameter;

@@ -210,8 +210,10 @@ export class RestApi {
   ): Promise<void> {
     // Of the reads, only downloads of the store's data are confirmed.
     if (write === "no" && audited !== true) return;
-    const isDryRun = [exchange.query, exchange.body].some((fields) => Object(fields).dryRun === true);
-    const withoutQuorum = worksWithoutQuorum === "dry-run" ? isDryRun : worksWithoutQuorum;
+    const withoutQuorum =
+      typeof worksWithoutQuorum === "object"
+        ? Object(exchange[worksWithoutQuorum.dryRunIn]).dryRun === true
+        : worksWithoutQuorum;
     await this.#admission.confirm(rules, exchange, write === "no" || withoutQuorum);
     if (exchange.gone) throw refuse("canceled");
   }

@@ -132,7 +132,7 @@ export const managedOperations: readonly Operation[] = [
       "/managed reports the new size and both `shrinking` and `stale` are false.",
     rules,
     write: "local",
-    worksWithoutQuorum: "dry-run",
+    worksWithoutQuorum: { dryRunIn: "query" },
     query: {
       dryRun: flag(
         "Preview which members would be removed or how many would be added, without making changes.",

@@ -393,6 +393,7 @@ export const restoreOperations: readonly Operation[] = [
       "a prefix skips the key. The job's result contains the counts `written`, `deleted`, `expired` and " +
       "`conflicts`. It also contains `withoutLease` if a key was written without its lease.",
     write: "local",
+    worksWithoutQuorum: { dryRunIn: "body" },
     body: {
       kind: "json",
       schema: named("PreviewCopyRequest", {
@@ -459,7 +460,6 @@ export const restoreOperations: readonly Operation[] = [
       "Replaces the store atomically on all members. The revision increases, and all earlier history is compacted. The previous state is " +
       "retained until the restore is confirmed. The job's result contains the `restore` ID and the new `revision`.",
     write: "local",
-    worksWithoutQuorum: "dry-run",
     body: {
       kind: "json",
       schema: named("RestoreRequest", {
