@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { Visitor } from "../../test/console/visitor";
-import { RestHarness } from "../../test/rest/harness";
+import { at, RestHarness } from "../../test/rest/harness";
 import { GrpcClient, refusal, statusOfReply } from "../../test/tools/grpc-client";
 import { scratchDir } from "../../test/tools/server";
 import { until } from "../../test/tools/until";
@@ -121,6 +121,38 @@ describe("keep-alives, observers, and waiting locks and campaigns", () => {
     await client.call(Lease.method.leaseRevoke, { ID: 2n }, root);
     expect((await open.campaign).ok).toBe(true);
   });
+});
+
+test("a restore that changes a password ends that user's streams", async () => {
+  const { server, client } = await start();
+  await enableUsers(client, alice);
+  async function post(path: string, body: object) {
+    const headers = { authorization: basic("root"), "content-type": "application/json" };
+    const response = await fetch(`${server.url}/api/v1${path}`, {
+      method: "POST",
+      headers,
+      body: JSON.stringify(body),
+    });
+    return { isAccepted: response.ok, json: await response.json() };
+  }
+  await post("/snapshots", {});
+  let preview = "";
+  await until("the snapshot can be opened", async () => {
+    const { isAccepted, json } = await post("/previews", {});
+    preview = at(json, "id");
+    return isAccepted;
+  });
+  const user = { name: "alice", password: "new" };
+  await client.call(Auth.method.userChangePassword, user, await loggedIn(client, "root"));
+  const { token } = await client.call(Auth.method.authenticate, user);
+  const keepAlive = client.stream(Lease.method.leaseKeepAlive, { metadata: { token } });
+  keepAlive.send({ ID: 1n });
+  await keepAlive.next();
+  await until(
+    "the restore starts",
+    async () => (await post(`/previews/${preview}/restore`, { withUsers: true })).isAccepted,
+  );
+  expect(await keepAlive.ended(60_000)).toEqual(refusal("invalidAuthToken"));
 });
 
 /** Starts a download over HTTP/1.1 and reads nothing. The returned function reads what the server still sends. */

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from "bun:test";
+import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import dns from "node:dns";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -13,6 +13,9 @@ import { startDns } from "../../test/tools/dns";
 import { startServer } from "./server";
 import { ignorePauses } from "../../test/tools/pauses";
 import { until } from "../../test/tools/until";
+import { GrpcClient } from "../../test/tools/grpc-client";
+import { Member } from "../member/member";
+import { Watch } from "../proto/gen/etcd/rpc_pb";
 
 let directory: string;
 beforeEach(() => {
@@ -149,6 +152,44 @@ test("probes are answered before there is a leader, clients once it is clear tha
     storage: "3.7.0",
   });
   await server.stop();
+});
+
+test("the metrics port reports readiness only once the client ports are open", async () => {
+  const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  // Publishing the port that the system chose is the last step before the client ports open.
+  const published = Promise.withResolvers<void>();
+  using publish = spyOn(Member.prototype, "publish").mockReturnValue(published.promise);
+  const started = start(`--data-dir=${join(directory, "data")}`, `--listen-metrics-urls=${url}`);
+  await until("the last step has begun", () => publish.mock.calls.length > 0);
+  const statuses = () =>
+    Promise.all(
+      ["/readyz", "/readyz/in_sync", "/health", "/livez"].map(
+        async (path) => (await fetch(url + path)).status,
+      ),
+    );
+  const before = await statuses();
+  published.resolve();
+  const server = await started;
+  const after = await statuses();
+  await server.stop();
+  expect([before, after]).toEqual([
+    [503, 503, 503, 200],
+    [200, 200, 200, 200],
+  ]);
+});
+
+test("a watch that its client cancels does not count as a stream failure", async () => {
+  const server = await start(`--data-dir=${join(directory, "data")}`);
+  const client = new GrpcClient(server.clientUrls[0]!);
+  const watch = client.stream(Watch.method.watch);
+  watch.send({ requestUnion: { case: "createRequest", value: { key: Buffer.from("a") } } });
+  await watch.next();
+  watch.cancel();
+  await until("the watch has ended", () => server.member.hub.stats.streams === 0);
+  const scrape = await (await fetch(`${server.clientUrls[0]}/metrics`)).text();
+  client.close();
+  await server.stop();
+  expect(scrape).not.toMatch(/^etcd_network_server_stream_failures_total\S* [1-9]/m);
 });
 
 test("a member joins over Unix sockets, and is a voter once it serves", async () => {

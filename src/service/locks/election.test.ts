@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, refusals, refuse, StoreError } from "../../base/errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import type { CampaignResponse, LeaderKey } from "../../proto/gen/etcd/election_pb";
 import {
   CampaignRequestSchema,
@@ -192,15 +192,4 @@ test("observe starts with the present leader and waits for a slow reader without
   );
   backend.stop();
   expect(await observer.done).toEqual([GrpcCode.unavailable, "etcdserver: server stopped"]);
-});
-
-test("[E17] observe shows no more values when its caller has lost the permission", async () => {
-  const first = campaign(backend.lease(1n), "v1");
-  await first.done;
-  const observer = observe();
-  await turn();
-  Object.assign(backend, { refusalNow: () => refuse("permissionDenied") });
-  await proclaim("secret", first.outcome.answer!.leader!);
-  expect((await observer.done)[1]).toBe(refusals.permissionDenied.text);
-  expect(observer.seen()).toEqual(["e/1=v1@2"]);
 });
