@@ -5,7 +5,7 @@ import { InvariantError } from "../base/assert";
 import { EncryptionKeyError } from "../base/data-keys";
 import { UnknownLevelError } from "../base/feature-level";
 import type { ServerOptions } from "../config/server-options";
-import { keyRingFileName } from "../storage/encryption/ring-file";
+import { keyRingFileName, UnreadableRingError } from "../storage/encryption/ring-file";
 import { DatabaseJobError } from "../storage/jobs/job-thread";
 import { LogDamagedError, LogFailedError } from "../storage/wal/errors";
 
@@ -21,8 +21,8 @@ const replaceMember =
   "single-member cluster, restore from a backup";
 const failedDisk = `check the disk and the kernel log, then restart the member; if it fails again, ${replaceMember}`;
 const damagedFile = `check the disk, then ${replaceMember}`;
-const provideKey =
-  "start with the master key and the key ring that belong to this data directory; the data is not damaged";
+const provideKey = "start with the master key and the key ring that belong to this data directory";
+const restoreRing = `restore this file from a recent copy of this data directory; without one, ${replaceMember}`;
 const fixPermissions = "grant the user that runs Keelson read and write access to this path";
 const fixPath = "check the path and the flag that sets it, and that its file system is mounted";
 const freeSpace = "free up disk space on this file system, then restart the member";
@@ -62,8 +62,10 @@ export function exitReasonOf(error: unknown, directories: Directories): ExitReas
     return { file: walDirectory ?? join(dataDirectory, "log"), remedy: failedDisk };
   if (isDamagedState(error)) return { file: databaseIn(dataDirectory), remedy: damagedFile };
   if (error instanceof DatabaseJobError) return { file: databaseIn(dataDirectory), remedy: failedDisk };
-  if (error instanceof EncryptionKeyError)
-    return { file: join(dataDirectory, keyRingFileName), remedy: provideKey };
+  if (error instanceof EncryptionKeyError) {
+    const remedy = error instanceof UnreadableRingError ? restoreRing : provideKey;
+    return { file: join(dataDirectory, keyRingFileName), remedy };
+  }
   if (error instanceof UnknownLevelError)
     return { file: dataDirectory, remedy: "upgrade this member to the release that the cluster runs" };
   const { code = "", path, syscall = "" } = error as NodeJS.ErrnoException;

@@ -7,11 +7,13 @@ import { systemClock } from "../member/system";
 import type { Disk } from "../ports";
 import { hasOwnData } from "../start/previous-data";
 import { KeyRing, type MasterKeys } from "../storage/encryption/key-ring";
-import { MasterKeyUnavailableError } from "../storage/encryption/master-key";
+import { DecryptRefusedError, MasterKeyUnavailableError } from "../storage/encryption/master-key";
 import { openMasterKeys } from "../storage/encryption/open-ring";
 
 const retryFirstMs = 250;
 const retryLongestMs = 5_000;
+/** Plugins report a wrong key and many temporary failures with the same status. These retries take about 4 s. */
+const refusalsMax = 4;
 
 export const waitingForKey = "waiting for the master key";
 
@@ -33,12 +35,14 @@ export async function openKeyRing(
 ): Promise<KeyRing> {
   const masterKeys = await openMasterKeys(options.encryption);
   const warnings = new OncePerMinute();
+  let refusals = 0;
   for (let delayMs = retryFirstMs; ; delayMs = Math.min(2 * delayMs, retryLongestMs)) {
     try {
       return await openOnce(options, masterKeys, disk, log);
     } catch (error) {
-      if (!(error instanceof MasterKeyUnavailableError)) throw error;
-      const { message } = error;
+      const mayPass = error instanceof DecryptRefusedError && ++refusals <= refusalsMax;
+      if (!mayPass && !(error instanceof MasterKeyUnavailableError)) throw error;
+      const message = messageOf(error);
       // Ignore words with digits when suppressing repeated warnings, because a request id or a time differs each time.
       warnings.run(message.replaceAll(/[\w-]*\d[\w-]*/g, ""), () =>
         log.warn(waitingForKey, { error: message }),

@@ -35,6 +35,11 @@ test("the command is run again after a failure, but not after a success", async 
   expect(await key.unwrap(wrapped)).toEqual(material);
 });
 
+test("a command that prints a new key each time wraps nothing", async () => {
+  const key = commandMasterKey("od -An -N32 -tx1 /dev/urandom | tr -d ' \\n'", "--flag");
+  await expect(key.wrap(material)).rejects.toThrow("--flag: the command prints a different key each time");
+});
+
 test.each([
   ["a failure", `cat ${hex}; echo 'vault is sealed' >&2; exit 2`, true, "code 2: vault is sealed"],
   ["a key on stderr", `cat ${hex} >&2; exit 1`, true, "code 1: [hidden]"],

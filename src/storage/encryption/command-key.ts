@@ -16,25 +16,32 @@ const errorBytesMax = 64 * 1024;
 const cannotRunCodes = new Set([126, 127]);
 
 /**
- * Runs the command when the key is first needed, and runs it again only after a failure. `flag` names the command-line
- * flag in messages.
+ * Runs the command when the key is first needed, and again after a failure and before the key wraps anything. `flag`
+ * names the command-line flag in messages.
  */
 export function commandMasterKey(command: string, flag: string, timeoutMs = 30_000): MasterKey {
   let key: MasterKey | undefined;
-  const load = async (): Promise<MasterKey> => {
-    if (key !== undefined) return key;
+  const run = async (): Promise<MasterKey> => {
     const output = await outputOf(command, flag, timeoutMs);
     const material = parseMasterKey(output, flag);
     if (command.includes(output.toString().trim()))
       throw new EncryptionKeyError(
         `${flag} contains the key, which other users can read in process arguments`,
       );
-    return (key = localMasterKey(material, flag));
+    return localMasterKey(material, flag);
   };
+  const load = async (): Promise<MasterKey> => (key ??= await run());
   return {
     source: flag,
     currentId: async () => (await load()).currentId(),
-    wrap: async (ringKey) => (await load()).wrap(ringKey),
+    async wrap(ringKey) {
+      const wrapped = await (await load()).wrap(ringKey);
+      if ((await (await run()).currentId()) === wrapped.keyId) return wrapped;
+      throw new EncryptionKeyError(
+        `${flag}: the command prints a different key each time, so the data could not be read after a ` +
+          "restart; use a command that prints a stored key",
+      );
+    },
     unwrap: async (wrapped) => (await load()).unwrap(wrapped),
   };
 }

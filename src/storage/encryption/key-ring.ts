@@ -3,7 +3,12 @@ import { Cipher, type FillRandom, keyBytes } from "../../base/cipher";
 import { type DataKey, DataKeys, EncryptionKeyError, fingerprintOf, keyIdCount } from "../../base/data-keys";
 import { firstKeyId, plainKeyId } from "../../base/seal";
 import type { Disk } from "../../ports";
-import { type MasterKey, MasterKeyUnavailableError, type WrappedKey } from "./master-key";
+import {
+  DecryptRefusedError,
+  type MasterKey,
+  MasterKeyUnavailableError,
+  type WrappedKey,
+} from "./master-key";
 import {
   hasRingFile,
   noMasterKeyId,
@@ -232,6 +237,28 @@ export class KeyRing {
     });
   }
 
+  /** Writes the file again if it no longer matches the ring in memory. Resolves with true if it did. */
+  repair(): Promise<boolean> {
+    return this.#inTurn(async () => {
+      if (!this.#isStored || this.#isFileIntact(this.#ringKey!)) return false;
+      await this.#store(this.#content, this.#ringKey!);
+      return true;
+    });
+  }
+
+  #isFileIntact({ cipher, wrapped }: RingKey): boolean {
+    const { directory, disk } = this.#options;
+    const textOf = (key: WrappedKey) => JSON.stringify([key.keyId, key.ciphertext.toHex(), key.annotations]);
+    try {
+      const file = readRingFile(directory, disk);
+      const content = openContent(file.sealedContent, cipher);
+      return textOf(file.wrapped) === textOf(wrapped) && Bun.deepEquals(content, this.#content);
+    } catch (error) {
+      if (error instanceof EncryptionKeyError) return false;
+      throw error;
+    }
+  }
+
   /** Resolves when no change is being written. */
   async settled(): Promise<void> {
     await this.#lastChange;
@@ -302,6 +329,7 @@ async function unwrap(
   if (wrapped.keyId === noMasterKeyId) return { material: wrapped.ciphertext };
   const given: string[] = [];
   let unavailable: MasterKeyUnavailableError | undefined;
+  let isRefused = false;
   for (const masterKey of [options.masterKey, options.oldMasterKey]) {
     if (masterKey === undefined) continue;
     let keyId: string;
@@ -314,6 +342,7 @@ async function unwrap(
       if (error instanceof MasterKeyUnavailableError) unavailable ??= error;
       else if (error instanceof EncryptionKeyError) given.push(error.message);
       else throw error;
+      isRefused ||= error instanceof DecryptRefusedError;
       continue;
     }
     if (keyId === wrapped.keyId) throw unreadableRing(options.directory, "it was modified");
@@ -321,6 +350,12 @@ async function unwrap(
   }
   const needed = `the data directory ${options.directory} is encrypted with master key ${wrapped.keyId}`;
   if (unavailable !== undefined) throw new MasterKeyUnavailableError(`${unavailable.message}; ${needed}`);
+  if (isRefused) {
+    throw new DecryptRefusedError(
+      `${needed}, but ${given.join(", and ")}; allow the plugin to decrypt with key ${wrapped.keyId}, or pass ` +
+        "the plugin that has this key with --encryption-old-kms-endpoint",
+    );
+  }
   throw new EncryptionKeyError(
     given.length === 0
       ? `${needed}, but no key was specified: pass it with --encryption-key-file, or with ` +

@@ -3,7 +3,13 @@ import { randomUUID } from "node:crypto";
 import { EncryptionKeyError } from "../../base/data-keys";
 import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import type { KmsClient } from "../../client/kms-client";
-import { type MasterKey, MasterKeyUnavailableError, quotable, type WrappedKey } from "./master-key";
+import {
+  DecryptRefusedError,
+  type MasterKey,
+  MasterKeyUnavailableError,
+  quotable,
+  type WrappedKey,
+} from "./master-key";
 
 /** Distinguishes a plugin's key ids from those of local keys, so that the plugin is never asked for a local key. */
 const idPrefix = "kms:";
@@ -75,7 +81,7 @@ export class KmsKey implements MasterKey {
       // The plugin has the right key, so the failure may be temporary: a missing permission, or an outage of the
       // service.
       if (keyId === wrapped.keyId) throw this.#unavailable(failure);
-      throw new EncryptionKeyError(
+      throw new DecryptRefusedError(
         `${this.source} provides key ${keyId} (${failure.slice(0, textLengthMax)})`,
       );
     }

@@ -29,6 +29,9 @@ export interface MasterKey {
 /** The source of a master key has failed, and may work later. A starting member waits for it. */
 export class MasterKeyUnavailableError extends EncryptionKeyError {}
 
+/** A healthy plugin with another key has failed to decrypt. It lacks the key, unless the failure is temporary. */
+export class DecryptRefusedError extends EncryptionKeyError {}
+
 /** Shortens the error text of another program, and hides everything in it that may be a key or a token. */
 export function quotable(text: string): string {
   return text.replaceAll(/[\w+/=-]{40,}/g, "[hidden]").slice(0, 300);

@@ -85,8 +85,11 @@ export function readRingFile(directory: string, disk: Disk): RingFile {
   };
 }
 
+/** No master key can open the file. */
+export class UnreadableRingError extends EncryptionKeyError {}
+
 export function unreadableRing(directory: string, reason: string): EncryptionKeyError {
-  return new EncryptionKeyError(
+  return new UnreadableRingError(
     `cannot read the key ring ${join(directory, keyRingFileName)}: ${reason}. The data cannot be decrypted without it: ` +
       "fix the file, or replace this member with one that has an empty data directory",
   );
