@@ -45,6 +45,7 @@ import { QuotaMonitor } from "./quotas/monitor";
 import type { Author } from "./requests/envelopes";
 import type { PeerCalls } from "./requests/peer-calls";
 import type { IndexSaver } from "./integrity/index-saver";
+import { pausedJobsOf } from "./paused-jobs";
 import type { Scrub } from "./integrity/scrub";
 import type { OnlineRestore } from "./restore/online-restore";
 import type { Scheduler } from "./scheduling/scheduler";
@@ -385,6 +386,11 @@ export class Member {
   briefStatus(): BriefStatus {
     return this.#core.raft.briefStatus();
   }
+  /** One sentence for each background job that is not advancing, with the reason. */
+  pausedJobs(): string[] {
+    return pausedJobsOf(this.#parts);
+  }
+
   /** Numbers for metrics and Status. */
   counters(): MemberCounters {
     return {

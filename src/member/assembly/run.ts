@@ -126,6 +126,7 @@ function startTimers(core: Core, parts: MemberParts): void {
     parts.checkStalls();
     parts.damage.check();
     parts.scrub.check();
+    parts.logScrub.check();
     parts.indexSaver.check();
     parts.encryption.check();
     parts.priority.check();

@@ -4,6 +4,7 @@ import { Applier } from "../applier";
 import { Encryption } from "../encryption/encryption";
 import { Housekeeping } from "../housekeeping/housekeeping";
 import { IndexSaver } from "../integrity/index-saver";
+import { LogScrub } from "../integrity/log-scrub";
 import { Scrub } from "../integrity/scrub";
 import { OnlineRestore } from "../restore/online-restore";
 import { CurrentDatabase } from "../snapshots/current-database";
@@ -28,6 +29,7 @@ export interface StorageParts {
   readonly restore: OnlineRestore;
   readonly indexSaver: IndexSaver;
   readonly scrub: Scrub;
+  readonly logScrub: LogScrub;
   readonly encryption: Encryption;
 }
 
@@ -63,6 +65,7 @@ export function assembleStorage(
     openReader: () => housekeeping.openRowReader(),
     damage: parts.damage,
   });
+  const logScrub = new LogScrub({ ...core, log, housekeeping, bounds: core.options.bounds?.scrub });
   const applier: Applier = new Applier({
     ...core,
     proposals: parts.proposals,
@@ -127,10 +130,23 @@ export function assembleStorage(
     log,
     housekeeping,
     indexSaver,
+    calls: parts.calls,
+    isSending: () => transfers.sender.hasImage,
     databasePath: () => database.path,
     isInstalling: () =>
       (receiver.status ?? restore.restorer.attempt) !== undefined || restore.files.isReceiving,
     arrivals: () => receiver.succeeded + receiver.failed + restore.files.arrivals,
   });
-  return { encryption, housekeeping, applier, database, snapshots, transfers, restore, indexSaver, scrub };
+  return {
+    encryption,
+    housekeeping,
+    applier,
+    database,
+    snapshots,
+    transfers,
+    restore,
+    indexSaver,
+    scrub,
+    logScrub,
+  };
 }

@@ -12,13 +12,18 @@ interface KeyChoice {
   readonly options: Pick<MemberOptions, "bounds" | "dataKeyRotationMs">;
   readonly nowMs: number;
   readonly state: Pick<StateMachine, "conversion" | "featureLevel">;
+  /** Whether the last change of the active key is complete. By default, this is judged by the ring and the rows. */
+  readonly isSettled?: boolean;
   readonly report: MemberEvents["log"];
 }
 
 /**
  * Creates, rotates or deactivates the active data key if that is due. After a failure, the previous key stays active.
  */
-export async function chooseActiveKey({ ring, options, nowMs, state, report }: KeyChoice): Promise<void> {
+export async function chooseActiveKey(choice: KeyChoice): Promise<void> {
+  const { ring, options, nowMs, state, report } = choice;
+  const { isSettled = ring.keys.all().length === 1 && ring.isLogCurrent && state.conversion.isResealed } =
+    choice;
   const { active } = ring.keys;
   if (!ring.hasMasterKey) {
     if (active === undefined) return;
@@ -29,12 +34,19 @@ export async function chooseActiveKey({ ring, options, nowMs, state, report }: K
   // Below `hardeningLevel`, the member may still be downgraded to a release that cannot read encrypted files.
   const mayBegin = ring.canEncrypt && state.featureLevel >= hardeningLevel;
   // A key also counts as old if its creation time is far in the future, which means that the clock was wrong. Rotation
-  // by age waits until all rows use the current key, or a short period would keep the conversion from finishing.
-  const isOld =
-    Math.abs(nowMs - (ring.activeSinceMs ?? nowMs)) >= dataKeyRotationMs && state.conversion.isResealed;
+  // by age waits for the previous one, or a short period would keep the old keys from ever being removed.
+  const isOld = Math.abs(nowMs - (ring.activeSinceMs ?? nowMs)) >= dataKeyRotationMs && isSettled;
   const isDue =
     active === undefined ? mayBegin : isOld || active.uses >= (bounds?.dataKeyUsesMax ?? usesMaxDefault);
-  if (!isDue) return;
+  if (isDue) await rotateDataKey(ring, nowMs, report);
+}
+
+export async function rotateDataKey(
+  ring: KeyRing,
+  nowMs: number,
+  report: MemberEvents["log"],
+): Promise<void> {
+  const { active } = ring.keys;
   await ring.rotate(nowMs);
   report("info", active === undefined ? "enabling encryption at rest" : "rotated the data key", {
     dataKey: ring.keys.active!.fingerprint,

@@ -35,6 +35,7 @@ test.each([
   cluster.crash(last);
   const leader = cluster.leader();
   outrun(cluster, leader, mark);
+  const sentKey = leader.encryption.keys.active;
   const follower = open(cluster, last, keysOf(ofFollower));
   cluster.until(() => lines(last, installed) === 1);
   expect(stateOf(follower)).toBe(ofFollower === undefined ? "decrypting" : "encrypting");
@@ -42,6 +43,9 @@ test.each([
   expect(follower.encryption.status()).toMatchObject(
     ofFollower === undefined ? { state: "off", dataKeyCount: 0 } : { state: "encrypted", dataKeyCount: 1 },
   );
+  expect(lines(last, "the received snapshot was stored unencrypted")).toBe(Number(ofLeader === undefined));
+  // A key that was stored without a master key must not encrypt new data.
+  expect(leader.encryption.keys.active !== sentKey).toBe(ofFollower === undefined);
   cluster.crash(last);
   const again = open(cluster, last, keysOf(ofFollower));
   cluster.until(() => again.state.appliedIndex === leader.state.appliedIndex);
@@ -108,4 +112,52 @@ test("the data key rotates by use and by age while the source of master keys han
   cluster.until(settled(second));
   expect(member.encryption.status()).toMatchObject({ dataKeyCount: 1, dataKey: { id: 130 } });
   cluster.clock.settle(member.stop());
+});
+
+function single(more: Partial<MemberOptions> = {}) {
+  const cluster = new Cluster(1, 1, { logSegmentBytes: 16 * 1024 });
+  const [node] = cluster.nodes as [Node];
+  const keys = { masterKey: testMasterKey(1) };
+  const member = open(cluster, node, keys, more);
+  cluster.clock.settle(cluster.leader().write(put(mark)));
+  return { cluster, node, keys, member };
+}
+
+test.each<[string, (disk: Node["world"]["disk"], path: string) => void]>([
+  ["emptied", (disk, path) => disk.damage(path, () => new Uint8Array(0))],
+  ["altered", (disk, path) => disk.flipBit(path, 200, 0)],
+  ["deleted", (disk, path) => disk.remove(path)],
+])("a key ring that was %s is rewritten within seconds, and at a stop", (_name, damage) => {
+  const { cluster, node, keys } = single();
+  damage(node.world.disk, "/data/keyring.json");
+  cluster.clock.run(10_000);
+  cluster.crash(node);
+  open(cluster, node, keys);
+  cluster.leader();
+  damage(node.world.disk, "/data/keyring.json");
+  open(cluster, node, keys);
+  expect(cluster.leader().state.sizes().keys).toBe(1);
+});
+
+test("a short rotation period waits until the previous data key is gone", () => {
+  const { cluster, member } = single({ dataKeyRotationMs: 1_000 });
+  const completed = new Set<string>();
+  for (let step = 0; step < 300; step++) {
+    cluster.clock.run(100);
+    const { state, dataKey, dataKeyCount } = member.encryption.status();
+    expect(dataKeyCount).toBeLessThanOrEqual(2);
+    if (state === "encrypted") completed.add(dataKey!.fingerprint);
+  }
+  expect(completed.size).toBeGreaterThan(2);
+});
+
+test("the status says what keeps an old data key in use", () => {
+  const { cluster, node, member } = single();
+  node.world.disk.makeDirectory("/data/previews/open");
+  cluster.clock.settle(member.encryption.rotate());
+  cluster.clock.run(15_000);
+  expect(member.pausedJobs()).toEqual([expect.stringContaining("snapshots are open")]);
+  node.world.disk.removeDirectory("/data/previews/open");
+  cluster.until(() => stateOf(member) === "encrypted");
+  expect(member.pausedJobs()).toEqual([]);
 });

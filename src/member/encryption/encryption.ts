@@ -13,11 +13,14 @@ import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import type { DurableLog } from "../../storage/wal/types";
 import type { Housekeeping } from "../housekeeping/housekeeping";
+import { diskIsFull, Pause } from "../housekeeping/pause";
 import type { IndexSaver } from "../integrity/index-saver";
 import type { MemberEvents, MemberOptions } from "../options";
-import { chooseActiveKey } from "./active-key";
+import type { PeerCalls } from "../requests/peer-calls";
+import { chooseActiveKey, rotateDataKey } from "./active-key";
+import { ExposedKeys } from "./exposed-keys";
 import { convertFile, previewsFolderName, type Survey, surveyFiles } from "./files";
-import type { EncryptionStatus, Pending } from "./status";
+import { type EncryptionStatus, type Pending, pendingTexts } from "./status";
 
 interface EncryptionParts {
   readonly keyRing: KeyRing;
@@ -30,10 +33,18 @@ interface EncryptionParts {
   readonly lifecycle: { readonly stopping: boolean };
   readonly housekeeping: Pick<
     Housekeeping,
-    "completeCheckpoint" | "eraseUnusedSpace" | "truncateLogTo" | "whenWritable"
+    | "completeCheckpoint"
+    | "conversion"
+    | "eraseUnusedSpace"
+    | "truncateLogTo"
+    | "whenWritable"
+    | "whyLogIsKept"
   >;
   readonly indexSaver: Pick<IndexSaver, "hasOtherForms">;
+  readonly calls: Pick<PeerCalls, "answer" | "call">;
   readonly databasePath: () => string;
+  /** Whether a snapshot is being offered to other members. */
+  readonly isSending: () => boolean;
   /** Whether a received snapshot or a restore is being turned into the next database. */
   readonly isInstalling: () => boolean;
   /** A counter that changes whenever this member may have received a file that it has not written itself. */
@@ -41,10 +52,13 @@ interface EncryptionParts {
   readonly report: MemberEvents["log"];
 }
 
-type Step = "master key" | "data key" | "database" | "log" | "files" | "old keys";
+type Step =
+  "key ring" | "exposed keys" | "master key" | "data key" | "database" | "log" | "files" | "old keys";
 
 /** The time from a failed step to its next attempt. */
 const retryMs = 5_000;
+/** The key ring file is small, and without it the next start can read nothing. So it is verified often. */
+const ringIntervalMs = 5_000;
 /** How long the leader keeps old log segments for a lagging follower. Without them, the follower needs a snapshot. */
 const followersWaitMs = 30_000;
 
@@ -52,7 +66,10 @@ export class Encryption {
   readonly #parts: EncryptionParts;
   readonly #running = new Map<Step, Promise<void>>();
   readonly #failures = new Map<Step, { readonly problem: string; readonly atMs: number }>();
+  readonly #exposed: ExposedKeys;
+  readonly #pause: Pause;
   #masterKeyAtMs = -Infinity;
+  #ringAtMs = -Infinity;
   /** The first log segment that was begun while `key` was active. */
   #rolled:
     { readonly key: DataKey | undefined; readonly sequence: number; readonly atMs: number } | undefined;
@@ -64,6 +81,8 @@ export class Encryption {
 
   constructor(parts: EncryptionParts) {
     this.#parts = parts;
+    this.#exposed = new ExposedKeys(parts, () => this.rotate());
+    this.#pause = new Pause(parts.ports.clock);
   }
 
   /** The keys for whatever writes or reads files in the data directory. */
@@ -76,22 +95,60 @@ export class Encryption {
     const { keyRing: ring, options, ports, state, report } = this.#parts;
     const { clock } = ports;
     const { masterKeyIntervalMs = 60_000 } = options;
+    this.#run("exposed keys", () => this.#exposed.report());
     const isInUse = ring.hasMasterKey || ring.isStored || state.sealer.hasOtherForms;
     if (!isInUse && (this.#reportedState ?? "off") === "off") return;
+    if (clock.monotonicMs() >= this.#ringAtMs + ringIntervalMs)
+      this.#run("key ring", () => this.#repairRing());
     if (
       ring.hasMasterKey &&
       (!ring.isMasterKeyVerified || clock.monotonicMs() >= this.#masterKeyAtMs + masterKeyIntervalMs)
     )
       this.#run("master key", () => this.#rewrap());
     this.#run("data key", async () => {
-      await chooseActiveKey({ ring, options, nowMs: clock.wallMs(), state, report });
+      const isSettled = this.#reportedState === "encrypted" && this.#pending().length === 0;
+      await chooseActiveKey({ ring, options, nowMs: clock.wallMs(), state, isSettled, report });
       await ring.saveUses();
     });
     this.#run("database", () => this.#eraseDatabase());
     this.#run("log", () => this.#replaceLog());
     this.#run("files", () => this.#convertFiles());
     this.#run("old keys", () => this.#retireKeys());
+    this.#pause.note(this.#obstacle());
     this.#reportState();
+  }
+
+  /** Replaces the active data key now. Resolves with the fingerprints of all earlier keys, once the new one is stored. */
+  async rotate(): Promise<string[]> {
+    const { keyRing: ring, ports, report } = this.#parts;
+    this.#requireRunning();
+    await rotateDataKey(ring, ports.clock.wallMs(), report);
+    return this.keys.all().flatMap((key) => (key === this.keys.active ? [] : key.fingerprint));
+  }
+
+  /** Why the steps after the conversion of rows are not advancing. */
+  get pauseReason(): string | undefined {
+    return this.#pause.reason;
+  }
+
+  #obstacle(): string | undefined {
+    const { state, log, loop, housekeeping, isSending } = this.#parts;
+    const pending = this.#pending();
+    if (pending.length === 0 || pending.includes("rows")) return undefined;
+    if (loop.logIsFull || state.commitRefused) return diskIsFull;
+    if (pending.includes("unused-space") && isSending()) return "a snapshot is being sent to another member";
+    const index =
+      pending.includes("log") && this.#rolled ? log.cutIndexFor(this.#rolled.sequence) : undefined;
+    const held = pending.find((kind) => kind === "previews" || kind === "previous-state");
+    return (
+      (index === undefined ? undefined : housekeeping.whyLogIsKept(index)) ?? (held && pendingTexts[held])
+    );
+  }
+
+  async #repairRing(): Promise<void> {
+    const { keyRing, ports, report } = this.#parts;
+    if (await keyRing.repair()) report("warn", "the key ring file was damaged or missing, and was rewritten");
+    this.#ringAtMs = ports.clock.monotonicMs();
   }
 
   #run(step: Step, work: () => Promise<void>): void {
@@ -243,7 +300,10 @@ export class Encryption {
     const { keyRing: ring, state } = this.#parts;
     const { active } = ring.keys;
     const pending = this.#pending();
-    const problem = this.#failures.values().next().value?.problem;
+    const rowsPause = pending.includes("rows") ? this.#parts.housekeeping.conversion.pauseReason : undefined;
+    const problem =
+      this.#failures.values().next().value?.problem ??
+      (rowsPause && `row conversion is paused: ${rowsPause}`);
     const facts = {
       pending,
       masterKeyId: ring.masterKeyId,
@@ -288,6 +348,8 @@ export class Encryption {
   async stop(): Promise<void> {
     this.#running.delete("master key");
     await Promise.all(this.#running.values());
-    await this.#parts.keyRing.settled();
+    await this.#repairRing().catch((error: unknown) =>
+      this.#parts.report("warn", "could not rewrite the damaged key ring file", { error: messageOf(error) }),
+    );
   }
 }

@@ -39,6 +39,6 @@ export interface EncryptionStatus {
       }
     | undefined;
   readonly dataKeyCount: number;
-  /** Why the last attempt at a step failed. The step is retried. */
+  /** Why the last attempt at a step failed, or why rows are not being converted. The step is retried. */
   readonly problem?: string | undefined;
 }

@@ -3,6 +3,7 @@ import type { Revision } from "../../base/ids";
 import type { Clock } from "../../ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { MemberEvents, MemberOptions } from "../options";
+import { diskIsFull, Pause } from "./pause";
 import { Waiters, type WorkContext } from "./waiters";
 import type { WritePace } from "./write-pace";
 
@@ -33,6 +34,7 @@ export class Compaction {
   /** Scaled like `#stepRows`, to keep the configured rate. */
   readonly #pauseMs: number;
   readonly #waiters = new Waiters();
+  readonly #pause: Pause;
   #isRunning = false;
   #startedAtMs = 0;
   #removedRows = 0;
@@ -47,6 +49,7 @@ export class Compaction {
   constructor(parts: CompactionParts) {
     const { compactionBatchRows, compactionPauseMs } = parts.options;
     this.#parts = parts;
+    this.#pause = new Pause(parts.clock);
     this.#stepRows = Math.min(stepRowsMax, compactionBatchRows);
     this.#pauseMs = (compactionPauseMs * this.#stepRows) / compactionBatchRows;
   }
@@ -73,6 +76,11 @@ export class Compaction {
     if (this.#isRunning) await this.#waiters.wait(by);
   }
 
+  /** Why the compaction is not advancing. Undefined if it is, or has nothing to do. */
+  get pauseReason(): string | undefined {
+    return this.#isRunning && this.#parts.state.commitRefused ? diskIsFull : this.#pause.reason;
+  }
+
   get #isBehind(): boolean {
     return this.#parts.state.compactedRevision > this.#startRevision;
   }
@@ -94,6 +102,10 @@ export class Compaction {
     this.#owedRows = step.waiting ? 0 : Math.max(0, owedRows - step.removed);
     this.#removedRows += step.removed;
     this.#waiters.reportProgress(this.#removedRows, 0);
+    const isHeld = step.waiting && !step.done;
+    this.#pause.note(
+      isHeld ? "a snapshot, preview or long read still needs the compacted revisions" : undefined,
+    );
     if (step.done) this.#finish();
     else this.#stepAfter(step.waiting ? pinnedPauseMs : this.#pauseMs);
   }

@@ -3,8 +3,10 @@ import { randomBytes } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { World } from "../../../test/sim/world";
 import { refuse } from "../../base/errors";
-import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import { CompactionRequestSchema, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { hashOf, objectValue } from "../../state/test-support";
+import { KeyRing } from "../../storage/encryption/key-ring";
+import { testMasterKey } from "../../storage/encryption/test-support";
 import type { Member } from "../member";
 
 const keys = 1_000;
@@ -89,4 +91,73 @@ test("decompression pauses before it fills the quota", () => {
   const { state } = world.start({ compression: false });
   world.clock.run(5_000);
   expect([state.conversion.progress, state.store.rows.dictionaries.all()]).toEqual([1, []]);
+});
+
+/** A member without a master key has filled `share` of the returned quota, and has stopped. */
+function nearQuota(valueBytes: number, share: number) {
+  const world = new World();
+  const member = world.start();
+  const writes = Array.from({ length: 8_000 }, (_, number) => {
+    const value = create(PutRequestSchema, { key: Buffer.from(`${number}`), value: randomBytes(valueBytes) });
+    return member.write({ case: "put", value });
+  });
+  world.clock.settle(Promise.all(writes));
+  world.clock.run(2_000);
+  const quotaBytes = Math.floor(member.space.usedBytes / share);
+  world.clock.settle(member.stop());
+  const startWithKey = (quota: number): Member => {
+    const opening = KeyRing.open({ directory: "/data", disk: world.disk, masterKey: testMasterKey(1) });
+    return world.start({ keyRing: world.clock.settle(opening), quotaBytes: quota });
+  };
+  return { world, quotaBytes, startWithKey };
+}
+
+test.each([
+  [128, 0.88],
+  [14, 0.78],
+  [128, 0.99],
+])("encrypting values of %d bytes at %d of the quota pauses below it, and says why", (valueBytes, share) => {
+  const { world, quotaBytes, startWithKey } = nearQuota(valueBytes, share);
+  const member = startWithKey(quotaBytes);
+  world.clock.run(10_000);
+  expect(member.space.usedBytes).toBeLessThan(quotaBytes);
+  expect(member.encryption.status().problem).toContain("raise --quota-backend-bytes");
+  expect(member.pausedJobs()).toEqual([expect.stringMatching(/^row conversion is paused: .*quota/)]);
+  world.clock.settle(member.stop());
+  const again = startWithKey(2 * quotaBytes);
+  world.clock.run(20_000);
+  expect([again.encryption.status().state, again.pausedJobs()]).toEqual(["encrypted", []]);
+});
+
+test("a conversion that fits into the quota finishes, and so does a rotation in a full database", () => {
+  const { world, quotaBytes, startWithKey } = nearQuota(128, 0.72);
+  const member = startWithKey(quotaBytes);
+  world.clock.run(20_000);
+  expect(member.encryption.status().state).toBe("encrypted");
+  world.clock.settle(member.stop());
+  const full = startWithKey(Math.floor(member.space.usedBytes / 0.96));
+  world.clock.settle(full.encryption.rotate());
+  world.clock.run(20_000);
+  expect(full.encryption.status()).toMatchObject({ state: "encrypted", dataKeyCount: 1 });
+});
+
+test("jobs that wait for a reader or for disk space say so", () => {
+  const { world } = filled(false);
+  const member = world.start({ compression: false });
+  const pin = member.state.store.pins.hold(1);
+  const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
+  world.clock.settle(member.write({ case: "compaction", value }));
+  world.clock.run(10_000);
+  expect(member.pausedJobs()).toEqual([expect.stringMatching(/^compaction is paused: .* still needs/)]);
+  world.fillDataDisk(true);
+  put(member, 0).catch(() => {});
+  world.clock.run(2_000);
+  member.housekeeping.defragmentation.runInBackground();
+  expect(member.pausedJobs()).toEqual(
+    ["compaction", "defragmentation"].map((job) => `${job} is paused: the disk is full; free up disk space`),
+  );
+  world.fillDataDisk(false);
+  pin.release();
+  world.clock.run(10_000);
+  expect(member.pausedJobs()).toEqual([]);
 });

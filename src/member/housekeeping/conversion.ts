@@ -8,9 +8,13 @@ import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "../space/space-guard";
 import type { Checkpoints } from "./checkpoints";
 import type { Commits } from "./commits";
+import { diskIsFull, Pause } from "./pause";
 
 interface ConversionParts {
-  readonly state: Pick<StateMachine, "conversion" | "conversionStep" | "database" | "fileBytes">;
+  readonly state: Pick<
+    StateMachine,
+    "conversion" | "conversionStep" | "commitRefused" | "database" | "sizes"
+  >;
   readonly options: Pick<MemberOptions, "compression" | "quotaBytes" | "bounds">;
   readonly clock: Clock;
   readonly commits: Pick<Commits, "schedule" | "whenWritable">;
@@ -27,16 +31,24 @@ const stepBytesMax = 192 * 1024;
 const pauseMs = 4;
 const waitingPauseMs = 500;
 /**
- * A conversion that enlarges the database pauses at this share of the quota. That is below the share at which history
- * is compacted to free space.
+ * Up to this share of the quota, a conversion may enlarge the database freely. That is below the share at which history
+ * is compacted to free space. Decompression pauses here.
  */
-const quotaShareMax = 0.75;
+const freeShareMax = 0.75;
+/** Other conversions continue if they are expected to end below this share of the quota. */
+const finalShareMax = 0.95;
+/** Steps shrink near the quota, so that none can cross it. */
+const stepShareOfGap = 1 / 8;
 const reportIntervalMs = 30_000;
 
 /** What a run has done so far. */
 class Run {
   oldBytes = 0;
   newBytes = 0;
+  /** By how much the steps have enlarged the database. */
+  grownBytes = 0;
+  /** The share of all rows that the steps have converted. */
+  share = 0;
   isPaused = false;
   reportedAtMs: number;
 
@@ -47,12 +59,21 @@ class Run {
 
 export class RowConversion {
   readonly #parts: ConversionParts;
+  readonly #pause: Pause;
   #isRunning = false;
   /** The database in which the conversion has met a damaged row. */
   #damaged: unknown;
 
   constructor(parts: ConversionParts) {
     this.#parts = parts;
+    this.#pause = new Pause(parts.clock);
+  }
+
+  /** Why the conversion is not advancing. Undefined if it is, or has nothing to do. */
+  get pauseReason(): string | undefined {
+    const { state } = this.#parts;
+    if (this.#damaged === state.database) return "the database is damaged";
+    return this.#isRunning && state.commitRefused ? diskIsFull : this.#pause.reason;
   }
 
   get #target(): ConversionTarget {
@@ -77,39 +98,62 @@ export class RowConversion {
         if (!isDamage(error)) throw error;
         this.#damaged = this.#parts.state.database;
         this.#isRunning = false;
+        this.#pause.note(undefined);
       }
     });
   }
 
   #step(run: Run): void {
-    const { state, options, commits, checkpoints } = this.#parts;
+    const { state, options, commits, checkpoints, report } = this.#parts;
     const target = this.#target;
     if (!state.conversion.isPending(target)) return this.#finish(run);
-    const rowsMax = this.#lacksSpace(run) ? 0 : (options.bounds?.conversionRows ?? stepRowsMax);
-    const { waiting, oldBytes, newBytes } = state.conversionStep(target, rowsMax, stepBytesMax);
+    const usedBytes = this.#usedBytes;
+    const quotaBytes = options.quotaBytes < 0 ? Infinity : options.quotaBytes;
+    const shortage = this.#shortage(run, usedBytes, quotaBytes);
+    if (shortage !== undefined && !run.isPaused && run.oldBytes > 0)
+      report("warn", `row conversion is paused because there is not enough space: ${shortage.fix}`);
+    run.isPaused = shortage !== undefined;
+    const rowsMax = run.isPaused ? 0 : (options.bounds?.conversionRows ?? stepRowsMax);
+    const bytesMax = Math.min(stepBytesMax, Math.ceil(stepShareOfGap * Math.abs(quotaBytes - usedBytes)));
+    const before = state.conversion.progress;
+    const { waiting, oldBytes, newBytes } = state.conversionStep(target, rowsMax, Math.max(1, bytesMax));
     commits.schedule();
     checkpoints.rewrote(newBytes);
     run.oldBytes += oldBytes;
     run.newBytes += newBytes;
+    run.grownBytes = Math.max(0, run.grownBytes + this.#usedBytes - usedBytes);
+    run.share += Math.max(0, state.conversion.progress - before);
+    const reason = shortage
+      ? `${shortage.cause}; ${shortage.fix}`
+      : "a snapshot or backup is reading the rows";
+    this.#pause.note(waiting ? reason : undefined);
     if (!waiting) this.#reportProgress(run);
     this.#stepAfter(waiting ? waitingPauseMs : pauseMs, run);
   }
 
-  #lacksSpace(run: Run): boolean {
-    const { state, options, space, report } = this.#parts;
-    const { isShort } = space();
+  /**
+   * The space guard measures only at commits, and steps can add megabytes in between. Free pages do not count, because
+   * the file grows only when there are none.
+   */
+  get #usedBytes(): number {
+    return this.#parts.state.sizes().inUseBytes - emptyStateBytes;
+  }
+
+  #shortage(run: Run, usedBytes: number, quotaBytes: number): { cause: string; fix: string } | undefined {
+    const { state, space } = this.#parts;
+    if (space().isShort) return { cause: "the disk is almost full", fix: "free up disk space" };
+    // A rotation hardly changes the size, and must be able to finish however full the database is.
+    const toleratedBytes = Math.min(quotaBytes / 100, Math.abs(quotaBytes - usedBytes) / 2);
+    if (usedBytes <= freeShareMax * quotaBytes || run.grownBytes <= toleratedBytes) return undefined;
+    const cause = "the converted rows would not fit into the database quota";
     const target = this.#target;
-    const decompresses = !target.compression && state.conversion.isResizing(target);
-    const grows = run.newBytes > (decompresses ? 1 : 1.25) * run.oldBytes;
-    // Read the current file size. The space guard measures only at commits, and steps can add megabytes in between.
-    const isNearQuota = () => state.fileBytes - emptyStateBytes > quotaShareMax * options.quotaBytes;
-    const lacks = isShort || (grows && options.quotaBytes >= 0 && isNearQuota());
-    if (lacks && !run.isPaused && run.oldBytes > 0) {
-      const fix = isShort ? "free up disk space" : "raise --quota-backend-bytes, or enable --compression";
-      report("warn", `row conversion is paused because there is not enough space: ${fix}`);
-    }
-    run.isPaused = lacks;
-    return lacks;
+    if (!target.compression && state.conversion.isResizing(target))
+      return { cause, fix: "raise --quota-backend-bytes, or enable --compression" };
+    // Pausing early leaves the remaining space to the clients.
+    const expectedBytes =
+      run.share === 0 ? 0 : (run.grownBytes / run.share) * (1 - state.conversion.progress);
+    if (usedBytes + expectedBytes <= finalShareMax * quotaBytes) return undefined;
+    return { cause, fix: "raise --quota-backend-bytes, or delete data and compact" };
   }
 
   #reportProgress(run: Run): void {
@@ -122,6 +166,7 @@ export class RowConversion {
   #finish({ startedAtMs, oldBytes, newBytes }: Run): void {
     const { clock, report, freedPages } = this.#parts;
     this.#isRunning = false;
+    this.#pause.note(undefined);
     if (oldBytes === 0) return;
     const tookMs = Math.round(clock.monotonicMs() - startedAtMs);
     report("info", "finished converting rows", { oldBytes, newBytes, tookMs });

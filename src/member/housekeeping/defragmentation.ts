@@ -2,11 +2,12 @@
 import type { Clock } from "../../ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { MemberOptions } from "../options";
+import { diskIsFull } from "./pause";
 import { Waiters, type WorkContext } from "./waiters";
 import type { WritePace } from "./write-pace";
 
 interface DefragmentationParts {
-  readonly state: Pick<StateMachine, "sizes" | "vacuumStep">;
+  readonly state: Pick<StateMachine, "commitRefused" | "sizes" | "vacuumStep">;
   readonly options: Pick<MemberOptions, "observer">;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly pace: Pick<WritePace, "reset" | "schedule">;
@@ -51,6 +52,11 @@ export class Defragmentation {
   runInBackground(keptBytes = 0): void {
     this.#keptBytes = Math.min(this.#keptBytes, keptBytes);
     this.#start();
+  }
+
+  /** Why the defragmentation is not advancing. Undefined if it is, or has nothing to do. */
+  get pauseReason(): string | undefined {
+    return this.#isRunning && this.#parts.state.commitRefused ? diskIsFull : undefined;
   }
 
   #start(): void {

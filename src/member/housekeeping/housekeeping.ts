@@ -35,6 +35,7 @@ import { Defragmentation } from "./defragmentation";
 import { FreePages } from "./free-pages";
 import { holdImage } from "./images";
 import { truncateLog } from "./log-truncation";
+import { diskIsFull } from "./pause";
 import { WritePace } from "./write-pace";
 
 /** What housekeeping needs from its member. */
@@ -63,6 +64,7 @@ interface HousekeepingParts {
 
 export class Housekeeping {
   readonly compaction: Compaction;
+  readonly conversion: RowConversion;
   readonly defragmentation: Defragmentation;
   /** The last entry that is known to be archived at every backup destination. */
   archivedIndex: LogIndex = 0;
@@ -70,7 +72,6 @@ export class Housekeeping {
   readonly #retries: CommitRetries;
   readonly #commits: Commits;
   readonly #checkpoints: Checkpoints;
-  readonly #conversion: RowConversion;
   readonly #freePages: FreePages;
   #jobs: DatabaseJobs;
   #wantedLogStart: LogIndex | undefined;
@@ -105,7 +106,7 @@ export class Housekeeping {
       committed: () => {
         member.space.measureDatabase();
         checkpoints.committed();
-        this.#conversion.startIfPending();
+        this.conversion.startIfPending();
       },
       run: (work) => this.#run(work),
     });
@@ -131,7 +132,7 @@ export class Housekeeping {
       defragmentation: this.defragmentation,
     });
     this.compaction = new Compaction({ ...paced(), finished: () => this.#freePages.check() });
-    this.#conversion = new RowConversion({
+    this.conversion = new RowConversion({
       ...shared,
       commits,
       checkpoints,
@@ -145,8 +146,8 @@ export class Housekeeping {
     this.#everySecond(() => this.#checkpoints.tick());
     this.#everySecond(() => this.#commits.tick());
     this.#everySecond(() => this.#run(() => this.#freePages.check()));
-    this.#everySecond(() => this.#conversion.startIfPending());
-    this.#conversion.startIfPending();
+    this.#everySecond(() => this.conversion.startIfPending());
+    this.conversion.startIfPending();
     this.compaction.startIfPending();
     // A moment is a named revision whose key versions survive compaction. Once a moment is deleted, compaction must run
     // again to remove those versions. Moments are stored as named records, so this listener sees the deletion.
@@ -228,6 +229,16 @@ export class Housekeeping {
   truncateLogTo(index: LogIndex): void {
     this.#wantedLogStart = index;
     if (index <= this.#parts.member.state.appliedIndex) this.#checkpoints.requestTruncation();
+  }
+
+  /** Why the log cannot be truncated up to `index`. Undefined if that is only a matter of the next checkpoint. */
+  whyLogIsKept(index: LogIndex): string | undefined {
+    const { member, keepFrom } = this.#parts;
+    if (member.state.commitRefused) return diskIsFull;
+    if ((this.keepForArchive ?? Infinity) < index)
+      return "the log has entries that are not archived yet; run keelson backup status";
+    if ((keepFrom() ?? Infinity) < index) return "a member that is catching up still needs the log";
+    return index > member.state.appliedIndex ? "the log has entries that are not applied yet" : undefined;
   }
 
   /** Checks a snapshot that was received from another member. */

@@ -91,3 +91,27 @@ test("a scrub finds a row that was replaced by another with a valid checksum", (
   member.state.database.run(update, [record, rowChecksum(record, 300, 5, 0)]);
   expect(() => world.clock.settle(member.scrub.run())).toThrow("not match their checksum");
 });
+
+test.each<[string, (disk: SavingMember["world"]["disk"], path: string) => void]>([
+  ["altered", (disk, path) => disk.flipBit(path, 1_000, 0)],
+  ["truncated", (disk, path) => disk.damage(path, (content) => content.slice(0, -8))],
+  ["deleted", (disk, path) => disk.remove(path)],
+])("a scrub replaces a log segment that was %s, so that the member can restart", (_name, damage) => {
+  const saving = new SavingMember(1, { scrub: { intervalMs: 10_000 } });
+  const { world, member } = saving;
+  saving.write(30);
+  damage(world.disk, `/data/log/${world.disk.list("/data/log").sort()[0]}`);
+  world.clock.run(18_000);
+  expect(saving.messages).toContain("replaced the damaged part of the Raft log");
+  world.crash();
+  saving.open();
+  saving.ready();
+  expect(saving.member.revision).toBe(member.revision);
+});
+
+test("a scrub leaves an intact log alone", () => {
+  const saving = new SavingMember(1, { scrub: { intervalMs: 1_000 } });
+  saving.work(5_000);
+  expect([saving.member.status().startIndex, saving.member.pausedJobs()]).toEqual([0, []]);
+  expect(saving.messages.join()).not.toContain("damaged");
+});

@@ -18,7 +18,11 @@ export interface ScrubBounds {
   readonly retryMs: number;
 }
 
-const defaultBounds: ScrubBounds = { startDelayMs: 5_000, intervalMs: 24 * 3_600_000, retryMs: 60_000 };
+export const defaultScrubBounds: ScrubBounds = {
+  startDelayMs: 5_000,
+  intervalMs: 24 * 3_600_000,
+  retryMs: 60_000,
+};
 /** After each batch, the scrub pauses this many times as long as the batch took. So a busy disk slows it down. */
 const pauseFactor = 4;
 /** Replaces `pauseFactor` while a caller waits for the result. */
@@ -48,11 +52,12 @@ export class Scrub {
   #pass: Pass | undefined;
   #dueAtMs = Infinity;
   #verifiedAtMs: number | undefined;
+  #failure: string | undefined;
   #isStopped = false;
 
   constructor(parts: ScrubParts) {
     this.#parts = parts;
-    this.#bounds = { ...defaultBounds, ...parts.bounds };
+    this.#bounds = { ...defaultScrubBounds, ...parts.bounds };
   }
 
   /** When all rows were last verified, by the wall clock. Undefined if they were not since the process started. */
@@ -63,6 +68,11 @@ export class Scrub {
   /** The share of rows that the running scrub has verified, from 0 to 1. Undefined if none is running. */
   get share(): number | undefined {
     return this.#pass?.audit.share;
+  }
+
+  /** Why the last attempt failed, unless it found damage. Undefined once a scrub has succeeded. */
+  get pauseReason(): string | undefined {
+    return this.#failure;
   }
 
   /** Call this whenever a database was loaded. */
@@ -142,6 +152,7 @@ export class Scrub {
 
   #verified(): void {
     const { clock } = this.#parts;
+    this.#failure = undefined;
     this.#verifiedAtMs = clock.wallMs();
     this.#dueAtMs = clock.monotonicMs() + this.#bounds.intervalMs;
   }
@@ -153,6 +164,7 @@ export class Scrub {
     if (!this.#isWanted(pass)) return new DatabaseJobError("the database was closed");
     const failure = isDamage(error) ? new DatabaseDamagedError(error.message) : error;
     this.#dueAtMs = clock.monotonicMs() + this.#bounds.retryMs;
+    this.#failure = failure instanceof DatabaseDamagedError ? undefined : messageOf(error);
     if (failure instanceof DatabaseDamagedError) damage.note(failure);
     else report("warn", "could not verify the database; will retry", { error: messageOf(error) });
     return failure;

@@ -12,7 +12,7 @@ import { bytesOf, written } from "../../base/format";
 import { hexId, type LogIndex, type MemberId } from "../../base/ids";
 import { diskReserveBytes, snapshotPieceBytes, snapshotSilenceMs } from "../../base/limits";
 import type { LoadingState } from "../../state/database/generation";
-import { neededKeysOf, withKeys } from "../../state/database/sealer";
+import { mayContainPlain, neededKeysOf, withKeys } from "../../state/database/sealer";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import { obtainKeys } from "../encryption/key-exchange";
 import type { LogBatch } from "../../storage/wal/types";
@@ -237,8 +237,12 @@ export class SnapshotReceiver {
 
   /** Fetches the data keys that the received database needs. Closes the database if that fails. */
   async #obtainKeys(from: MemberId, database: Database): Promise<void> {
-    const { keyRing } = this.#parts;
+    const { keyRing, report } = this.#parts;
     try {
+      if (keyRing.keys.active !== undefined && mayContainPlain(database))
+        report("warn", "the received snapshot was stored unencrypted", {
+          reason: "the sender is not fully encrypted; this member encrypts the data after installing it",
+        });
       await obtainKeys(keyRing, neededKeysOf(withKeys(database, keyRing.keys)), (name, bytesMax) =>
         this.#fetch(from, name, 0, bytesMax),
       );

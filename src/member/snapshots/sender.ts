@@ -148,6 +148,11 @@ export class SnapshotSender {
     }
   }
 
+  /** Whether an image of the database is open, or about to be. */
+  get hasImage(): boolean {
+    return this.#offer !== undefined || this.#preparingFrom !== undefined;
+  }
+
   get status(): SendingStatus[] {
     const offer = this.#offer;
     if (offer === undefined) return [];

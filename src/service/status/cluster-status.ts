@@ -236,6 +236,7 @@ export class ClusterStatus {
           recent: status?.recent,
           isDamaged: status?.isDamaged,
           scrub: status?.scrub,
+          pausedJobs: status?.pausedJobs,
           acceptsCertificates: status?.acceptsCertificates,
           isLocal: status?.posture.loopbackOnly === true && member.peerUrls.every(isLoopbackUrl),
         })),

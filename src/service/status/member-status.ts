@@ -87,6 +87,8 @@ export const MemberStatusShape = Type.Object({
       progress: Type.Optional(Type.Number()),
     }),
   ),
+  /** The background jobs that are not advancing, each with its reason. Absent on older releases. */
+  pausedJobs: Type.Optional(Type.Array(Type.String())),
   /** Absent on releases without encryption at rest. */
   encryption: Type.Optional(EncryptionShape),
   isDiskFull: Type.Optional(Type.Boolean()),
@@ -414,6 +416,7 @@ export class OwnStatus {
         ...present("verifiedAtMs", member.scrub.verifiedAtMs),
         ...present("progress", member.scrub.share),
       },
+      pausedJobs: member.pausedJobs(),
       encryption: encryptionReportOf(member.encryption.status()),
       isDiskFull: member.space.isShort || member.isStuck,
       acceptsCertificates: measures.settings.some(

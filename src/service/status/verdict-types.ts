@@ -46,6 +46,7 @@ export interface JudgedMember {
   readonly diskFreeBytes?: number | undefined;
   readonly isDamaged?: boolean | undefined;
   readonly scrub?: { readonly verifiedAtMs?: number; readonly progress?: number } | undefined;
+  readonly pausedJobs?: readonly string[] | undefined;
   readonly isDiskFull?: boolean | undefined;
   readonly acceptsCertificates?: boolean | undefined;
   /** Whether its client and peer URLs work only on its own machine. */

@@ -108,7 +108,12 @@ export function judge({ members, ...cluster }: Judged, sight: Visibility = fullV
   if (awaited.length > 1) notes.push(`${awaited.length} learners were added but have not started yet.`);
   const own = members.find(({ id }) => id === cluster.self);
   if (own?.learner === true) notes.push(`${named([own])} is a learner and serves only serializable reads.`);
-  return { ...found, reasons: [...found.reasons, ...notes, ...started.filter(isFresh).flatMap(scrubNotes)] };
+  for (const member of started.filter(isFresh))
+    notes.push(
+      ...scrubNotes(member),
+      ...(member.pausedJobs ?? []).map((text) => `On ${named([member])}, ${text}.`),
+    );
+  return { ...found, reasons: [...found.reasons, ...notes] };
 }
 
 /** Each row is verified when it is read, so a member that has not verified all of them yet is not unhealthy. */

@@ -61,6 +61,10 @@ export function isInWantedForm(database: Database, { active }: DataKeys): boolea
   return !hasOtherForms(table) && table.keys[table.writeId] === active?.fingerprint;
 }
 
+export function mayContainPlain(database: Database): boolean {
+  return readKeyTable(database).hasPlain;
+}
+
 function hasOtherForms({ keys, hasPlain }: KeyTable): boolean {
   return Object.keys(keys).length + Number(hasPlain) > 1;
 }

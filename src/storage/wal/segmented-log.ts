@@ -11,6 +11,7 @@ import { compressionOf, PendingFrame, type QueuedBatch } from "./pending-frame";
 import { removeInOrder } from "./repair";
 import { type Segment, segmentName, startReserveBytes } from "./segment";
 import type { DurableLog, LogBatch, LogEncoding, LogIdentity, LogKeys, LogObserver } from "./types";
+import { verifySegment } from "./verify";
 import { messageOf } from "../../base/errors";
 
 /** Bytes kept free at a segment's end for two sync markers: one after its last batch, and one after a restart. */
@@ -508,6 +509,18 @@ export class SegmentedLog implements DurableLog {
       total += entry.data.length;
     }
     return entries;
+  }
+
+  *verify(): Generator<void, void> {
+    const isLive = (segment: Segment) => this.#index.segments.includes(segment);
+    for (const segment of this.#index.segments.slice()) {
+      if (!isLive(segment)) continue;
+      const bytes = Math.min(segment.used, this.#synced - segment.position);
+      for (const _ of verifySegment(this.#disk, segment, bytes)) {
+        yield;
+        if (!isLive(segment)) break;
+      }
+    }
   }
 
   async roll(): Promise<number> {

@@ -59,6 +59,8 @@ export interface DurableLog {
    * index would remove them, because later segments overwrite their entries.
    */
   cutIndexFor(sequence: number): LogIndex | undefined;
+  /** Reads all synced frames again, and yields after each short step. @throws {LogDamagedError} */
+  verify(): Generator<void, void>;
   /** The sequence number of the oldest segment file. */
   readonly oldestSequence: number;
   readonly firstIndex: LogIndex;

@@ -46,7 +46,9 @@ export function examineEncryption(overview: ClusterReport): Finding[] {
       const fix =
         encryption.state === "waiting"
           ? "Complete the upgrade and check the member's log."
-          : "The member retries automatically. Do not restart it while the KMS is unavailable, because startup would block.";
+          : encryption.problem.startsWith("master key")
+            ? "The member retries automatically. Do not restart it while the KMS is unavailable, because startup would block."
+            : "The member continues automatically once the cause is fixed.";
       return [warn(check, `${name}: ${encryption.problem}.`, fix)];
     }),
     ...(isUsed && states.has("off")

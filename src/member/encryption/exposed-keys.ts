@@ -1,0 +1,54 @@
+/**
+ * A member without a master key has to store the data keys that it receives unwrapped. It reports them to all other
+ * members, so that none of them encrypts new data with such a key.
+ */
+import { Type } from "@sinclair/typebox";
+import { emptyBytes } from "../../base/bytes";
+import type { MemberId } from "../../base/ids";
+import type { StateMachine } from "../../state/state-machine";
+import type { KeyRing } from "../../storage/encryption/key-ring";
+import type { PeerCalls } from "../requests/peer-calls";
+import { decodeJson, encodeJson } from "../requests/peer-json";
+
+interface ExposedKeysParts {
+  readonly keyRing: KeyRing;
+  readonly state: Pick<StateMachine, "members">;
+  readonly calls: Pick<PeerCalls, "answer" | "call">;
+}
+
+const method = "exposed-data-keys";
+const Fingerprints = Type.Array(Type.String());
+const timeoutMs = 5_000;
+
+export class ExposedKeys {
+  readonly #parts: ExposedKeysParts;
+  /** Includes keys that have left the ring, because a member may have been unreachable until then. */
+  readonly #fingerprints = new Set<string>();
+  /** The members that know all of them. */
+  readonly #told = new Set<MemberId>();
+
+  constructor(parts: ExposedKeysParts, rotate: () => Promise<unknown>) {
+    this.#parts = parts;
+    parts.calls.answer(method, async (_from, body) => {
+      const { active } = parts.keyRing.keys;
+      const isExposed = active !== undefined && decodeJson(Fingerprints, body).includes(active.fingerprint);
+      if (isExposed && parts.keyRing.canEncrypt) await rotate();
+      return emptyBytes;
+    });
+  }
+
+  /** Call this regularly. Never rejects: members that are unreachable or run an older release are told later. */
+  async report(): Promise<void> {
+    const { keyRing: ring, state, calls } = this.#parts;
+    for (const { fingerprint } of ring.masterKeyId === undefined ? ring.keys.all() : []) {
+      if (!this.#fingerprints.has(fingerprint)) this.#told.clear();
+      this.#fingerprints.add(fingerprint);
+    }
+    if (this.#fingerprints.size === 0) return;
+    const body = encodeJson([...this.#fingerprints]);
+    const untold = state.members().filter(({ ID }) => !this.#told.has(ID));
+    await Promise.allSettled(
+      untold.map(({ ID }) => calls.call(ID, method, body, timeoutMs).then(() => this.#told.add(ID))),
+    );
+  }
+}
