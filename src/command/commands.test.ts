@@ -79,6 +79,7 @@ const usageExitCodes: Record<CommandName, number> = {
   certs: 2,
   keygen: 2,
   label: 2,
+  encryption: 2,
   job: 2,
   import: 2,
   export: 2,

@@ -92,6 +92,11 @@ export const commands = {
     summary: "show or set the name and color of the cluster",
     load: async () => (await import("./label")).labelCommand,
   },
+  encryption: {
+    group: "cluster",
+    summary: "rotate the data keys of encrypted members",
+    load: async () => (await import("./encryption")).encryptionCommand,
+  },
   apply: {
     group: "cluster",
     summary: "apply users, roles and backup settings from a YAML file",

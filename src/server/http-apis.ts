@@ -15,6 +15,7 @@ import { Jobs } from "../service/jobs";
 import { KeyBrowser } from "../service/browse/key-browser";
 import type { Measures } from "../service/status/member-status";
 import { Overview } from "../service/status/overview";
+import { DataKeyRotation } from "../service/data-key-rotation";
 import { LabelService } from "../service/label";
 import { ManagedService } from "../service/managed/managed";
 import { StopCheck } from "../service/status/stop-check";
@@ -97,6 +98,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const restServices = {
     ...services,
     store: member.state,
+    rotation: new DataKeyRotation(member),
     label: new LabelService(member),
     managed: new ManagedService(member),
     history: new HistoryService(member),

@@ -2,6 +2,7 @@
 import type { Audit } from "../api/audit";
 import type { Backups } from "./backups/backups";
 import type { ClusterService } from "./rpc/cluster";
+import type { DataKeyRotation } from "./data-key-rotation";
 import type { HistoryService } from "./browse/history";
 import type { Jobs } from "./jobs";
 import type { KeyBrowser } from "./browse/key-browser";
@@ -52,6 +53,7 @@ export interface ApiServices {
   readonly watch: WatchService;
   readonly cluster: ClusterService;
   readonly maintenance: MaintenanceService;
+  readonly rotation: DataKeyRotation;
   readonly label: LabelService;
   readonly managed: ManagedService;
   readonly history: HistoryService;

@@ -85,6 +85,16 @@ test("a managed cluster follows a new key_id, serves during an outage, and waits
     expect(shown).toContain("Encryption at rest");
     expectNoKeys(shown, kms.plaintexts);
 
+    const metricsOf = () => Promise.all(cluster.members.map((member) => page(member, "/metrics")));
+    const createdIn = (metrics: string) => /^keelson_encryption_data_key_created\S+ .+/m.exec(metrics)![0];
+    const created = (await metricsOf()).map(createdIn);
+    const rotate = () => keelson("encryption", "rotate", `--endpoints=${first.clientUrl}`);
+    expect(await rotate()).toMatch(/^Rotated the data key on \w+, \w+, \w+\./);
+    for (const metrics of await metricsOf()) {
+      expect(created).not.toContain(createdIn(metrics));
+      expect(metrics).toContain("keelson_encryption_data_keys 1\n");
+    }
+
     kms.signal("SIGSTOP");
     await put(first.clientUrl, "app/b", "while it hangs");
     expect(await last.stop()).toMatchObject({ code: 0 });
@@ -102,6 +112,8 @@ test("a managed cluster follows a new key_id, serves during an outage, and waits
     expect(await keelson("status", `--endpoints=${first.clientUrl}`)).toContain(
       "Do not discard old keys yet",
     );
+
+    expect(await rotate()).toContain(`the request to member ${last.name} failed`);
 
     kms.set(["key-2"]);
     // A repair would have given the member a new id.

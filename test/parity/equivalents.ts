@@ -242,6 +242,7 @@ export const commandsOfOperations: Readonly<Record<string, readonly string[] | E
   previewCompaction: ["space compact 1h --dry-run"],
   compact: ["space compact 1h --yes"],
   giveSpaceBack: ["ctl defrag"],
+  rotateDataKeys: ["encryption rotate"],
   listQuotas: ["quota list"],
   setQuota: ["quota set --prefix app/ --bytes 500MB --warn-only", "quota set --for-user ada --watches 10"],
   removeQuota: ["quota remove --prefix app/"],

@@ -25,6 +25,7 @@ const titles: Readonly<Record<string, string>> = {
   compact: "Compacting",
   defragment: "Defragmenting",
   hashes: "Comparing members",
+  "rotate-data-keys": "Rotating data keys",
 };
 
 const homes: Readonly<Record<string, Section>> = {
@@ -34,6 +35,7 @@ const homes: Readonly<Record<string, Section>> = {
   compact: "space",
   defragment: "space",
   hashes: "members",
+  "rotate-data-keys": "members",
 };
 
 const tones: Readonly<Record<JobView["state"], Tone>> = {

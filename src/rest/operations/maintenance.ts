@@ -197,6 +197,41 @@ export const maintenanceOperations: readonly Operation[] = [
       ),
   }),
   operation({
+    id: "rotateDataKeys",
+    method: "POST",
+    path: "/maintenance/rotate-data-keys",
+    tag: "maintenance",
+    summary: "Rotate the data keys",
+    description:
+      "Gives each encrypted member a new data key. The job finishes when the data is re-encrypted and the old keys " +
+      "are removed. Canceling the job does not stop the re-encryption.",
+    rules: rulesOf(Maintenance.method.defragment),
+    write: "local",
+    body: {
+      kind: "json",
+      optional: true,
+      schema: named("RotationRequest", {
+        member: Type.Optional(
+          Type.String({ minLength: 1, description: "Name or ID of the only member to rotate." }),
+        ),
+      }),
+    },
+    answers: { 202: acceptedAnswer },
+    problems: ["bad-parameter", "member-not-found", "conflict"],
+    examples: [{ summary: "Encryption is disabled", target: "/maintenance/rotate-data-keys", status: 409 }],
+    async handle(request, services) {
+      const { rotation, jobs } = services;
+      const { member } = request.body;
+      const members = await rotation.choose(member === undefined ? undefined : memberIdOf(services, member));
+      return accepted(
+        jobs.start("rotate-data-keys", request.call(), async (context) => {
+          await rotation.run(members, context);
+          return { members: members.map(({ name }) => name) };
+        }),
+      );
+    },
+  }),
+  operation({
     id: "compareHashes",
     method: "POST",
     path: "/maintenance/hashes",

@@ -1,0 +1,99 @@
+/** Rotates the data keys of members on request, and waits until the old keys are gone from their key rings. */
+import { type Static, type TSchema, Type } from "@sinclair/typebox";
+import { GrpcCode, messageOf, refuse, StoreError } from "../base/errors";
+import { accountingLevel } from "../base/feature-level";
+import type { MemberId } from "../base/ids";
+import type { Member } from "../member/member";
+import { decodeJson, encodeJson } from "../member/requests/peer-json";
+import type { JobContext } from "./jobs";
+
+const rotateMethod = "rotate-data-key";
+const keysMethod = "data-keys";
+const Fingerprints = Type.Array(Type.String());
+const KeysShape = Type.Object({
+  fingerprints: Fingerprints,
+  isActive: Type.Boolean(),
+  progress: Type.Number(),
+});
+const pollMs = 250;
+
+export interface RotatingMember {
+  readonly id: MemberId;
+  readonly name: string;
+}
+
+export class DataKeyRotation {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    const { calls, encryption } = member;
+    this.#member = member;
+    calls.answer(rotateMethod, async () => encodeJson(await encryption.rotate()));
+    calls.answer(keysMethod, async () =>
+      encodeJson({
+        fingerprints: encryption.keys.all().map(({ fingerprint }) => fingerprint),
+        isActive: encryption.keys.active !== undefined,
+        progress: encryption.status().progress,
+      } satisfies Static<typeof KeysShape>),
+    );
+  }
+
+  /** The members that encrypt their data, of all or of `only`. Rejects unless all of those can be asked. */
+  async choose(only?: MemberId): Promise<RotatingMember[]> {
+    const { state } = this.#member;
+    if (!(await this.#member.reachesLevel(accountingLevel)))
+      throw refusal("rotating data keys on request requires feature level 6; upgrade all members first");
+    const members = state
+      .members()
+      .filter(({ ID, name }) => name !== "" && ID === (only ?? ID))
+      .map(({ ID, name }) => ({ id: ID, name }));
+    if (members.length === 0) throw refuse("memberNotFound");
+    const answers = await Promise.all(
+      members.map((member) =>
+        this.#ask(member, keysMethod, KeysShape).catch((error: unknown) => {
+          const fix = "start it, or rotate the other members one at a time";
+          throw new StoreError(GrpcCode.unavailable, `${messageOf(error)}; ${fix}`);
+        }),
+      ),
+    );
+    const encrypting = members.filter((_, at) => answers[at]!.isActive);
+    if (encrypting.length > 0) return encrypting;
+    throw refusal("there is no data key to rotate; enable encryption with --encryption-key-file");
+  }
+
+  /** Canceling only ends the wait. A member that restarts meanwhile continues on its own, so it is waited for. */
+  async run(members: readonly RotatingMember[], job: JobContext): Promise<void> {
+    const oldKeys = await Promise.all(members.map((member) => this.#ask(member, rotateMethod, Fingerprints)));
+    const shares = members.map(() => 0);
+    while (shares.some((share) => share < 1)) {
+      await this.#member.pause(pollMs);
+      if (job.canceled || this.#member.stopping) throw refuse("canceled");
+      for (const [at, member] of members.entries()) {
+        if (!this.#member.state.members().some(({ ID }) => ID === member.id))
+          throw refusal(`member ${member.name} was removed, and may still have its old data keys`);
+        const keys = await this.#ask(member, keysMethod, KeysShape).catch(() => undefined);
+        if (keys === undefined) continue;
+        const hasOld = keys.fingerprints.some((fingerprint) => oldKeys[at]!.includes(fingerprint));
+        shares[at] = hasOld ? Math.min(keys.progress, 0.99) : 1;
+      }
+      job.progress(Math.floor(100 * shares.reduce((sum, share) => sum + share)), 100 * members.length);
+    }
+  }
+
+  async #ask<Shape extends TSchema>(
+    to: RotatingMember,
+    method: string,
+    shape: Shape,
+  ): Promise<Static<Shape>> {
+    const { calls, requestTimeoutMs } = this.#member;
+    try {
+      return decodeJson(shape, await calls.call(to.id, method, encodeJson({}), requestTimeoutMs));
+    } catch (error) {
+      throw new Error(`the request to member ${to.name} failed: ${messageOf(error)}`, { cause: error });
+    }
+  }
+}
+
+function refusal(text: string): StoreError {
+  return new StoreError(GrpcCode.failedPrecondition, text);
+}
