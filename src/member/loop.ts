@@ -2,6 +2,7 @@
  * Drives Raft: takes each Ready, writes it to the log, sends its messages and applies its committed entries. The loop
  * does not wait for a log write to finish before it takes the next Ready.
  */
+import { decodeConfigurationChange } from "../consensus/configuration-change";
 import type { Raft } from "../consensus/raft";
 import type { ConfirmedRead, Entry, HardState, Message, Ready, SnapshotPosition } from "../consensus/types";
 import { assert } from "../base/assert";
@@ -43,8 +44,8 @@ export interface LoopHost {
 interface PendingBatch {
   readonly batch: LogBatch;
   /**
-   * What to pass to `Raft.persisted` after the write. Undefined for a snapshot record, which is reported
-   * through `Raft.snapshotInstalled` instead.
+   * What to pass to `Raft.persisted` after the write. Undefined if Raft did not ask for the write. A snapshot
+   * record is reported through `Raft.snapshotInstalled` instead.
    */
   readonly persist: Ready["persist"];
   readonly sendAfterPersist: readonly Message[];
@@ -82,12 +83,21 @@ export class ConsensusLoop {
   #logIsFull = false;
   /** A hard state in which only the commit index is new. It is written with the next batch. */
   #lazyHardState: HardState | undefined;
+  /** The highest commit index that Raft has handed out, and the highest that is on disk. */
+  #handedCommit = 0;
+  #durableCommit: LogIndex;
+  /**
+   * A committed removal that the commit index on disk does not cover yet. It is not applied, and the removed member is
+   * not told. Otherwise that member would stop, and after a power failure this one would wait for its vote for ever.
+   */
+  #removal: { readonly index: LogIndex; readonly memberId: MemberId } | undefined;
   /** Committed entries that wait to be applied. They begin at `#queueHead`. */
   #queue: Entry[] = [];
   #queueHead = 0;
   readonly #olderEntries: OlderEntries;
 
-  constructor(raft: Raft, log: DurableLog, clock: Clock, peers: Peers) {
+  constructor(raft: Raft, log: DurableLog, clock: Clock, peers: Peers, durableCommit: LogIndex = 0) {
+    this.#durableCommit = durableCommit;
     this.#raft = raft;
     this.#log = log;
     this.#clock = clock;
@@ -171,12 +181,23 @@ export class ConsensusLoop {
   }
 
   #send(messages: readonly Message[]): void {
-    const now = this.#commitNotices.filter(messages);
+    const removal = this.#removal;
+    const now = this.#commitNotices.filter(
+      removal === undefined
+        ? messages
+        : messages.map((message) =>
+            message.to === removal.memberId && (message.kind === "append" || message.kind === "heartbeat")
+              ? { ...message, commit: Math.min(message.commit, removal.index - 1) }
+              : message,
+          ),
+    );
     if (now.length > 0) this.#peers.send(now);
   }
 
   #take(ready: Ready): void {
     if (ready.stateChanged) this.#host.stateChanged();
+    const hasRemoval = this.#noteRemovals(ready.committed);
+    if (ready.hardState !== undefined) this.#handedCommit = ready.hardState.commit;
     if (ready.sendNow.length > 0) this.#send(ready.sendNow);
     if (ready.persist !== undefined) {
       const pending = {
@@ -193,6 +214,7 @@ export class ConsensusLoop {
       this.#lazyHardState = ready.hardState ?? this.#lazyHardState;
       if (ready.sendAfterPersist.length > 0) this.#send(ready.sendAfterPersist);
     }
+    if (hasRemoval) this.#persistCommit(this.#removal!.index);
     if (ready.install !== undefined) this.#host.install(ready.install);
     if (ready.snapshotWanted) this.#host.snapshotWanted();
     if (ready.committed.length > 0) {
@@ -202,6 +224,25 @@ export class ConsensusLoop {
     if (ready.reads.length > 0) this.#host.reads(ready.reads);
     if (ready.abandonedReads.length > 0) this.#host.readsAbandoned(ready.abandonedReads);
     if (ready.wanted.length > 0) this.#olderEntries.wanted(ready.wanted);
+  }
+
+  #noteRemovals(committed: readonly Entry[]): boolean {
+    const before = this.#removal;
+    for (const { kind, index, data } of committed) {
+      if (kind !== "configuration" || index <= this.#durableCommit) continue;
+      const { type, memberId } = decodeConfigurationChange(data);
+      if (type === "remove") this.#removal = { index, memberId };
+    }
+    return this.#removal !== before;
+  }
+
+  #persistCommit(index: LogIndex): void {
+    const { term, vote } = this.#raft.briefStatus();
+    const batch = { entries: [], hardState: { term, vote, commit: Math.max(index, this.#handedCommit) } };
+    const pending = { batch, persist: undefined, sendAfterPersist: [], givenAtMs: this.#clock.monotonicMs() };
+    this.#lazyHardState = undefined;
+    this.#unpersisted.push(pending);
+    if (!this.#logIsFull) this.#append(pending);
   }
 
   /** Appends a snapshot record to the Raft log, after all earlier batches. Resolves when the record is on disk. */
@@ -249,6 +290,8 @@ export class ConsensusLoop {
 
   #confirmPersisted(pending: PendingBatch): void {
     assert(this.#unpersisted.shift() === pending, "log batches became durable out of order");
+    this.#durableCommit = pending.batch.hardState?.commit ?? this.#durableCommit;
+    if (this.#removal !== undefined && this.#removal.index <= this.#durableCommit) this.#removal = undefined;
     if (this.#logIsFull) {
       this.#logIsFull = false;
       this.#host.logFull(false);
@@ -308,7 +351,8 @@ export class ConsensusLoop {
     let isSliceOver = false;
     while (this.#queueHead < this.#queue.length && !isSliceOver) {
       const entry = this.#queue[this.#queueHead]!;
-      outcome = this.#host.apply(entry);
+      const isHeld = this.#removal !== undefined && entry.kind === "configuration";
+      outcome = isHeld ? "hold" : this.#host.apply(entry);
       if (outcome !== "done") break;
       appliedIndex = entry.index;
       this.#queueHead++;

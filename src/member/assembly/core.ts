@@ -64,7 +64,7 @@ export function assembleCore(
   const { clock, peers, rng } = ports;
   const incarnation = rng.bits64() >> 1n;
   const raft = consensusOf(options, opened, rng);
-  const loop = new ConsensusLoop(raft, opened.log, clock, peers);
+  const loop = new ConsensusLoop(raft, opened.log, clock, peers, opened.recovered.hardState.commit);
   const timers = new Timers(clock);
   const lifecycle = new Lifecycle();
   const logClock = new LogClock(clock);

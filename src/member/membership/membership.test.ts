@@ -6,6 +6,7 @@ import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster, type Node, peerUrl } from "../../../test/sim/cluster";
 import { refuse, type RefusalName } from "../../base/errors";
+import type { DurableLog } from "../../storage/wal/types";
 import type { MemberId } from "../../base/ids";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
@@ -309,3 +310,26 @@ test.each([true, false])("only the leader's --strict-reconfig-check counts, here
   const outcome = refusal(cluster, asked!.addMember({ peerUrls: [peerUrl("new")], isLearner: true }));
   expect(outcome).toBe(isStrict ? refuse("unhealthy").message : "accepted");
 });
+
+test.each(["the remaining member", "the removed member"])(
+  "a removal that %s has acknowledged survives a power failure",
+  (who) => {
+    const cluster = new Cluster(2).start();
+    const leader = cluster.leader();
+    const leaving = cluster.followers()[0]!;
+    const node = cluster.node(leader.id);
+    cluster.clock.run(6_000);
+    // Slow syncs make the time between the commit and its record on disk long.
+    const log = leader.log as DurableLog;
+    const append = log.append.bind(log);
+    log.append = (batch) => leader.pause(300).then(() => append(batch));
+    let isAcknowledged = false;
+    const asked = who === "the remaining member" ? leader : leaving;
+    void asked.removeMember(leaving.id).then(() => (isAcknowledged = true));
+    cluster.until(() => isAcknowledged);
+    for (const each of cluster.nodes) cluster.crash(each);
+    const survivor = cluster.open(node);
+    cluster.until(() => survivor.isLeader, 10_000);
+    expect(survivor.state.members().map(({ ID }) => ID)).toEqual([leader.id]);
+  },
+);

@@ -389,16 +389,14 @@ test("shrinking moves leadership first, and removed members rejoin only when the
   });
 });
 
-test("the last voter leads again after a power failure in which it forgot the removal of the other", () => {
+test("the last voter leads again after a power failure, without help from the removed one", () => {
   play({ size: 2, syncMeanMs: 50 }, (story, simulation, [first, second]) => {
     story.call(story.leader, (member) => member.transferLeader(first!.host.id!));
     const leaving = second!.member!;
     simulation.scale(1);
     for (let waitedMs = 0; waitedMs < 30_000 && !leaving.isRemoved; waitedMs++) simulation.pass(1);
     simulation.restart(first!, true, 2_000);
-    story.waits(second!, "unreachable");
-    story.until(() => first!.member !== undefined);
-    expect(first!.member!.state.members().length).toBe(2);
+    simulation.restart(second!, false, never);
     story.settles();
     expect(first!.member!.state.members().length).toBe(1);
   });
