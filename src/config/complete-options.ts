@@ -70,7 +70,11 @@ export function buildOptions(
   environment: Readonly<Record<string, string | undefined>>,
   hostName = hostname(),
 ): ServerOptions {
-  const { settings, managed } = withManagedDefaults(withCertsDir(withoutAbsent(given), hostName), hostName);
+  const { settings, managed } = withManagedDefaults(
+    withCertsDir(withoutAbsent(given), hostName),
+    hostName,
+    warnings,
+  );
   const problems = new BootstrapProblems();
   for (const [name, setting] of settings.byFlag) {
     const look = (): string[] => missingFeature(name, setting);

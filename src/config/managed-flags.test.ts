@@ -99,3 +99,11 @@ describe("is refused", () => {
     expect(() => optionsOf(line)).toThrow(message);
   });
 });
+
+test("a peer that is listed twice gets a warning with the resulting size", () => {
+  const warnings: string[] = [];
+  buildOptions(readArguments(["--peers", "localhost:1,localhost:2,http://localhost:2"]), warnings, {}, "m1");
+  expect(warnings).toContain(
+    "--peers lists localhost:2 more than once, so a new cluster gets an intended size of 2; list each member once",
+  );
+});

@@ -45,6 +45,7 @@ class Given {
 export function withManagedDefaults(
   settings: Settings,
   hostName: string,
+  warnings: string[],
 ): { readonly settings: Settings; readonly managed: ManagedOptions | undefined } {
   const given = new Given(settings);
   if (!given.has("peers")) {
@@ -57,6 +58,13 @@ export function withManagedDefaults(
     given.refuse("name", `must not be longer than ${nameCharactersMax} characters with --peers`);
   const clusterSize = clusterSizeOf(given);
   const peers = sourcesOf(given, clusterSize);
+  const addresses = given.value("peers").map(addressOf);
+  for (const address of new Set(addresses.filter((one, at) => addresses.indexOf(one) < at))) {
+    const effect = given.has("cluster-size")
+      ? ""
+      : `, so a new cluster gets an intended size of ${clusterSize}`;
+    warnings.push(`--peers lists ${address} more than once${effect}; list each member once`);
+  }
   const byFlag = new Map(settings.byFlag);
   const derive = (flag: FlagName, text: string, shownAs: string): void => {
     if (!given.has(flag)) byFlag.set(flag, { text, shownAs });
@@ -136,7 +144,11 @@ function clusterSizeOf(given: Given): number {
   // The name may stand for several machines, each of which would form a cluster of one.
   if (isSingleName(items))
     given.refuse("cluster-size", "is required if --peers is a single host name; use 1 for a single member");
-  return new Set(items.map((item) => `${item.host} ${"port" in item ? item.port : ""}`)).size;
+  return new Set(items.map(addressOf)).size;
+}
+
+function addressOf(item: PeerItem): string {
+  return "port" in item ? `${isIP(item.host) === 6 ? `[${item.host}]` : item.host}:${item.port}` : item.host;
 }
 
 function isSingleName([first, ...others]: readonly PeerItem[]): boolean {
