@@ -4,6 +4,7 @@ import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { TestCa } from "../../src/transport/tls/test-support";
+import { SmallDisk } from "../faults/disks";
 import { put } from "../tools/backups";
 import type { ClusterMember } from "../tools/cluster";
 import { DatagramReceiver } from "../tools/datagrams";
@@ -113,6 +114,23 @@ test("a lost majority waits until --force-new-cluster-on names the survivor", as
     await cluster.launch(member, { flags: ["--force-new-cluster-on=m1"] });
   await cluster.voters();
   expect(await page(`${lost[1].clientUrl}/api/v1/kv/key`)).toEqual([200, "value"]);
+});
+
+test("a member waits while its data directory is read-only", async () => {
+  const cluster = await newCluster(1);
+  const member = cluster.members[0]!;
+  const disk = SmallDisk.mount(member.dataDir, 128);
+  try {
+    disk.remount("ro");
+    await cluster.launch(member);
+    await waitsWith(member, `disk: cannot write to ${member.dataDir}`);
+    expect(await page(`${member.clientUrl}/livez`)).toEqual([200, "ok\n"]);
+    disk.remount("rw");
+    await cluster.voters();
+  } finally {
+    await cluster.kill();
+    disk.unmount();
+  }
 });
 
 test("a peer list that leads to another cluster changes nothing on either side", async () => {

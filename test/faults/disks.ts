@@ -51,6 +51,10 @@ export class SmallDisk {
     return new SmallDisk(path);
   }
 
+  remount(mode: "ro" | "rw"): void {
+    runToEnd([...asRoot(), "mount", "-o", `remount,${mode}`, this.path]);
+  }
+
   /** Takes all space but so many bytes. */
   fill(leaveBytes: number): void {
     rmSync(this.#ballast, { force: true });

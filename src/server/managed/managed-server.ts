@@ -28,6 +28,7 @@ import { prepareDirectory, serveMember, type ServerHost, withHost } from "../ser
 import { type ServerEnds, startMember } from "../start-member";
 import { discoveryOf, nodeIoOf, nodeOptionsOf } from "./node-io";
 import { SecretPolicy } from "./secret-policy";
+import { awaitWritableDirectories } from "./writable-directories";
 import { WaitingApis } from "../waiting-apis";
 
 /** How often a waiting member extends the start timeout of its supervisor. */
@@ -56,6 +57,10 @@ export async function runManagedServer(
   events: ManagedEvents,
 ): Promise<void> {
   const secrets = secretsOf(managed);
+  await awaitWritableDirectories(options, output, (message) => {
+    events.waiting(message);
+    events.progressed?.();
+  });
   await withHost(options, output, events, async (host) => {
     const problem = peerAuthenticationProblem(options, host.tls.sharedCa() !== undefined);
     if (problem !== undefined) throw new BootstrapError(problem);
