@@ -521,7 +521,7 @@ const flags = {
     text,
     "",
     "with --peers: recover from quorum loss by creating a single-member cluster from the named " +
-      "member's data; takes effect only once",
+      "member's data; takes effect once, until that member has started without it",
   ),
   "initial-advertise-peer-urls": clustering(
     endpoints("advertise-peer", false),

@@ -20,7 +20,7 @@ import { assembleCluster } from "./assembly/cluster";
 import { assembleCore, type AuthListener, type Core } from "./assembly/core";
 import { assembleHealth } from "./assembly/health";
 import { assembleLeases } from "./assembly/leases";
-import { assembleManaged, refuseRolledBack } from "./assembly/managed";
+import { assembleManaged, refuseUnusableData } from "./assembly/managed";
 import { assemblePriority } from "./assembly/priority";
 import { assembleRequests } from "./assembly/requests";
 import { type MemberParts, startParts, stopParts } from "./assembly/run";
@@ -155,7 +155,7 @@ export class Member {
   static async start(options: MemberOptions, ports: Ports, events: MemberEvents): Promise<Member> {
     const opened = await openMemberData(options, ports, events);
     const core = assembleCore(options, ports, events, opened);
-    if (options.managed !== undefined) await refuseRolledBack(core);
+    if (options.managed !== undefined) await refuseUnusableData(core);
     const member = new Member(core);
     startParts(member, member.#core, member.#parts);
     return member;

@@ -30,7 +30,7 @@ const statusCommand = command({
   summary: "show the intended size, pending actions and recent automatic actions",
   details:
     "Exit code: 0 at the intended size, 1 failure or not in managed mode, 2 invalid usage, 3 paused, no " +
-    "quorum, or not at the intended size.",
+    "quorum, a member is unreachable or waiting, or not at the intended size.",
   examples: ["%", "% -w json"],
   flags,
   async run({ flags: given, say }) {
@@ -55,7 +55,10 @@ function statusLines(state: ManagedJson, screen: Screen): string[] {
   const members = state.members.map(({ name, state: now }) => (now === "voter" ? name : `${name} (${now})`));
   const steps = state.steps.slice(0, stepsShown);
   return [
-    ...list("Warning", state.stale ? ["No quorum: this state may be stale."] : []),
+    ...list("Warning", [
+      ...(state.stale ? ["No quorum: this state may be stale."] : []),
+      ...(state.warnings ?? []),
+    ]),
     ...list("Size", [
       `${state.size} intended, ${state.voters} voting${state.shrinking ? ", scaling down" : ""}`,
     ]),

@@ -1,5 +1,6 @@
 /** Assembles managed mode. Outside it, the part only answers calls. */
 import { ManagedCluster } from "../managed/managed-cluster";
+import { nameConflict } from "../managed/name-check";
 import { lossOf, RolledBackError } from "../managed/rollback";
 import type { ClusterParts } from "./cluster";
 import type { Core, HostOf } from "./core";
@@ -17,13 +18,20 @@ export function assembleManaged(
   return { managed: new ManagedCluster({ ...core, ...parts, member, managed: core.options.managed }) };
 }
 
-/** Closes the data and throws if the log lacks what the leader remembers. Such a member must not vote even once. */
-export async function refuseRolledBack({ options, raft, opened, state }: Core): Promise<void> {
+/**
+ * Closes the data and throws if it is another member's, or if the log lacks what the leader remembers. Such a member
+ * must not vote even once.
+ */
+export async function refuseUnusableData({ self, options, raft, opened, state }: Core): Promise<void> {
   const acknowledged = options.managed?.acknowledged;
   const loss = acknowledged && lossOf(raft, acknowledged);
-  if (loss === undefined) return;
+  // A forced member has removed the others, but may not have applied that yet.
+  const conflict =
+    options.forceNewCluster === true ? undefined : nameConflict(self, options, state.members());
+  const error = conflict ?? (loss === undefined ? undefined : new RolledBackError(loss));
+  if (error === undefined) return;
   await opened.log.close();
   state.close();
   state.database.close();
-  throw new RolledBackError(loss);
+  throw error;
 }

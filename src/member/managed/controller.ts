@@ -12,10 +12,12 @@ import { restoredText } from "../../state/lineage";
 import { recordLimits } from "../../state/database/named-records";
 import { managedKind, managedName, type ManagedRecord } from "../../state/managed-record";
 import type { ApplyResult } from "../../state/results";
+import type { DurableLog } from "../../storage/wal/types";
 import type { LeaderTransfer } from "../membership/leader-transfer";
 import type { Membership } from "../membership/membership";
 import { type AdmissionFacts, decideAdmission, paused, repairObstacle } from "./admission";
 import {
+  compareNames,
   hasQuorumWithout,
   memberOf,
   namesakesOf,
@@ -24,14 +26,24 @@ import {
   type Update,
   votersOf,
 } from "./facts";
-import { nextAction, noQuorumWithout } from "./next-action";
+import { nextAction, noQuorumWithout, unreachableVoters } from "./next-action";
 import { type ProbeParts, Probes } from "./probes";
-import type { JoinAnswer, JoinRequest, LeaderRequest, ManagedOptions, Verdict, Waiting } from "./protocol";
+import type {
+  FreeSpace,
+  JoinAnswer,
+  JoinRequest,
+  LeaderRequest,
+  ManagedOptions,
+  Verdict,
+  Waiting,
+} from "./protocol";
+import { spaceObstacle } from "./repair-space";
 import { resized } from "./resize";
 
 export interface ControllerParts extends ProbeParts {
   readonly member: {
     readonly clusterId: ClusterId;
+    readonly log: Pick<DurableLog, "firstIndex" | "sizeBytes">;
     logTimeMs(): number;
     propose(operation: Command["operation"], author: undefined, term: Term): Promise<ApplyResult>;
   };
@@ -95,7 +107,25 @@ export class Controller {
     const notices = state
       .members()
       .flatMap(({ ID }) => (ID === self ? [] : (this.#probes.answerOf(ID)?.notices ?? [])));
-    return [...(this.#waiting === undefined ? [] : [this.#waiting]), ...applicants, ...notices];
+    const own = this.#waiting ?? (this.#record.read() && unreachableVoters(this.#facts()));
+    const isStalled =
+      own?.reason === "catching-up" &&
+      notices.some(({ reason, member }) => reason === "disk" && member === own.member);
+    return [...(own === undefined || isStalled ? [] : [own]), ...applicants, ...notices];
+  }
+
+  /** Warns about members whose `--cluster-size` would let them form a second cluster after losing their data. */
+  staleFlags(): Waiting[] {
+    const size = this.#record.read()?.size ?? 0;
+    const stale = this.#parts.state
+      .members()
+      .filter(({ ID }) => (this.#probes.answerOf(ID)?.size ?? size) < size);
+    if (stale.length === 0) return [];
+    const names = stale.map(({ ID, name }) => name || hexId(ID)).sort(compareNames);
+    const message =
+      `--cluster-size is below the intended size of ${size} on ${names.join(", ")}; update it and --peers ` +
+      "before the next restart, or members that lose their data could form a second cluster";
+    return [{ reason: "size-mismatch", message }];
   }
 
   /** Takes the steps that are due. A step that fails is decided again at the next call. */
@@ -133,7 +163,7 @@ export class Controller {
           });
           return {};
         case "may-stop":
-          return this.#mayStop(from);
+          return this.#mayStop(from, request.space);
         case "may-delete":
           return this.#mayDelete(from, record);
       }
@@ -280,6 +310,8 @@ export class Controller {
     if (admission.kind === "begin") {
       if (!hasQuorumWithout(this.#facts(), admission.replaces))
         return { kind: "wait", waiting: noQuorumWithout(request.name) };
+      const waiting = this.#spaceObstacle(request.name, request.space);
+      if (waiting !== undefined) return { kind: "wait", waiting };
       await this.#write(admission.update);
     } else if (admission.kind !== "begun") return admission;
     const isAdded = () => memberOf(this.#facts(), request.memberId) !== undefined;
@@ -324,7 +356,7 @@ export class Controller {
   }
 
   /** The vote of a damaged member still counts, so it must not stop unless it is repaired right away. */
-  async #mayStop(id: MemberId): Promise<Verdict> {
+  async #mayStop(id: MemberId, space: FreeSpace | undefined): Promise<Verdict> {
     await this.#probes.refresh();
     const facts = this.#facts();
     const nowMs = this.#parts.clock.monotonicMs();
@@ -336,10 +368,15 @@ export class Controller {
       return { waiting: { reason: "busy", message: "the member must transfer leadership first" } };
     if (permit !== undefined && permit.id !== id && nowMs - permit.atMs < stopPermitMs)
       return { waiting: { reason: "busy", message: "another damaged member is being repaired first" } };
-    const waiting = repairObstacle(name, facts);
+    const waiting = repairObstacle(name, facts) ?? this.#spaceObstacle(name, space);
     if (waiting !== undefined) return { waiting };
     this.#stopPermit = { id, atMs: nowMs };
     return {};
+  }
+
+  #spaceObstacle(name: string, space: FreeSpace | undefined): Waiting | undefined {
+    const { state, member } = this.#parts;
+    return spaceObstacle(name, space, state.fileBytes, member.log);
   }
 
   async #mayDelete(id: MemberId, record: ManagedRecord): Promise<Verdict> {

@@ -26,12 +26,15 @@ import {
   type Waiting,
   WaitingShape,
 } from "./protocol";
+import { freeSpace } from "./repair-space";
 import { acknowledgedBy, lossOf } from "./rollback";
 
 interface ManagedParts extends ControllerParts {
   readonly member: ControllerParts["member"] & {
     readonly isStuck: boolean;
     readonly damage: { readonly current: string | undefined };
+    readonly space: { readonly disks: readonly { readonly freeBytes: number }[] };
+    readonly options: { readonly dataDirectory: string; readonly logDirectory?: string | undefined };
     pause(durationMs: number): Promise<void>;
   };
   /** Undefined outside managed mode. */
@@ -86,7 +89,9 @@ export class ManagedCluster {
     calls.answer(probeMethod, async (_from, body) =>
       encodeJson(this.#probe(decodeJson(AcknowledgedShape, body))),
     );
-    calls.answer(waitingMethod, async () => encodeJson([...this.#leading().waiting(), ...this.notices]));
+    calls.answer(waitingMethod, async () =>
+      encodeJson([...this.#leading().waiting(), ...this.notices, ...this.#leading().staleFlags()]),
+    );
     calls.answer(requestMethod, async (from, body) =>
       encodeJson(await this.#leading().answer(from, decodeJson(LeaderRequestShape, body))),
     );
@@ -114,12 +119,16 @@ export class ManagedCluster {
   /** What this member itself knows to be waiting. The leader knows the most. */
   get waiting(): Waiting[] {
     if (!this.isEnabled) return [];
-    const own = [this.isLeaderless ? (this.otherCluster ?? lostQuorum) : undefined, this.#damageWaiting];
+    const own = [this.isLeaderless ? (this.otherCluster ?? this.#noQuorum) : undefined, this.#damageWaiting];
     return [
       ...own.filter((one) => one !== undefined),
       ...(this.#controller?.waiting() ?? []),
       ...this.notices,
     ];
+  }
+
+  get #noQuorum(): Waiting {
+    return this.#parts.managed?.noQuorum ?? lostQuorum;
   }
 
   /** True if no leader has been known for several seconds. */
@@ -132,10 +141,11 @@ export class ManagedCluster {
     this.#parts.raft.otherVoterRemoved(id);
   }
 
-  /** Like {@link waiting}, with what the leader knows if it answers. */
+  /** Like {@link waiting}, with what the leader knows if it answers, and its warning about stale flags. */
   async waitingInCluster(): Promise<Waiting[]> {
     const { view, calls, electionTimeoutMs } = this.#parts;
-    if (view.isLeader || view.leader === noMember || !this.isEnabled) return this.waiting;
+    if (view.isLeader || view.leader === noMember || !this.isEnabled)
+      return [...this.waiting, ...(this.#controller?.staleFlags() ?? [])];
     try {
       const answer = await calls.call(view.leader, waitingMethod, new Uint8Array(0), electionTimeoutMs);
       return [...this.waiting, ...decodeJson(WaitingListShape, answer)];
@@ -180,7 +190,7 @@ export class ManagedCluster {
     const own = hexId(this.#parts.member.clusterId);
     if (request.clusterId !== undefined && request.clusterId !== own)
       return wait({ reason: "other-cluster", message: `the volume does not belong to cluster ${own}` });
-    if (this.#parts.view.leader === noMember) return wait(lostQuorum);
+    if (this.#parts.view.leader === noMember) return wait(this.#noQuorum);
     try {
       return await this.#ask({ kind: "join", request }, JoinAnswerShape);
     } catch (error) {
@@ -283,7 +293,9 @@ export class ManagedCluster {
     if (damage === undefined) this.#damageWaiting = undefined;
     if (damage === undefined || clock.monotonicMs() - this.#damageAskedAtMs < damageAskMs) return;
     this.#damageAskedAtMs = clock.monotonicMs();
-    const waiting = await this.#verdictOn({ kind: "may-stop" });
+    const { dataDirectory, logDirectory } = member.options;
+    const space = freeSpace(dataDirectory, member.space.disks[0]?.freeBytes ?? Infinity, logDirectory);
+    const waiting = await this.#verdictOn({ kind: "may-stop", space });
     const name = state.members().find(({ ID }) => ID === self)?.name || hexId(self);
     this.#damageWaiting = waiting && {
       reason: waiting.reason,

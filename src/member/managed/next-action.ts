@@ -27,8 +27,8 @@ import type { Waiting } from "./protocol";
 /** A join stops blocking others when its learner has been unreachable, or has applied nothing, for this long. */
 const silentLearnerMs = 60_000;
 const stalledLearnerMs = 600_000;
-/** A voter is reported after this time, which a restart does not take. */
-const silentVoterMs = 30_000;
+/** A voter that is still connected is reported when it has answered no probe for this long. */
+const silentVoterMs = 5_000;
 const departedMax = 32;
 
 export type Action =
@@ -58,7 +58,7 @@ export function nextAction(facts: Facts): Action | undefined {
   if (active >= 0) return joining[active];
   if (surplus.length > 0) return shrink(surplus, facts);
   const { length } = placesOf(facts);
-  if (length >= record.size) return joining[0] ?? unreachableVoters(facts);
+  if (length >= record.size) return joining[0];
   const message =
     `the intended size is ${record.size}, but the cluster has ${length}; start the missing members, or run ` +
     `\`keelson scale ${length}\``;
@@ -66,14 +66,16 @@ export function nextAction(facts: Facts): Action | undefined {
 }
 
 /** Nothing happens automatically, but the operator may have stopped them instead of scaling down. */
-function unreachableVoters(facts: Facts): Action | undefined {
-  const silent = votersOf(facts).filter(({ ID }) => facts.silentMs(ID) >= silentVoterMs);
+export function unreachableVoters(facts: Facts): Waiting | undefined {
+  const silent = votersOf(facts).filter(
+    ({ ID }) => !facts.isConnected(ID) || facts.silentMs(ID) >= silentVoterMs,
+  );
   if (silent.length === 0) return undefined;
   const names = silent.map(({ ID, name }) => name || hexId(ID)).sort(compareNames);
   const message =
     `unreachable: ${names.join(", ")}. Start these members, or replace them with members of the same ` +
     "name; to shrink the cluster instead, run `keelson scale`";
-  return { kind: "wait", waiting: { reason: "unreachable", message } };
+  return { reason: "unreachable", message };
 }
 
 /** Records a change that has already happened. So the list of steps shows no change that failed. */

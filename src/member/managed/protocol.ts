@@ -53,6 +53,15 @@ export interface Trouble {
   readonly reason: string;
 }
 
+/** The disk of a member that would keep its old data during a repair. */
+const FreeSpaceShape = Type.Object({
+  directory: Type.String({ maxLength: 2 * reasonCharactersMax }),
+  freeBytes: Type.Number(),
+  /** False with `--wal-dir`. */
+  holdsLog: Type.Boolean(),
+});
+export type FreeSpace = Static<typeof FreeSpaceShape>;
+
 export const JoinRequestShape = Type.Object({
   name: NameShape,
   peerUrls: PeerUrlsShape,
@@ -63,6 +72,7 @@ export const JoinRequestShape = Type.Object({
   /** The id that has this name or these URLs now. The request has no effect if that is wrong. */
   replaces: Type.Optional(HexId),
   reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
+  space: Type.Optional(FreeSpaceShape),
 });
 export type JoinRequest = Static<typeof JoinRequestShape>;
 
@@ -93,7 +103,7 @@ export const LeaderRequestShape = Type.Union([
     reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
   }),
   /** The sender has found damage, and asks whether it would be repaired now if it stopped. */
-  Type.Object({ kind: Type.Literal("may-stop") }),
+  Type.Object({ kind: Type.Literal("may-stop"), space: Type.Optional(FreeSpaceShape) }),
   /** The sender asks whether it may delete the files that it has set aside. */
   Type.Object({ kind: Type.Literal("may-delete") }),
 ]);
@@ -129,6 +139,8 @@ export interface ManagedOptions {
   readonly formed?: { readonly size: number; readonly isRestored: boolean } | undefined;
   /** The latest forced recovery that this member's data descends from. */
   readonly fork?: Fork | undefined;
+  /** What to report without a leader, if the usual advice does not apply. */
+  readonly noQuorum?: Waiting | undefined;
   /** What the leader remembered of this member just before the start. */
   readonly acknowledged?: Acknowledged | undefined;
 }

@@ -124,6 +124,8 @@ export class SnapshotReceiver {
   #announced: { readonly from: MemberId; readonly index: LogIndex } | undefined;
   #status: ReceivingStatus | undefined;
   #stopped = false;
+  /** The free space that the latest download required and did not have. */
+  requiredBytes: number | undefined;
   /** Counters for metrics. */
   succeeded = 0;
   failed = 0;
@@ -266,7 +268,8 @@ export class SnapshotReceiver {
       check();
       const [doneBytes, freeBytes] = [file.size(), disk.freeBytes(dataDirectory)];
       const bytes = manifest.bytes - doneBytes;
-      if (freeBytes < bytes + diskReserveBytes) {
+      this.requiredBytes = freeBytes < bytes + diskReserveBytes ? bytes + diskReserveBytes : undefined;
+      if (this.requiredBytes !== undefined) {
         throw new Error(
           `the snapshot requires ${written(bytesOf(bytes))} plus a reserve of ${written(bytesOf(diskReserveBytes))}, but only ${written(bytesOf(freeBytes))} is free`,
         );

@@ -30,6 +30,7 @@ const ManagedShape = named("ManagedState", {
     description: "True if the state may be out of date because it could not be confirmed by a quorum.",
   }),
   ...summaryProperties,
+  warnings: Type.Optional(Type.Array(Type.String(), { description: "Settings that should be corrected." })),
   members: Type.Array(
     named("ManagedMember", {
       name: Type.String(),
@@ -116,6 +117,7 @@ export const managedOperations: readonly Operation[] = [
         managed: state.size !== undefined,
         stale: state.isStale,
         ...managedSummaryOf(state),
+        ...(state.warnings.length > 0 && { warnings: state.warnings }),
         members: state.members,
         steps: state.steps.map(({ atMs, ...step }) => ({ ...step, time: new Date(atMs).toISOString() })),
       });

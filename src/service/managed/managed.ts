@@ -9,6 +9,7 @@ import {
   planScale,
   recordOf,
   type ScalePlan,
+  waitText,
 } from "./state";
 
 /** How long a read waits for the leader's confirmation. */
@@ -19,6 +20,7 @@ export interface ManagedReading extends ManagedState {
   readonly clusterId: string;
   /** True if no quorum has confirmed that this state is current. */
   readonly isStale: boolean;
+  readonly warnings: readonly string[];
 }
 
 export class ManagedService {
@@ -33,8 +35,13 @@ export class ManagedService {
     const { managed, clusterId } = this.#member;
     await this.#awaitFirstRecord();
     const [isCurrent, waiting] = await Promise.all([this.#confirm(), managed.waitingInCluster()]);
-    const found = managedStateOf(this.#member, waiting);
-    return { ...found, clusterId: hex16(clusterId), isStale: !isCurrent };
+    // Once the cluster is managed, the flag holds nothing up.
+    const warned = waiting.filter(({ reason }) => reason === "size-mismatch" && managed.record !== undefined);
+    const found = managedStateOf(
+      this.#member,
+      waiting.filter((one) => !warned.includes(one)),
+    );
+    return { ...found, warnings: warned.map(waitText), clusterId: hex16(clusterId), isStale: !isCurrent };
   }
 
   /** What `scale` would do now. Refusals: `badClusterSize`, `notManaged`. */

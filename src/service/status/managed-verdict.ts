@@ -29,8 +29,10 @@ export function lostQuorumAdvice(
   down: readonly JudgedMember[],
   survivor: string,
 ): string[] {
-  // Forcing this member would revive a cluster that has been replaced.
-  const other = managed.waiting.find(({ reason }) => reason === "other-cluster");
+  // Forcing this member would revive a cluster that has been replaced, or has no effect because the flag is still set.
+  const other = managed.waiting.find(
+    ({ reason, message }) => reason === "other-cluster" || message.includes("has already taken effect"),
+  );
   if (other !== undefined) return [waitText(other)];
   const lowered =
     "If the replica count was reduced without keelson scale, no data is lost. Set the count back to " +

@@ -7,8 +7,14 @@ import { type Formation, type Founder, type Hello, isSameFormation } from "./mes
 import { incompleteness, type Survey } from "./survey";
 import { type Volume, volumeFileName } from "./volume";
 
-/** After a leader has said that its cluster exists, this volume forms none for this long. */
+/** After a member has said that its cluster exists, this volume forms none for this long. */
 const clusterExistsMs = 10_000;
+
+/**
+ * How long an empty volume listens for such a message before it forms a cluster. A single member has no peer that could
+ * object, and its size is the one most likely to be stale.
+ */
+const listenMs = (size: number): number => (size === 1 ? 3_000 : 1_000);
 
 const wait = (reason: WaitReason, message: string): Waiting => ({ reason, message });
 
@@ -25,6 +31,7 @@ export class Forming {
   readonly #incarnation: string;
   readonly #restoreProgress: RestoreProgress;
   #clusterExistsUntilMs = Number.NEGATIVE_INFINITY;
+  #listeningSinceMs: number | undefined;
   /** The founders that discovery has given without interruption, and the restore point that was chosen for them. */
   #candidate:
     { readonly founders: Founder[]; readonly sinceMs: number; restore?: Formation["restore"] } | undefined;
@@ -111,6 +118,7 @@ export class Forming {
   async #wanted(survey: Survey): Promise<Formation | Waiting> {
     const { clock, restore } = this.#io;
     const peers = peersOf(survey);
+    this.#listeningSinceMs ??= clock.monotonicMs();
     const obstacle = this.#obstacle(survey, peers, restore?.source);
     if (obstacle !== undefined) {
       this.#candidate = undefined;
@@ -123,6 +131,8 @@ export class Forming {
     const candidate = this.#candidate!;
     if (clock.monotonicMs() - candidate.sinceMs < this.#options.settleMs)
       return wait("forming", "all expected members are empty; waiting for the DNS records to stabilize");
+    if (clock.monotonicMs() - this.#listeningSinceMs < listenMs(this.#options.size))
+      return wait("forming", "all expected members are empty; listening for an existing cluster");
     if (restore === undefined) {
       const refusal = await this.#io.checkEmptyStart?.();
       return refusal === undefined ? { founders } : wait("restore", refusal);
@@ -162,7 +172,8 @@ export class Forming {
     if (this.#io.clock.monotonicMs() < this.#clusterExistsUntilMs)
       return wait(
         "discovery",
-        "a running cluster has a member with this name, but --peers does not resolve to that cluster",
+        "a running cluster has a member with this name, but --peers does not resolve to that cluster; " +
+          "check --peers and --cluster-size",
       );
     const incomplete = incompleteness(survey);
     if (incomplete !== undefined) return incomplete;

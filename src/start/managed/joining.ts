@@ -4,6 +4,7 @@ import { hexId } from "../../base/ids";
 import { printable } from "../../member/managed/admission";
 import { idOf } from "../../member/managed/facts";
 import { JoinAnswerShape, type JoinRequest, type Waiting } from "../../member/managed/protocol";
+import { freeSpace } from "../../member/managed/repair-space";
 import { writeJoinPlan, type JoinPlan } from "../../member/membership/join-plan";
 import type { Fork } from "../../state/managed-record";
 import { createLog } from "../../storage/wal/open-log";
@@ -80,11 +81,15 @@ export class Joining {
     const { url, voterUrls } = leaders[0] ?? wanted[io.rng.below(wanted.length)]!;
     if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });
     const memberId = (this.#memberId ??= hexId(io.rng.bits64()));
+    const { dataDirectory, walDirectory } = options;
     const request: JoinRequest = {
       name: options.name,
       peerUrls: [...options.peerUrls],
       memberId,
       reason: printable(reason),
+      ...(volume.hasDatabase() && {
+        space: freeSpace(dataDirectory, io.disk.freeBytes(dataDirectory), walDirectory),
+      }),
       ...(clusterId !== undefined && { clusterId }),
       ...(this.#replaces !== undefined && { replaces: this.#replaces }),
     };
@@ -122,6 +127,7 @@ export class Joining {
       member: memberNote(plan, this.#options),
       wasAdmitted: true,
       ...(fork && { fork }),
+      ...(volume.note.mayForceAgain === true && { mayForceAgain: true }),
     };
     const { member: old, fork: own } = volume.note;
     // Without the old ids, the data may be that of any cluster.

@@ -35,7 +35,7 @@ export const RequestShape = Type.Union([
     /** The sender's id, if it wants to know what the cluster remembers of it. */
     memberId: Type.Optional(HexId),
   }),
-  /** A leader tells the machine at the peer URL of an unreachable member that the cluster exists. */
+  /** A member tells the machine at the peer URL of an unreachable member that the cluster exists. */
   Type.Object({ kind: Type.Literal("cluster-exists"), name: NameShape }),
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
 ]);
@@ -58,6 +58,8 @@ export const HelloShape = Type.Object({
   founded: Type.Optional(FormationShape),
   /** The member on its volume, if that was removed from its cluster. */
   removed: Type.Optional(Type.Object({ clusterId: HexId, memberId: HexId })),
+  /** The member whose log is on its volume. */
+  memberId: Type.Optional(HexId),
   /** True while it is about to run the member on its volume. */
   isStarting: Type.Optional(Type.Boolean()),
   /** Present while its member runs. */

@@ -192,7 +192,10 @@ test("a volume whose promise was counted does not move to another set of founder
   const site = new Site();
   site.isCut = (from, url) => from !== "a" && url === urlOf("a") && peers.every(hasPromised);
   const hasPromised = ({ disk }: Peer) => Buffer.from(disk.content(notePath)).includes("founders");
-  const peers = ["a", "b", "c"].map((name) => site.start(name));
+  const peers = ["b", "c"].map((name) => site.start(name));
+  // The last to start listens longest, so it promises last and finds the promises of the others.
+  site.clock.run(2_000);
+  peers.unshift(site.start("a"));
   expect(site.clusters(peers.slice(0, 1))).toBe(1);
   expect(site.clusters(peers.slice(1))).toBe(0);
   site.listed = () => ["b", "c", "d"];
@@ -320,7 +323,7 @@ test("a point is not used if its source changes while it is chosen, and progress
     },
   });
   const { logged } = site.start("a", { size: 1, restore });
-  site.clock.run(3_000);
+  site.clock.run(6_000);
   expect(built).toEqual(["newest in /new"]);
   expect(logged).toContain("managed mode: verifying: 50 %");
 });

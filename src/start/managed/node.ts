@@ -2,6 +2,7 @@
  * A process in managed mode. It outlives its members: it prepares the volume, waits where it must, and says when the
  * running member has to be stopped for a repair.
  */
+import { join } from "node:path";
 import { Value } from "@sinclair/typebox/value";
 import { messageOf } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
@@ -16,6 +17,7 @@ import {
   type Trouble,
   type Waiting,
 } from "../../member/managed/protocol";
+import { NameTakenError } from "../../member/managed/name-check";
 import { RolledBackError } from "../../member/managed/rollback";
 import { removeJoinPlan } from "../../member/membership/join-plan";
 import type { Member, MemberOptions } from "../../member/member";
@@ -24,7 +26,7 @@ import type { Fork } from "../../state/managed-record";
 import { LogFullError } from "../../storage/wal/errors";
 import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
-import { forceDelay, forceRefusal } from "./forcing";
+import { forceDelay, forceRefusal, spentFlag } from "./forcing";
 import { Forming } from "./forming";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { Joining, memberNote } from "./joining";
@@ -59,8 +61,8 @@ export class ManagedNode {
   #trouble: Trouble | undefined;
   /** Set while the data is damaged but can still vote: when a leader was last seen. */
   #sawLeaderAtMs: number | undefined;
-  /** Lasts until the process exits, or the next election would lift it. */
-  #forceRefusal: Waiting | undefined;
+  /** Lasts until the process exits, or the next election or restart of a peer would lift it. */
+  #refusal: Waiting | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   #waiting: Waiting | undefined;
@@ -136,13 +138,14 @@ export class ManagedNode {
   }
 
   /**
-   * Call this when the member could not start, or failed. Returns true if {@link prepare} will repair it. Otherwise the
+   * Call this when the member could not start, or failed. Returns true if {@link prepare} will repair it or wait. Otherwise the
    * process should exit. `isDamage` must be false for a newer format, a permission error and a full disk.
    */
   async failed(error: unknown, isDamage: boolean): Promise<boolean> {
     if (error instanceof RemovedMemberError) await this.#retire(removed);
     else if (error instanceof RolledBackError)
       await this.#retire({ cause: "rolled-back", reason: error.message });
+    else if (error instanceof NameTakenError) this.#refusal = { reason: "duplicate", message: error.message };
     else if (isDamage) await this.#retire({ cause: "damaged", reason: messageOf(error) });
     else return false;
     return true;
@@ -187,6 +190,7 @@ export class ManagedNode {
       peerUrls: [...peerUrls],
       size,
       volume: founded === undefined ? this.#volumeState : "used",
+      ...(this.#memberId !== undefined && { memberId: hexId(this.#memberId) }),
       ...(restore && { restoreSource: restore.source }),
       ...(promise && { promise }),
       ...(founded && { founded }),
@@ -215,6 +219,7 @@ export class ManagedNode {
   async #attempt(): Promise<ManagedStart | Waiting | undefined> {
     const volume = this.#volume;
     const { dataDirectory, walDirectory } = this.#options;
+    if (this.#refusal !== undefined) return this.#refusal;
     await this.#joining.finishSettingAside();
     const isEmpty = volume.isEmpty();
     if (isEmpty) await volume.store(volume.note);
@@ -234,7 +239,9 @@ export class ManagedNode {
       return trouble === undefined ? this.#checkBeforeStart(identity) : this.#find(reasonOf(trouble));
     }
     if (this.#isForced()) {
-      const message = `--force-new-cluster-on requires existing data, but ${dataDirectory} has none; remove the flag`;
+      const message =
+        `--force-new-cluster-on requires existing data, but there is no Raft log in ${volume.logDirectory}; ` +
+        "check that the volume is mounted, or remove the flag";
       return { reason: "configuration", message };
     }
     if (isFounding) return this.#found(founded);
@@ -247,10 +254,14 @@ export class ManagedNode {
     return this.#find(isEmpty ? "its volume is empty" : "its Raft log is missing");
   }
 
-  /** The flag takes effect once. */
+  /** A flag that stays on the command line takes effect once. */
   #isForced(): boolean {
-    const { forceNewCluster, dataDirectory } = this.#options;
-    return forceNewCluster === true && !this.#io.disk.list(dataDirectory).includes(forcedFileName);
+    const isArmed = () => this.#volume.note.mayForceAgain === true || !this.#wasForced();
+    return this.#options.forceNewCluster === true && isArmed();
+  }
+
+  #wasForced(): boolean {
+    return this.#io.disk.list(this.#options.dataDirectory).includes(forcedFileName);
   }
 
   /** Called when this process first sees the log of a member. */
@@ -272,34 +283,23 @@ export class ManagedNode {
 
   /** Asks the peers what they remember of this member, before it can vote. It starts without their answers too. */
   async #checkBeforeStart(identity: LogIdentity | undefined): Promise<ManagedStart | Waiting | undefined> {
-    const { name, size } = this.#options;
+    const { name, size, forceNewCluster } = this.#options;
     const { note } = this.#volume;
     const { founded, fork } = note;
     const formed = founded && { size: founded.founders.length, isRestored: founded.restore !== undefined };
-    const start = { initialClusterState: "existing", managed: { size, formed, fork } } as const;
+    const noQuorum = forceNewCluster === true ? spentFlag(name) : undefined;
+    const start = { initialClusterState: "existing", managed: { size, formed, fork, noQuorum } } as const;
     if (identity === undefined) return start;
     const clusterId = hexId(identity.clusterId);
     if (this.#isForced()) {
-      const forced = this.#forceRefusal ?? (await this.#force(clusterId));
-      return (
-        forced && ("reason" in forced ? forced : { ...start, managed: { ...start.managed, fork: forced } })
-      );
+      const forced = await this.#force(clusterId);
+      if (forced === undefined || "reason" in forced) return forced;
+      return { ...start, managed: { ...start.managed, fork: forced } };
     }
-    const isRenamed = note.member !== undefined && note.member.name !== name;
-    const { answers } = await survey(this.#io, {
-      timeoutMs: startCheckMs,
-      memberId: hexId(identity.memberId),
-      isEnough: ({ cluster }) =>
-        !isRenamed && cluster?.id === clusterId && cluster.isLeader && !cluster.isRemoved,
-    });
-    const hellos = [...answers.values()];
-    const original = hellos.find(
-      (hello) => hello.volumeId === note.volumeId && hello.name === note.member?.name,
-    );
-    if (isRenamed && original !== undefined) {
-      const message = `the data directory was copied from ${original.name}; empty it to join the cluster`;
-      return { reason: "duplicate", message };
-    }
+    const found = await survey(this.#io, { timeoutMs: startCheckMs, memberId: hexId(identity.memberId) });
+    const hellos = this.#othersIn(found);
+    this.#refusal = this.#duplicateAmong(hellos);
+    if (this.#refusal !== undefined) return this.#refusal;
     const clusters = hellos.flatMap(({ cluster }) => (cluster?.id === clusterId ? [cluster] : []));
     const own = clusters.filter(({ forkId }) => forkId === (fork?.id ?? ""));
     const isMember = own.some(({ isLeader, isRemoved }) => isLeader && !isRemoved);
@@ -307,14 +307,38 @@ export class ManagedNode {
       await this.#retire(removed);
       return undefined;
     }
-    await this.#storeIfPossible({ ...note, member: memberNote(identity, this.#options) });
+    await this.#storeIfPossible({
+      ...note,
+      member: memberNote(identity, this.#options),
+      ...(forceNewCluster !== true && this.#wasForced() && { mayForceAgain: true }),
+    });
     const acknowledged = own.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
     return { ...start, managed: { ...start.managed, acknowledged } };
   }
 
+  #othersIn({ answers }: Survey): Hello[] {
+    return [...answers.values()].filter(({ incarnation }) => incarnation !== this.#incarnation);
+  }
+
+  /** Two processes with one member id would evict each other, and each would seem to have lost what the other wrote. */
+  #duplicateAmong(others: readonly Hello[]): Waiting | undefined {
+    const { volumeId, member } = this.#volume.note;
+    const original = others.find(
+      (other) =>
+        other.name === member?.name &&
+        (other.volumeId === volumeId || other.memberId === member.memberId) &&
+        (other.name !== this.#options.name || other.cluster !== undefined || other.isStarting === true),
+    );
+    if (original === undefined) return undefined;
+    const message =
+      `the data directory was copied from ${original.name}, which is running at ${original.peerUrls.join(", ")}; ` +
+      "to join the cluster, empty it and restart with a unique --name";
+    return { reason: "duplicate", message };
+  }
+
   /** Resolves with the fork if the member may be forced now. The note then has it. */
   async #force(clusterId: string): Promise<Fork | Waiting | undefined> {
-    const { clock, rng } = this.#io;
+    const { clock, rng, disk } = this.#io;
     const volume = this.#volume;
     const end = this.#forceCheck?.end ?? volume.logEnd();
     if (end === undefined)
@@ -322,14 +346,15 @@ export class ManagedNode {
     const { sinceMs } = (this.#forceCheck ??= { end, sinceMs: clock.monotonicMs() });
     const waitedMs = clock.monotonicMs() - sinceMs;
     const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs });
-    const others = [...found.answers.values()].filter(({ incarnation }) => incarnation !== this.#incarnation);
-    this.#forceRefusal = forceRefusal(clusterId, end, found);
-    const waiting = this.#forceRefusal ?? forceDelay(found, others, waitedMs);
+    const others = this.#othersIn(found);
+    this.#refusal = this.#duplicateAmong(others) ?? forceRefusal(clusterId, end, found);
+    const waiting = this.#refusal ?? forceDelay(found, others, waitedMs);
     if (waiting !== undefined) return waiting;
-    const { retired: _retired, rejectedForkId: _rejected, ...note } = volume.note;
+    const { retired: _retired, rejectedForkId: _rejected, mayForceAgain: _again, ...note } = volume.note;
     const fork = { id: hexId(rng.bits64()), ...(note.fork && { previous: note.fork.id }), ...end };
     // A learner may not have received all that it had before its repair.
     volume.keepSetAside();
+    if (this.#wasForced()) disk.remove(join(this.#options.dataDirectory, forcedFileName));
     await volume.store({ ...note, fork });
     return fork;
   }

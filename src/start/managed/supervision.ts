@@ -1,7 +1,8 @@
 /** What a managed process does beside its running member. */
 import { Type } from "@sinclair/typebox";
 import { messageOf, StoreError } from "../../base/errors";
-import { hexId, noMember } from "../../base/ids";
+import { bytesOf, written } from "../../base/format";
+import { hexId, type MemberId, noMember } from "../../base/ids";
 import { idOf } from "../../member/managed/facts";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { Member } from "../../member/member";
@@ -11,6 +12,7 @@ import { ask, survey } from "./survey";
 import { isKept, type Volume } from "./volume";
 
 const intervalMs = 2_000;
+const announceMs = 500;
 
 export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
 
@@ -49,16 +51,25 @@ const kept = (name: string, folders: readonly string[]): Waiting => ({
     "recover what you need, and then delete it",
 });
 
+function lacksSpace(name: string, directory: string, requiredBytes: number | undefined): Waiting {
+  const amount = requiredBytes === undefined ? "more" : `${written(bytesOf(requiredBytes))} of`;
+  const message =
+    `the learner ${name} requires ${amount} free disk space in ${directory} to catch up; free up space or ` +
+    "enlarge the disk";
+  return { reason: "disk", member: name, message };
+}
+
 /** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
 export async function supervise(
   member: Member,
   volume: Volume,
-  { name }: NodeOptions,
+  { name, dataDirectory }: NodeOptions,
   io: NodeIo,
 ): Promise<Trouble | undefined> {
   const ended = Promise.withResolvers<Trouble | undefined>();
   const forget = member.onStop(() => ended.resolve(undefined));
   let cancel = () => {};
+  let cancelAnnouncing = io.clock.after(announceMs, announceCluster);
   let isOver = false;
   let warned = "";
   const warn = (message: string, fields: Record<string, unknown>) => {
@@ -131,16 +142,20 @@ export async function supervise(
     );
   }
 
-  /** A wiped member whose DNS answer lists only itself must not form a cluster of one. */
-  async function announceCluster(): Promise<void> {
-    const absent = member.state
-      .members()
-      .filter(({ ID, name }) => name !== "" && member.newestLevelOf(ID) === undefined);
-    await Promise.allSettled(
-      absent.map(({ name, peerURLs }) =>
-        ask(io, peerURLs[0]!, { kind: "cluster-exists", name }, Type.Unknown(), intervalMs),
-      ),
-    );
+  /**
+   * A wiped member whose `--peers` lists only itself must not form a cluster of one. All members tell it, because it
+   * may have been the leader.
+   */
+  const announcing = new Set<MemberId>();
+  function announceCluster(): void {
+    for (const { ID, name: absent, peerURLs } of member.state.members()) {
+      if (absent === "" || member.newestLevelOf(ID) !== undefined || announcing.has(ID)) continue;
+      announcing.add(ID);
+      const request = { kind: "cluster-exists", name: absent } as const;
+      const done = () => announcing.delete(ID);
+      ask(io, peerURLs[0]!, request, Type.Unknown(), 2 * announceMs).then(done, done);
+    }
+    if (!member.stopping) cancelAnnouncing = io.clock.after(announceMs, announceCluster);
   }
 
   async function deleteSetAside(): Promise<void> {
@@ -158,7 +173,11 @@ export async function supervise(
 
   function showNotices(): void {
     const folders = setAside.filter(isKept);
+    const { requiredBytes } = member.transfers.receiver;
+    const isVoter = member.briefStatus().configuration.voters.includes(member.id);
+    const isFull = !isVoter && (requiredBytes !== undefined || member.isStuck);
     member.managed.notices = [
+      ...(isFull ? [lacksSpace(name, dataDirectory, requiredBytes)] : []),
       ...(outsider === undefined ? [] : [split(outsider)]),
       ...(folders.length === 0 ? [] : [kept(name, folders)]),
     ];
@@ -171,7 +190,6 @@ export async function supervise(
       managed.isReportedRemoved = false;
       if (isInDoubt) await lookForCluster();
       else managed.otherCluster = undefined;
-      if (member.isLeader) await announceCluster();
       if (isOver) return;
       if (setAside.length > 0) setAside = volume.setAside();
       showNotices();
@@ -190,6 +208,7 @@ export async function supervise(
   const trouble = await Promise.race([member.managed.trouble, ended.promise]);
   isOver = true;
   cancel();
+  cancelAnnouncing();
   forget();
   await stored;
   return trouble;

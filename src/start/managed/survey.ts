@@ -27,14 +27,9 @@ export interface SurveyPlan {
   /** Asked in addition to the discovered URLs. */
   readonly urls?: readonly string[];
   readonly memberId?: string | undefined;
-  /** An answer for which this returns true ends the survey early. */
-  readonly isEnough?: (hello: Hello) => boolean;
 }
 
-export async function survey(
-  io: NodeIo,
-  { timeoutMs, urls = [], memberId, isEnough }: SurveyPlan,
-): Promise<Survey> {
+export async function survey(io: NodeIo, { timeoutMs, urls = [], memberId }: SurveyPlan): Promise<Survey> {
   let discovered: readonly string[] = [];
   let problem: string | undefined;
   try {
@@ -46,18 +41,15 @@ export async function survey(
   }
   const answers = new Map<string, Hello>();
   const failures = new Map<string, string>();
-  const enough = Promise.withResolvers<void>();
   const request: ManagedRequest = memberId === undefined ? { kind: "hello" } : { kind: "hello", memberId };
   const asked = [...new Set([...discovered, ...urls])].map(async (url) => {
     try {
-      const hello = await ask(io, url, request, HelloShape, timeoutMs);
-      answers.set(url, hello);
-      if (isEnough?.(hello) === true) enough.resolve();
+      answers.set(url, await ask(io, url, request, HelloShape, timeoutMs));
     } catch (error) {
       failures.set(url, printable(messageOf(error)));
     }
   });
-  await Promise.race([Promise.all(asked), enough.promise]);
+  await Promise.all(asked);
   const byUrl = <Value>(map: Map<string, Value>) => new Map([...map].sort(([a], [b]) => (a < b ? -1 : 1)));
   return { discovered, problem, answers: byUrl(answers), failures: byUrl(failures) };
 }

@@ -46,6 +46,8 @@ const NoteShape = Type.Object({
   fork: Type.Optional(ForkShape),
   /** The `forkId` of a peer that called this member removed while its own cluster had a quorum. */
   rejectedForkId: Type.Optional(Type.String()),
+  /** True if the member has started without `--force-new-cluster-on` since that flag last took effect. */
+  mayForceAgain: Type.Optional(Type.Boolean()),
   /** Why that member must never run again. Damage is not stored: each start finds it again, unless it was fixed. */
   retired: Type.Optional(Type.Object({ cause: oneOf("rolled-back", "removed"), reason: Type.String() })),
   /** The folder into which the data is being moved. */

@@ -59,6 +59,8 @@ export class Machine {
   flag: number | undefined;
   /** Whether `--force-new-cluster-on` names this machine. */
   isForced = false;
+  /** `--name`, if it is that of another machine. */
+  nameFlag: string | undefined;
   /** Changes whenever the volume loses its log. A member id must stay within one generation. */
   generation = 0;
   /** The member whose database shows damage only while it runs. */
@@ -212,7 +214,7 @@ export class Machine {
       log: (_level, message, fields) => around.trace(this.host, `${message} ${JSON.stringify(fields)}`),
     };
     const settleMs = around.options.usesDns ? 5_000 : 0;
-    const place = { name: this.name, peerUrls: [this.url], dataDirectory, logSegmentBytes };
+    const place = { name: this.nameFlag ?? this.name, peerUrls: [this.url], dataDirectory, logSegmentBytes };
     const forceNewCluster = this.isForced;
     const node = new ManagedNode({ ...place, size, peers: "peers", settleMs, forceNewCluster }, io);
     this.node = node;
@@ -221,7 +223,7 @@ export class Machine {
       const prepared = (await node.prepare())!;
       let member: Member;
       try {
-        member = await start({ ...prepared, forceNewCluster });
+        member = await start({ ...prepared, name: place.name, forceNewCluster });
       } catch (error) {
         if (!(await node.failed(error, isDamagedData(error)))) throw error;
         around.retired(this, (error as Error).name);

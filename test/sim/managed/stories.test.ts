@@ -563,3 +563,116 @@ test("data that cannot be attributed to the cluster is not deleted after a repai
     expect(setAsideOf(machine)).toEqual(["set-aside-1-kept"]);
   });
 });
+
+test("a second forced recovery works after a start without the flag, and the status says so", () => {
+  play({}, (story, simulation, machines) => {
+    const [survivor, ...lost] = machines.slice(0, 3) as [Machine, Machine, Machine];
+    for (const machine of machines) simulation.forked.add(machine);
+    for (const machine of lost) story.wipe(machine);
+    story.force(survivor);
+    story.regroups([survivor, ...lost]);
+    for (const machine of lost) story.wipe(machine);
+    story.start(survivor);
+    simulation.pass(10_000);
+    for (const message of [story.status(survivor), lost[0].node!.waiting!.message])
+      expect(message).toContain("start m0 once without the flag");
+    survivor.isForced = false;
+    story.start(survivor);
+    story.until(() => survivor.member !== undefined);
+    story.force(survivor);
+    story.regroups([survivor, ...lost]);
+  });
+});
+
+test.each([2, 3])(
+  "a wiped leader with the flags of a single member forms no cluster beside one of %d",
+  (size) => {
+    play({ size: 1 }, (story, simulation, [first]) => {
+      first!.flag = 1;
+      simulation.scale(size);
+      story.settles();
+      simulation.pass(3_000);
+      expect(story.status(story.followers[0]!)).toContain(
+        `--cluster-size is below the intended size of ${size} on m0;`,
+      );
+      simulation.network.dnsFaults.set(first!, () => [first!.url]);
+      story.wipe(first!);
+      simulation.pass(20_000);
+      expect(first!.node!.waiting!.message).toContain("a running cluster has a member with this name");
+      // One member of two cannot be repaired.
+      if (size === 2) simulation.forked.add(first!);
+    });
+  },
+);
+
+test.each(["leader", "follower"])(
+  "a copy of the %s's volume waits, also while the original restarts",
+  (role) => {
+    play({}, (story, simulation, [, , , spare]) => {
+      const original = role === "leader" ? story.leader : story.followers[0]!;
+      story.start(original);
+      spare!.replaceVolume(original.image());
+      story.until(() => original.member !== undefined);
+      if (role === "leader") story.call(story.leader, (member) => member.transferLeader(original.host.id!));
+      spare!.nameFlag = original.name;
+      spare!.host.start();
+      story.waits(spare!, "duplicate");
+      simulation.restart(original, false, 5_000);
+      simulation.pass(10_000);
+      expect(spare!.node!.waiting!.message).toContain(`copied from ${original.name}, which is running at`);
+      expect(story.steps).toEqual([]);
+    });
+  },
+);
+
+test("members with swapped volumes wait, and can be repaired after the volumes are swapped back", () => {
+  play({}, (story, simulation) => {
+    const pair = story.followers as [Machine, Machine];
+    const swap = () => {
+      for (const machine of pair) story.start(machine);
+      const images = pair.map((machine) => machine.image());
+      for (const machine of pair) machine.replaceVolume(images.pop());
+    };
+    swap();
+    for (const machine of pair) simulation.forked.add(machine);
+    for (const machine of pair) story.waits(machine, "duplicate");
+    expect(pair[0].node!.waiting!.message).toContain(`contains the data of ${pair[1].name}`);
+    swap();
+    simulation.forked.clear();
+    story.settles();
+    story.wipe(pair[0]);
+  });
+});
+
+test("a repair does not start until the disk has space for a second copy", () => {
+  play({}, (story, simulation) => {
+    const [machine, other] = story.followers as [Machine, Machine];
+    story.damageLog(machine);
+    machine.host.databases.full = true;
+    story.waits(machine, "disk");
+    expect(story.status(other)).toMatch(/the repair of m\d requires .* of free disk space in \/data/);
+    expect([story.steps, simulation.judge.voters]).toEqual([[], 3]);
+    machine.host.databases.full = false;
+  });
+});
+
+test("a learner without space for the snapshot is not reported as catching up", () => {
+  play({ checkpointEntries: 30, putsPerSecond: 40 }, (story, simulation) => {
+    const [machine, other] = story.followers as [Machine, Machine];
+    story.until(() => story.leader.member!.log.firstIndex > 1, 120_000);
+    story.wipe(machine);
+    machine.host.databases.full = true;
+    simulation.pass(12_000);
+    expect(story.status(other)).toMatch(/^the learner m\d requires .* free disk space in \/data[^\n]*$/);
+    machine.host.databases.full = false;
+  });
+});
+
+test("a voter that has died is reported at once", () => {
+  play({}, (story, simulation) => {
+    const [down, other] = story.followers as [Machine, Machine];
+    expect(story.status(other)).toBe("");
+    simulation.restart(down, false, never);
+    expect(story.status(other)).toContain(`unreachable: ${down.name}`);
+  });
+});
