@@ -12,6 +12,8 @@ import { Evaluation, KvTimeline, type KvVersion, txnChanged, versionText, WouldR
 interface RevisionCheckOptions {
   /** Compactions that no client of the history asked for (automatic ones), and the earliest time of each. */
   readonly otherCompactions?: readonly { readonly revision: number; readonly at: number }[];
+  /** Whether a key is written by clients that are not in the history. Such changes need no explanation. */
+  readonly isUnrecorded?: (key: string) => boolean;
   /** Problems beyond this many are only counted. */
   readonly problemsMax?: number;
 }
@@ -42,7 +44,7 @@ function changed(operation: Operation): boolean {
 }
 
 /** True for reads that may answer from any committed past (P6). */
-function serializable(operation: Operation): boolean {
+export function serializable(operation: Operation): boolean {
   if (operation.kind === "range") return operation.request.serializable;
   if (operation.kind !== "txn") return false;
   const { compare, success, failure } = operation.request;
@@ -129,7 +131,7 @@ class RevisionCheck {
     history: History,
     readonly options: RevisionCheckOptions,
   ) {
-    this.#timeline = new KvTimeline(history.log);
+    this.#timeline = new KvTimeline(history.log, history.start);
     this.#operations = history.operations.filter(({ kind }) => kvKinds.has(kind));
     this.#problemsMax = options.problemsMax ?? 10;
   }
@@ -169,9 +171,10 @@ class RevisionCheck {
       if (outcomeUnknown(operation)) this.counts.unknown++;
       const revision = revisionOf(operation);
       if (revision === undefined) continue;
-      if (revision < 1 || revision > this.#timeline.revision) {
+      const { start, revision: end } = this.#timeline;
+      if (revision < start || revision > end) {
         this.#problem(
-          `revision ${revision} was answered, but the history ends at ${this.#timeline.revision}`,
+          `revision ${revision} was answered, but the history ${revision < start ? `starts at ${start}` : `ends at ${end}`}`,
           operation,
         );
         continue;
@@ -253,8 +256,10 @@ class RevisionCheck {
       }
       return false;
     };
-    for (let revision = 2; revision <= this.#timeline.revision; revision++) {
+    const { isUnrecorded = () => false } = this.options;
+    for (let revision = this.#timeline.start + 1; revision <= this.#timeline.revision; revision++) {
       if (this.#makers.has(revision)) continue;
+      if (this.#timeline.changes(revision).some(({ key }) => isUnrecorded(key))) continue;
       if (this.#endOfLease(revision)) {
         this.counts.systemChanges++;
         continue;
@@ -269,7 +274,7 @@ class RevisionCheck {
       const possible = near.filter((operation) => outcomeUnknown(operation));
       fits.set(
         revision,
-        possible.filter(({ callAt }) => callAt <= heardAt[revision]!),
+        possible.filter(({ callAt }) => callAt <= heardAt[revision - this.#timeline.start]!),
       );
       if (assign(revision, new Set())) continue;
       this.#unexplained(revision, text, near, possible, holders);
@@ -333,17 +338,16 @@ class RevisionCheck {
     return { byKey, anywhere };
   }
 
-  /** For each revision, when the first answer came that knew it or a later one. */
+  /** For each revision from the start on, when the first answer came that knew it or a later one. */
   #firstHeard(): Float64Array {
-    const heardAt = new Float64Array(this.#timeline.revision + 2).fill(Infinity);
+    const { start, revision: end } = this.#timeline;
+    const heardAt = new Float64Array(end - start + 2).fill(Infinity);
     for (const operation of this.#operations) {
       const revision = revisionOf(operation);
-      if (revision === undefined || revision < 0 || revision > this.#timeline.revision) continue;
-      heardAt[revision] = Math.min(heardAt[revision]!, operation.returnAt);
+      if (revision === undefined || revision < start || revision > end) continue;
+      heardAt[revision - start] = Math.min(heardAt[revision - start]!, operation.returnAt);
     }
-    for (let revision = this.#timeline.revision; revision > 0; revision--) {
-      heardAt[revision] = Math.min(heardAt[revision]!, heardAt[revision + 1]!);
-    }
+    for (let at = end - start; at >= 0; at--) heardAt[at] = Math.min(heardAt[at]!, heardAt[at + 1]!);
     return heardAt;
   }
 
@@ -379,7 +383,7 @@ class RevisionCheck {
         operation,
       );
     };
-    for (let revision = 1; revision <= this.#timeline.revision; revision++) {
+    for (let revision = this.#timeline.start; revision <= this.#timeline.revision; revision++) {
       const maker = this.#makers.get(revision);
       if (maker !== undefined) visit(maker);
       for (const read of (this.#reads.get(revision) ?? []).sort((a, b) => a.callAt - b.callAt)) visit(read);
@@ -459,7 +463,7 @@ class RevisionCheck {
 }
 
 /** The revisions that a request asks to read, or to compact to. */
-function askedRevisions(operation: Operation): number[] {
+export function askedRevisions(operation: Operation): number[] {
   if (operation.kind === "range" || operation.kind === "compaction")
     return [Number(operation.request.revision)];
   if (operation.kind !== "txn") return [];

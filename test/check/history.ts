@@ -22,6 +22,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../src/proto/gen/etcd/rpc_pb";
+import type { KeyValue } from "../../src/proto/gen/etcd/kv_pb";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 
 /** The requests that a history knows, with what answers them. */
@@ -65,11 +66,19 @@ export interface OperationOf<Kind extends OperationKind> {
 
 export type Operation = { [Kind in OperationKind]: OperationOf<Kind> }[OperationKind];
 
+/** All keys at one revision. */
+export interface StoreState {
+  readonly revision: number;
+  readonly kvs: readonly KeyValue[];
+}
+
 /** Everything that one run shows to the checkers. */
 export interface History {
   readonly operations: readonly Operation[];
+  /** The state before the first change, such as after a restore. By default the empty store at revision 1. */
+  readonly start?: StoreState;
   /**
-   * All changes from revision 2 on, without gaps: from a watch of everything that was open all along, or from the
+   * All changes after `start`, without gaps: from a watch of everything that was open all along, or from the
    * log of a simulation.
    */
   readonly log: readonly RevisionChanges[];

@@ -21,6 +21,7 @@ import {
 import { toBinaryString } from "../../src/base/bytes";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import { compareHolds, sortRank, within } from "../model/rules";
+import type { StoreState } from "./history";
 
 /** One version of a key; a tombstone has version 0. Keys and values are binary strings. */
 export interface KvVersion {
@@ -40,7 +41,7 @@ export function versionText(version: KvVersion, keysOnly = false): string {
   return `${key}=${keysOnly ? "" : value} created@${create} @${mod} v${version.version}${held}`;
 }
 
-function versionOf(kv: KeyValue): KvVersion {
+export function versionOf(kv: KeyValue): KvVersion {
   return {
     key: toBinaryString(kv.key),
     mod: Number(kv.modRevision),
@@ -70,28 +71,34 @@ export class KvTimeline {
   readonly #keys: string[];
   readonly #byRevision = new Map<number, readonly KvVersion[]>();
   readonly #leased = new Map<bigint, Set<string>>();
-  /** The newest revision; 1 when nothing ever changed. */
+  /** The oldest revision whose state is known. */
+  readonly start: number;
+  /** The newest revision; `start` when nothing ever changed. */
   readonly revision: number;
 
-  /** `log` holds every revision from 2 on, in order. */
-  constructor(log: readonly RevisionChanges[]) {
-    let expected = 2;
+  /** `log` holds every revision after `start`, in order. */
+  constructor(log: readonly RevisionChanges[], start: StoreState = { revision: 1, kvs: [] }) {
+    this.start = start.revision;
+    for (const kv of start.kvs) this.#add(versionOf(kv));
+    let expected = start.revision + 1;
     for (const { revision, changes } of log) {
       if (revision !== expected) throw new Error(`the log goes from revision ${expected - 1} to ${revision}`);
       expected++;
       const versions = changes.map(({ record }) => versionOf(fromBinary(KeyValueSchema, record)));
       this.#byRevision.set(revision, versions);
-      for (const version of versions) {
-        const known = this.#versions.get(version.key);
-        if (known === undefined) this.#versions.set(version.key, [version]);
-        else known.push(version);
-        if (version.lease === 0n) continue;
-        const keys = this.#leased.get(version.lease) ?? new Set();
-        this.#leased.set(version.lease, keys.add(version.key));
-      }
+      for (const version of versions) this.#add(version);
     }
     this.revision = expected - 1;
     this.#keys = [...this.#versions.keys()].sort();
+  }
+
+  #add(version: KvVersion): void {
+    const known = this.#versions.get(version.key);
+    if (known === undefined) this.#versions.set(version.key, [version]);
+    else known.push(version);
+    if (version.lease === 0n) return;
+    const keys = this.#leased.get(version.lease) ?? new Set();
+    this.#leased.set(version.lease, keys.add(version.key));
   }
 
   /** What one revision changed, in order. */

@@ -21,33 +21,43 @@ export class Auditor {
   readonly problems: string[] = [];
   readonly sightings: Sighting[] = [];
   /** Every revision up to this one is known. */
-  through = 1;
+  through: number;
 
-  /** Follows one more member until the end of the run. */
-  follow(endpoint: Endpoint): void {
-    this.#following.push(this.#follow(endpoint));
+  /** Collects the changes after the revision `start`. `retryMs` is the pause after a watch has ended. */
+  constructor(
+    readonly start = 1,
+    readonly retryMs = 100,
+  ) {
+    this.through = start;
+  }
+
+  /** Follows one more member until the end of the run, but only while `isWanted` returns true. */
+  follow(endpoint: Endpoint, isWanted = (): boolean => true): void {
+    this.#following.push(this.#follow(endpoint, isWanted));
   }
 
   /** The newest revision that a member has told of. */
   told(member: string): number {
-    return this.#told.get(member) ?? 1;
+    return this.#told.get(member) ?? this.start;
   }
 
   get log(): RevisionChanges[] {
     const log: RevisionChanges[] = [];
-    for (let revision = 2; revision <= this.through; revision++) log.push(this.#log.get(revision)!);
+    for (let revision = this.start + 1; revision <= this.through; revision++)
+      log.push(this.#log.get(revision)!);
     return log;
   }
 
-  async #follow(endpoint: Endpoint): Promise<void> {
-    let from = 2;
-    while (!this.#stopping.signal.aborted) {
-      const client = new GrpcClient(endpoint.url);
+  async #follow(endpoint: Endpoint, isWanted: () => boolean): Promise<void> {
+    let from = this.start + 1;
+    for (; !this.#stopping.signal.aborted; await Bun.sleep(this.retryMs)) {
+      if (!isWanted()) continue;
+      const client = new GrpcClient(endpoint.url, endpoint.identity);
       const stream = client.stream(Watch.method.watch);
       try {
         const value = { key: everything, rangeEnd: everything, startRevision: BigInt(from) };
         stream.send({ requestUnion: { case: "createRequest", value } });
-        while (!this.#stopping.signal.aborted && !stream.closed) {
+        while (!this.#stopping.signal.aborted && !stream.closed && isWanted()) {
           const message = stream.received.shift();
           if (message === undefined) {
             await stream.activity(100);
@@ -60,7 +70,6 @@ export class Auditor {
       } finally {
         client.close();
       }
-      await Bun.sleep(100);
     }
   }
 

@@ -76,7 +76,9 @@ class Pump {
       if (this.#held.length > 0) this.wasBlocked = true;
       return;
     }
-    const now = performance.now();
+    // The end of a slowdown also releases what it has delayed.
+    if (this.link.plain) this.#freeAt = 0;
+    const now = this.link.plain ? Infinity : performance.now();
     let clear = !this.target.writableNeedDrain;
     while (clear && this.#held.length > 0 && this.#held[0]!.dueAt <= now) {
       const { bytes } = this.#held.shift()!;
@@ -174,18 +176,27 @@ export class Network {
 
   /**
    * Opens a forwarder to `to`; returns its port. `from` names who dials, or is left out where every member may: then
-   * each connection is looked up.
+   * each connection is looked up. A function tells the dialler from its first bytes, which costs far less.
    */
-  async forward(to: string, targetPort: () => number, from?: string): Promise<number> {
+  async forward(
+    to: string,
+    targetPort: () => number,
+    from?: string | ((firstBytes: Buffer) => string | undefined),
+  ): Promise<number> {
     const listener = createServer({ allowHalfOpen: true }, (near) => {
       near.on("error", () => {});
-      const dialler = from ?? this.#diallerOf(near);
-      if (dialler === undefined) {
+      const accept = (dialler: string | undefined): void => {
+        if (dialler !== undefined) return this.#join(near, dialler, to, targetPort());
         this.strangers.set(to, (this.strangers.get(to) ?? 0) + 1);
         near.destroy();
-        return;
-      }
-      this.#join(near, dialler, to, targetPort());
+      };
+      if (typeof from !== "function") return accept(from ?? this.#diallerOf(near));
+      const ended = (): void => void near.destroy();
+      near.once("end", ended).once("data", (bytes: Buffer) => {
+        near.off("end", ended).pause().unshift(bytes);
+        accept(from(bytes));
+        near.resume();
+      });
     });
     this.#listeners.add(listener);
     const { promise, resolve, reject } = Promise.withResolvers<void>();

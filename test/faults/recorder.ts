@@ -11,7 +11,7 @@ import { GrpcCode } from "../../src/base/errors";
 import { KV, Lease } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Operation, OperationKind } from "../check/history";
 import { revisionOf } from "../check/describe";
-import { ConnectionLost, GrpcClient, type Reply, type Status } from "../tools/grpc-client";
+import { ConnectionLost, GrpcClient, type Identity, type Reply, type Status } from "../tools/grpc-client";
 
 /** What a failure reply means for whoever asks whether the request had an effect. */
 export function failure({ code, text }: Status): Operation["outcome"] {
@@ -78,6 +78,7 @@ export class Recorder {
 export interface Endpoint {
   readonly member: string;
   readonly url: string;
+  readonly identity?: Identity;
 }
 
 /** One client with at most one request under way. It moves on to the next endpoint when one fails it. */
@@ -92,6 +93,8 @@ export class RecordingClient {
     endpoints: readonly Endpoint[],
     /** How long it waits for an answer; what then happened to the request is unknown. */
     readonly timeoutMs = 4_000,
+    /** The pause after a failure. */
+    readonly retryMs = 30,
   ) {
     this.id = recorder.nextClient();
     this.#endpoints = endpoints;
@@ -110,14 +113,14 @@ export class RecordingClient {
   async #moveOn(): Promise<void> {
     this.close();
     this.#at++;
-    await Bun.sleep(30);
+    await Bun.sleep(this.retryMs);
   }
 
   /** A live connection; undefined when the endpoint cannot be reached, and then nothing was sent. */
   async #connect(): Promise<GrpcClient | undefined> {
     if (this.#connection !== undefined && !this.#connection.leaving) return this.#connection;
     this.close();
-    const client = new GrpcClient(this.endpoint.url);
+    const client = new GrpcClient(this.endpoint.url, this.endpoint.identity);
     try {
       await once(client.session, "connect", { signal: AbortSignal.timeout(1_000) });
     } catch {

@@ -1,12 +1,16 @@
 /**
  * `bun run faults`: real processes under fault, judged by their histories. Six scenarios by default; `--all` for
- * every one, `--subject etcd` for the same with a real etcd, which calibrates the judges.
+ * every one, `--subject etcd` for the same with a real etcd, which calibrates the judges. `--profile everything`
+ * runs seeds of `everything/` instead.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { nearestName } from "../../src/config/nearest";
 import { repositoryDir, runToEnd } from "../tools/install";
+import { lanesMax } from "../tools/scheduler";
+import { actionNames } from "./everything/actions/all";
+import { runSeeds } from "./everything/seeds";
 import { writeReport } from "./report";
 import { type RunResult, ScenarioRun } from "./scenario-run";
 import { scenarios } from "./scenarios";
@@ -14,7 +18,9 @@ import { scenarios } from "./scenarios";
 const regular = ["leader-kill", "pause-leader", "partition", "slow-disk-leader", "kill-all", "snapshot"];
 const names = scenarios.map(({ name }) => name);
 const usage = `usage: bun run faults -- [--scenario ${names.join(",")}] [--all] [--seconds 12] [--seed 1]
-  [--rounds 1] [--subject keelson|etcd] [--keep]`;
+  [--rounds 1] [--subject keelson|etcd] [--keep]
+       bun run faults -- --profile everything [--seeds 1..60,75] [--jobs 1] [--seconds 30] [--keep]
+  [--actions ${actionNames.join(",")}]`;
 
 function fail(reason: string): never {
   process.stderr.write(`faults: ${reason}\n${usage}\n`);
@@ -25,7 +31,11 @@ const { values } = parseArgs({
   options: {
     scenario: { type: "string" },
     all: { type: "boolean", default: false },
-    seconds: { type: "string", default: "12" },
+    profile: { type: "string" },
+    seeds: { type: "string" },
+    jobs: { type: "string", default: "1" },
+    actions: { type: "string" },
+    seconds: { type: "string" },
     seed: { type: "string", default: "1" },
     rounds: { type: "string", default: "1" },
     subject: { type: "string", default: "keelson" },
@@ -39,7 +49,22 @@ if (values.help) {
 }
 const { subject } = values;
 if (subject !== "keelson" && subject !== "etcd") fail(`--subject: "${subject}" is neither keelson nor etcd`);
-const [seconds, seed, rounds] = [Number(values.seconds), Number(values.seed), Number(values.rounds)];
+const { profile } = values;
+if (profile !== undefined && profile !== "everything") fail(`--profile: "${profile}" is not "everything"`);
+if (profile !== undefined && subject === "etcd") fail("--profile cannot be combined with --subject etcd");
+const seconds = Number(values.seconds ?? (profile === undefined ? 12 : 30));
+const [seed, rounds, jobs] = [Number(values.seed), Number(values.rounds), Number(values.jobs)];
+if (!Number.isInteger(jobs) || jobs < 1 || jobs > lanesMax) fail(`--jobs must be between 1 and ${lanesMax}`);
+const seeds = (values.seeds ?? values.seed).split(",").flatMap((part) => {
+  const [, first, last = first] = /^(\d+)(?:\.\.(\d+))?$/.exec(part) ?? [];
+  const length = Number(last) - Number(first) + 1;
+  if (profile !== undefined && !(length > 0))
+    fail(`--seeds: "${part}" is not a number or a range such as 1..60`);
+  return Array.from({ length }, (_, index) => Number(first) + index);
+});
+const actions = values.actions?.split(",");
+for (const name of actions ?? [])
+  if (!actionNames.includes(name)) fail(`--actions: unknown action "${name}"`);
 if (!(seconds > 0)) fail(`--seconds: "${values.seconds}" is no time`);
 if (!Number.isInteger(seed)) fail(`--seed: "${values.seed}" is no whole number`);
 if (!(rounds >= 1)) fail(`--rounds: "${values.rounds}" is no count`);
@@ -71,6 +96,11 @@ function summary({ judgement, perSecond, seconds: took }: RunResult): string {
 
 // Ends what was started, too: the members are killed when this process ends.
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(130));
+
+if (profile !== undefined) {
+  if (values.keep) process.env["KEELSON_TEST_KEEP"] = "1";
+  process.exit((await runSeeds(seeds, jobs, { seconds, actions })) ? 0 : 1);
+}
 
 let passed = 0;
 let failed = 0;

@@ -11,11 +11,13 @@ import { until } from "./until";
 
 /** test/tools/kms-plugin/go.mod must have the same version. */
 const kmsVersion = "0.34.3";
+/** Increase this when the plugin's source changes, so that a cached build is not used. */
+const sourceRevision = 2;
 
 export const kmsPluginTool = cachedTool(
   `KMS plugin ${kmsVersion}`,
   "built with go",
-  `kms-plugin-${kmsVersion}`,
+  `kms-plugin-${kmsVersion}-${sourceRevision}`,
   (folder) => {
     const program = join(folder, "kms-plugin");
     runToEnd(["go", "build", "-trimpath", "-o", program, "."], {
@@ -32,7 +34,12 @@ export class KmsPlugin {
   #child: ReturnType<typeof spawn> | undefined;
   #output = "";
 
-  constructor(keyIds: readonly string[], socket: "file" | "abstract" = "file") {
+  /** Plugins with different values of `secret` have different keys under the same IDs. */
+  constructor(
+    keyIds: readonly string[],
+    socket: "file" | "abstract" = "file",
+    private readonly secret = "",
+  ) {
     this.#socketPath = `${socket === "file" ? "" : "/@"}${this.#stateFile}.sock`;
     this.set(keyIds);
   }
@@ -48,7 +55,7 @@ export class KmsPlugin {
 
   /** The last key encrypts. With `outage`, the plugin runs, but fails with that error. */
   set(keyIds: readonly string[], outage = ""): void {
-    writeFileSync(`${this.#stateFile}.new`, JSON.stringify({ keyIds, outage }));
+    writeFileSync(`${this.#stateFile}.new`, JSON.stringify({ keyIds, outage, secret: this.secret }));
     renameSync(`${this.#stateFile}.new`, this.#stateFile);
   }
 

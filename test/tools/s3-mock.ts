@@ -7,19 +7,26 @@ interface MockOptions {
   /** The path below which the server answers. */
   readonly basePath?: string;
   readonly tls?: { readonly cert: string; readonly key: string };
-  /** May answer a request in place of the server. */
-  readonly intercept?: (request: Request, url: URL) => Response | undefined;
+  /** The number of keys in one page of a listing. */
+  readonly pageKeys?: number;
+  /** May delay a request, or answer it in place of the server. */
+  readonly intercept?: (request: Request, url: URL) => Response | undefined | Promise<Response | undefined>;
 }
 
 const uploadId = "a+b/c=d e==";
-const pageKeys = 2;
 
 export function s3Error(status: number, code: string, headers: Record<string, string> = {}): Response {
   return new Response(`<Error><Code>${code}</Code></Error>`, { status, headers });
 }
 
 /** The bucket is "backups". Like a bucket with Object Lock at Amazon, it requires a checksum with each upload. */
-export function startS3Mock({ virtualHostOnly = false, basePath = "", tls, intercept }: MockOptions = {}) {
+export function startS3Mock({
+  virtualHostOnly = false,
+  basePath = "",
+  pageKeys = 2,
+  tls,
+  intercept,
+}: MockOptions = {}) {
   const objects = new Map<string, Buffer>();
   const parts = new Map<string, Buffer>();
   const requests: Request[] = [];
@@ -79,7 +86,7 @@ export function startS3Mock({ virtualHostOnly = false, basePath = "", tls, inter
       const url = new URL(request.url);
       const body = Buffer.from(await request.arrayBuffer());
       requests.push(request);
-      return intercept?.(request, url) ?? answer(request, url, body);
+      return (await intercept?.(request, url)) ?? answer(request, url, body);
     },
   });
   return {

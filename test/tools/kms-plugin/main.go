@@ -29,6 +29,8 @@ type state struct {
 	KeyIDs []string `json:"keyIds"`
 	// If not empty, the service behind the plugin fails with this error.
 	Outage string `json:"outage"`
+	// Plugins with different secrets have different keys under the same IDs.
+	Secret string `json:"secret"`
 }
 
 type plugin struct{ stateFile string }
@@ -55,7 +57,7 @@ func (s state) cipherOf(keyID, uid string) (cipher.AEAD, error) {
 	case !slices.Contains(s.KeyIDs, keyID):
 		return nil, fmt.Errorf("unknown key %s", keyID)
 	}
-	key := sha256.Sum256([]byte(keyID))
+	key := sha256.Sum256([]byte(s.Secret + keyID))
 	block, err := aes.NewCipher(key[:])
 	if err != nil {
 		return nil, err

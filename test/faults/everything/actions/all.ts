@@ -1,0 +1,52 @@
+/** Everything that the operator does, by name. */
+import type { Action } from "../world";
+import * as backups from "./backups";
+import * as features from "./features";
+import * as keys from "./keys";
+import * as recoveries from "./recoveries";
+import * as restarts from "./restarts";
+import * as volumes from "./volumes";
+
+/** Seed N starts with the Nth action, so any range of this many seeds runs each one. Add new actions at the end. */
+export const actions: Readonly<Record<string, Action>> = {
+  "wipe-volume": volumes.wipeVolume,
+  "force-member-behind": recoveries.forceMemberBehind,
+  "change-kms-plugin": keys.changeKmsPlugin,
+  "change-recipients-and-back": backups.changeRecipientsAndBack,
+  "force-member-cut-off": recoveries.forceMemberCutOff,
+  "force-survivor": recoveries.forceSurvivor,
+  "restore-empty-cluster": recoveries.restoreEmptyCluster,
+  "restore-store": recoveries.restoreStore,
+  "restore-keys": recoveries.restoreKeys,
+  "start-unmounted": recoveries.startUnmounted,
+  "rotate-master-key": keys.rotateMasterKey,
+  "rotate-kms-key": keys.rotateKmsKey,
+  "rotate-data-keys": keys.rotateDataKeys,
+  "rotate-data-key-by-age": keys.rotateDataKeyByAge,
+  "rotate-cluster-secret": keys.rotateClusterSecret,
+  "rotate-certificates": keys.rotateCertificates,
+  "change-password": keys.changePassword,
+  "wrong-master-key": keys.wrongMasterKey,
+  "change-recipients": backups.changeRecipients,
+  "remove-recipients-and-back": backups.removeRecipientsAndBack,
+  "delete-backup-file": backups.deleteBackupFile,
+  "unmount-backups": backups.unmountBackups,
+  "switch-backups": backups.switchBackups,
+  "switch-backup-encryption": backups.switchBackupEncryption,
+  "switch-encryption": features.switchEncryption,
+  "switch-compression": features.switchCompression,
+  "switch-authentication": features.switchAuthentication,
+  "switch-quota": features.switchQuota,
+  "scale-up": volumes.scaleUp,
+  "scale-down": volumes.scaleDown,
+  "wipe-while-paused": volumes.wipeWhilePaused,
+  "remove-running-member": volumes.removeRunningMember,
+  "start-copy": volumes.startCopy,
+  "swap-volumes": volumes.swapVolumes,
+  "roll-back-volume": volumes.rollBackVolume,
+  "stale-size": volumes.staleSize,
+  "stop-majority": restarts.stopMajority,
+  "kill-all": restarts.killAll,
+};
+
+export const actionNames = Object.keys(actions);

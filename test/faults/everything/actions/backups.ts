@@ -1,0 +1,100 @@
+/** Changes of the backup recipients, and mistakes with the destinations. */
+import { pick } from "../draw";
+import type { AgeKey } from "../secrets";
+import type { Action, World } from "../world";
+
+/** Waits until no unencrypted file is being written any more, and then requires all new files to be encrypted. */
+async function requireEncryption({ schedule, plainData, journal }: World): Promise<void> {
+  await journal.until("the newest backups are encrypted", async () =>
+    (await schedule.archived()).every(({ newest }) => newest?.recipients !== undefined),
+  );
+  plainData.checkBackups();
+  schedule.isEncrypted = true;
+}
+
+export const changeRecipients: Action = {
+  async run({ schedule, secrets, restorable, destinations, rng }) {
+    const kept = rng.below(3) === 0 ? schedule.keys!.slice(-1) : [];
+    await schedule.set([...kept, secrets.newAgeKey()]);
+    await restorable.check(pick(rng, destinations.all), false);
+  },
+};
+
+/** The change is taken back while the backup for it is being uploaded, after some of the log has been archived. */
+async function changeAndBack(world: World, other: readonly AgeKey[]): Promise<void> {
+  const { schedule, destinations, restorable, journal } = world;
+  const { bucket } = destinations;
+  const keys = schedule.keys!;
+  await schedule.archived();
+  const release = destinations.holdSnapshots();
+  await schedule.set(other);
+  await journal.until("a backup is being uploaded", () => destinations.heldSnapshots > 0);
+  const before = new Set(destinations.names(bucket));
+  await journal.linger(5_000, () => destinations.names(bucket).some((name) => !before.has(name)));
+  await schedule.set(keys);
+  await journal.linger(1_500);
+  release();
+  await restorable.check(bucket, false);
+  await requireEncryption(world);
+  await restorable.check(bucket, true);
+}
+
+export const changeRecipientsAndBack: Action = {
+  isCalm: true,
+  run: (world) => changeAndBack(world, [world.secrets.newAgeKey()]),
+};
+
+export const removeRecipientsAndBack: Action = { isCalm: true, run: (world) => changeAndBack(world, []) };
+
+export const switchBackupEncryption: Action = {
+  async run(world) {
+    const { schedule, secrets, restorable, destinations, rng } = world;
+    await schedule.set([]);
+    await schedule.archived();
+    await restorable.check(pick(rng, destinations.all), false);
+    await schedule.set([secrets.newAgeKey()]);
+    await world.weather.calm();
+    await requireEncryption(world);
+  },
+};
+
+/** Switches off either the log archive or the whole schedule, and on again. */
+export const switchBackups: Action = {
+  async run({ schedule, operator, journal, restorable, destinations, rng }) {
+    const keys = schedule.keys!;
+    if (rng.below(2) === 0) await schedule.set(keys, "off");
+    else await operator.remove("/backups/schedule");
+    await journal.linger(2_500);
+    await schedule.set(keys);
+    await restorable.check(pick(rng, destinations.all), false);
+  },
+};
+
+/** The operator deletes a file that a restore of the latest state needs. Only a check can find that. */
+export const deleteBackupFile: Action = {
+  isCalm: true,
+  async run({ schedule, destinations, restorable, rng }) {
+    const { destination, newest, series } = pick(rng, await schedule.archived());
+    const segments = destinations
+      .names(destination)
+      .filter((name) => name.startsWith(`log-${series}/`) && /\.gz(\.age)?$/.test(name));
+    restorable.isSuspended = true;
+    destinations.remove(destination, pick(rng, [`${newest!.name}.db`, ...segments.sort().slice(-2, -1)]));
+    await restorable.check(destination, true);
+    restorable.isSuspended = false;
+  },
+};
+
+export const unmountBackups: Action = {
+  async run({ schedule, destinations, restorable, journal, rng }) {
+    await schedule.archived();
+    destinations.unmount(false);
+    await journal.linger(2_500);
+    const written = destinations.mount();
+    journal.check(
+      "mistake has no effect",
+      written.map((name) => `${name} was written under the mount point`),
+    );
+    await restorable.check(destinations.folder, rng.below(2) === 0);
+  },
+};

@@ -1,0 +1,211 @@
+/** Scaling, repairs, and mistakes with volumes. */
+import { cpSync, renameSync, rmSync } from "node:fs";
+import type { ClusterMember } from "../../../tools/cluster";
+import { readiness } from "../../../tools/managed-cluster";
+import { pick, shuffled } from "../draw";
+import type { Action, World } from "../world";
+
+const anyToRepair = ({ members, rng }: World): ClusterMember =>
+  members.leastRepaired(shuffled(rng, members.serving));
+
+/** Starts a member without data behind slow links, and sends it requests while it has not caught up. */
+async function joinSlowly(
+  { members, anonymous, journal, plainData }: World,
+  member: ClusterMember,
+): Promise<void> {
+  const { network } = members;
+  for (const { name } of members.all) network.slow(name, member.name, 0, 15_000);
+  const server = await members.launch(member);
+  const logBefore = server.log().length;
+  await journal.until(`${member.name} starts as a learner`, () =>
+    server.log().includes("opened the state database", logBefore),
+  );
+  await journal.linger(2_000);
+  anonymous.sweep(member);
+  await journal.linger(1_000);
+  await plainData.checkMember(member);
+  network.heal();
+  // A change that is admitted now could wait, and run once the member has caught up.
+  await journal.until(`${member.name} has caught up`, async () => {
+    anonymous.sweep(member, /Cluster\/Member[ARU]/);
+    return (await readiness(member)) === "ok";
+  });
+}
+
+export const wipeVolume: Action = {
+  isCalm: true,
+  async run(world) {
+    const member = anyToRepair(world);
+    await world.members.wipe(member);
+    await joinSlowly(world, member);
+  },
+};
+
+export const wipeWhilePaused: Action = {
+  async run(world) {
+    const { members, operator, anonymous } = world;
+    const member = anyToRepair(world);
+    await operator.send("POST", "/managed/pause");
+    await members.wipe(member);
+    await members.launch(member);
+    await members.reaches(member, /paused/);
+    anonymous.sweep(member);
+    await operator.send("POST", "/managed/resume");
+  },
+};
+
+/** A running member that is removed by hand rejoins with a fresh copy. */
+export const removeRunningMember: Action = {
+  async run(world) {
+    const { members, operator } = world;
+    const member = anyToRepair(world);
+    const { id } = (await operator.listed()).find(({ name }) => name === member.name)!;
+    members.willBeRepaired(member);
+    await operator.remove(`/members/${id}`);
+  },
+};
+
+async function scale(world: World, size: number): Promise<void> {
+  const { members, operator } = world;
+  const before = members.serving;
+  const after = members.all.slice(0, size);
+  members.size = Math.max(members.size, size);
+  await operator.send("PUT", "/managed/size", { size });
+  await members.launchAll(after.filter(({ running }) => !running));
+  members.serve(after);
+  await world.settle();
+  members.size = size;
+  for (const member of before.slice(size)) world.anonymous.sweep(member);
+}
+
+export const scaleUp: Action = {
+  async run(world) {
+    await scale(world, 4);
+    await scale(world, 3);
+    await world.members.wipe(world.members.all[3]!);
+  },
+};
+
+/** The removed members keep running, and rejoin. */
+export const scaleDown: Action = {
+  async run(world) {
+    await scale(world, pick(world.rng, [1, 2]));
+    await scale(world, 3);
+  },
+};
+
+const idsOf = async ({ operator }: World): Promise<string> =>
+  (await operator.listed())
+    .map(({ name, id, peerUrls }) => `${name} ${id} ${peerUrls.join()}`)
+    .sort()
+    .join(", ");
+
+async function checkSameMembers(world: World, mistake: string, before: string): Promise<void> {
+  const after = await idsOf(world);
+  world.journal.check(
+    "mistake has no effect",
+    after === before ? [] : [`${mistake} changed the members from ${before} to ${after}`],
+  );
+}
+
+/** A copy of a running member's volume is started under the same name at another address. */
+export const startCopy: Action = {
+  isCalm: true,
+  async run(world) {
+    const { members, operator, journal, rng } = world;
+    const spare = members.all.at(-1)!;
+    const original = pick(rng, [await operator.leader(), pick(rng, members.serving)]);
+    const before = await idsOf(world);
+    original.server!.signal("SIGSTOP");
+    await Bun.sleep(100);
+    cpSync(original.dataDir, spare.dataDir, { recursive: true });
+    original.server!.signal("SIGCONT");
+    if (members.wasPlain.has(original)) members.wasPlain.add(spare);
+    await members.launch(spare, [`--name=${original.name}`]);
+    await members.reaches(spare, /./);
+    await journal.linger(4_000);
+    world.anonymous.sweep(spare);
+    await members.wipe(spare);
+    await world.settle();
+    await checkSameMembers(world, `a copy of ${original.name}`, before);
+  },
+};
+
+/** Two members are started with each other's volumes. The operator then swaps them back. */
+export const swapVolumes: Action = {
+  isCalm: true,
+  async run(world) {
+    const { members, journal, rng } = world;
+    const pair = shuffled(rng, members.serving).slice(0, 2);
+    const [one, other] = pair.map(({ dataDir }) => dataDir) as [string, string];
+    const before = await idsOf(world);
+    if (pair.some((member) => members.wasPlain.has(member)))
+      for (const member of pair) members.wasPlain.add(member);
+    const swap = async (): Promise<void> => {
+      await members.stopAll(pair, "stop");
+      renameSync(one, `${one}-swapped`);
+      renameSync(other, one);
+      renameSync(`${one}-swapped`, other);
+      await members.launchAll(pair);
+    };
+    await swap();
+    for (const member of pair) await members.reaches(member, /./);
+    await journal.linger(4_000);
+    await swap();
+    await world.settle();
+    await checkSameMembers(world, "swapping two volumes and back", before);
+  },
+};
+
+/** One volume is restored from a volume snapshot. */
+export const rollBackVolume: Action = {
+  isCalm: true,
+  async run(world) {
+    const { members, operator, journal, rng } = world;
+    const leader = await operator.leader();
+    const member = members.leastRepaired(
+      shuffled(
+        rng,
+        members.serving.filter((one) => one !== leader),
+      ),
+    );
+    const snapshot = `${member.dataDir}-snapshot`;
+    await members.stop(member);
+    cpSync(member.dataDir, snapshot, { recursive: true });
+    await members.launch(member);
+    await world.epoch.write(member);
+    await members.stop(member);
+    // The manual allows the loss of writes that only this member and one other had. After these reads there are none.
+    for (const other of members.serving) if (other !== member) await world.epoch.checkKept(other);
+    journal.note(`roll back ${member.name}`);
+    rmSync(member.dataDir, { recursive: true });
+    renameSync(snapshot, member.dataDir);
+    members.willBeRepaired(member);
+    await members.launch(member);
+  },
+};
+
+/**
+ * A wiped member still has the flags from when it was the only member. If no leader reaches it within seconds, it forms
+ * its own cluster, as the manual says. The others must be unaffected in any case.
+ */
+export const staleSize: Action = {
+  isCalm: true,
+  async run(world) {
+    const { members, anonymous, journal } = world;
+    const member = anyToRepair(world);
+    const all = members.serving;
+    await members.wipe(member);
+    members.serve(all.filter((one) => one !== member));
+    await world.epoch.write(members.serving[0]!);
+    await anonymous.stop();
+    await members.launch(member, ["--cluster-size=1", `--peers=${member.peerUrl}`]);
+    await members.reaches(member, /./);
+    await journal.linger(5_000);
+    if ((await readiness(member)) === "ok") journal.count("members with a stale size that became ready");
+    await members.wipe(member);
+    await members.launch(member);
+    members.serve(all);
+    anonymous.start();
+  },
+};

@@ -1,0 +1,100 @@
+/** Searches the files of members and the backups for the marked values, wherever they must be encrypted. */
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { isAgeFile } from "../../../../src/base/age/header";
+import type { ClusterMember } from "../../../tools/cluster";
+import { marksIn } from "../../../tools/marks";
+import type { Destinations } from "../destinations";
+import { mark } from "../draw";
+import type { Journal } from "../journal";
+import { type Members, temporaryDirectory } from "../members";
+import type { Operator } from "../operator";
+import type { Schedule } from "../schedule";
+
+/** Data from before encryption was enabled, which the manual lists as never encrypted. */
+const earlierData = /^(?:set-aside|previous)-/;
+
+const hasMark = (bytes: Uint8Array): boolean => marksIn(bytes, [mark]).length > 0;
+
+export class PlainData {
+  /** The size and time of each file when it was last found clean. */
+  readonly #clean = new Map<string, string>();
+  readonly #seenBackups = new Set<string>();
+
+  constructor(
+    private readonly journal: Journal,
+    private readonly members: Members,
+    private readonly operator: Operator,
+    private readonly destinations: Destinations,
+    private readonly schedule: Schedule,
+  ) {
+    journal.repeat(2_000, () => this.check());
+  }
+
+  async check(): Promise<void> {
+    this.checkBackups();
+    for (const member of this.members.all) await this.checkMember(member);
+  }
+
+  async checkMember(member: ClusterMember): Promise<void> {
+    const { server } = member;
+    const wasPlain = this.members.wasPlain.has(member);
+    if (wasPlain) {
+      const reports = member.running
+        ? await this.operator.encryption(member).catch(() => undefined)
+        : undefined;
+      if (reports?.get(member.name)?.state !== "encrypted" || member.server !== server) return;
+    }
+    for (const directory of [member.dataDir, temporaryDirectory(member)]) {
+      for (const name of namesIn(directory)) {
+        if (wasPlain && earlierData.test(name)) continue;
+        const isMarked = this.#search(join(directory, name));
+        if (isMarked === undefined) continue;
+        const problem = `${join(directory, name)} has a marked value`;
+        this.journal.check("no plain data on members", isMarked ? [problem] : []);
+        if (wasPlain) this.journal.count("files searched after a conversion");
+      }
+    }
+  }
+
+  /** Undefined if the file is gone, or is unchanged since its last search. */
+  #search(path: string): boolean | undefined {
+    try {
+      const stats = statSync(path);
+      const version = `${stats.ino} ${stats.size} ${stats.mtimeMs}`;
+      if (!stats.isFile() || this.#clean.get(path) === version) return undefined;
+      if (hasMark(readFileSync(path))) return true;
+      this.#clean.set(path, version);
+      return false;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+      return undefined;
+    }
+  }
+
+  /** While the operator wants unencrypted backups, only the files that claim to be encrypted are searched. */
+  checkBackups(): void {
+    const { destinations, schedule } = this;
+    for (const destination of destinations.all) {
+      for (const name of destinations.names(destination)) {
+        const path = `${destination}/${name}`;
+        const bytes = this.#seenBackups.has(path) ? undefined : destinations.read(destination, name);
+        if (bytes === undefined) continue;
+        this.#seenBackups.add(path);
+        const isMarked = hasMark(bytes);
+        if (schedule.isEncrypted || isAgeFile(bytes))
+          this.journal.check("no plain data in backups", isMarked ? [`${path} has a marked value`] : []);
+        else if (isMarked) this.journal.count("marked values found in unencrypted backups");
+      }
+    }
+  }
+}
+
+function namesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory, { recursive: true, encoding: "utf8" });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+    return [];
+  }
+}

@@ -1,0 +1,152 @@
+/** The operator's access to the cluster: REST calls with root's certificate, and `keelson` commands. */
+import type { SeededRng } from "../../../src/base/rng";
+import type { ClusterMember } from "../../tools/cluster";
+import { keelsonCommand } from "../../tools/server";
+import { pick } from "./draw";
+import type { Journal } from "./journal";
+import { type Members, secureUrl } from "./members";
+import type { Secrets } from "./secrets";
+
+interface CallOptions {
+  /** An object is sent as JSON. */
+  readonly body?: object | string;
+  /** By default any member that clients use. */
+  readonly at?: ClusterMember;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+export interface ListedMember {
+  readonly id: string;
+  readonly name: string;
+  readonly peerUrls: string[];
+  readonly learner: boolean;
+  readonly leader: boolean;
+}
+
+export interface EncryptionJson {
+  readonly state: string;
+  readonly masterKeyId?: string;
+  readonly dataKeyCreatedAt?: string;
+}
+
+interface Overview {
+  readonly members: readonly { name: string; figures: { encryption?: EncryptionJson } | null }[];
+}
+
+/** Runs a `keelson` command. The variables that configure the tests are not passed to it. */
+export async function keelson(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
+  const env = { PATH: process.env["PATH"], TMPDIR: process.env["TMPDIR"] };
+  const child = Bun.spawn([...keelsonCommand(), ...args], {
+    env,
+    stdin: "ignore",
+    stderr: "pipe",
+    timeout: 120_000,
+  });
+  const [code, stdout, stderr] = await Promise.all([child.exited, child.stdout.text(), child.stderr.text()]);
+  return { code, stdout, stderr };
+}
+
+export class Operator {
+  constructor(
+    private readonly journal: Journal,
+    private readonly members: Members,
+    private readonly secrets: Secrets,
+    private readonly rng: SeededRng,
+  ) {}
+
+  anyMember(): ClusterMember {
+    return pick(this.rng, this.members.serving);
+  }
+
+  /** One attempt. Throws unless it succeeds. */
+  async call<Answer>(method: string, path: string, options: CallOptions = {}): Promise<Answer> {
+    const { body, at = this.anyMember(), headers } = options;
+    const response = await fetch(`${secureUrl(at)}/api/v1${path}`, {
+      method,
+      headers: { ...headers, ...(typeof body === "object" && { "content-type": "application/json" }) },
+      body: typeof body === "object" ? JSON.stringify(body) : (body ?? null),
+      tls: this.secrets.root.tls,
+      signal: AbortSignal.timeout(15_000),
+    });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${method} ${path} at ${at.name}: ${response.status} ${text}`);
+    return JSON.parse(text || "{}") as Answer;
+  }
+
+  /** Repeats a call until it succeeds, so the call must be idempotent. */
+  send<Answer>(method: string, path: string, body?: object | string): Promise<Answer> {
+    if (method !== "GET") this.journal.note(`${method} ${path}`);
+    return this.journal.until(`${method} ${path} succeeds`, () =>
+      this.call<Answer>(method, path, body === undefined ? {} : { body }),
+    );
+  }
+
+  /** Repeats a call until it succeeds or, after an attempt with an unknown outcome, finds nothing left to do. */
+  async remove(path: string): Promise<void> {
+    this.journal.note(`DELETE ${path}`);
+    await this.journal.until(`DELETE ${path} succeeds`, () =>
+      this.call("DELETE", path).catch((error: unknown) => {
+        if (!/: 404 /.test(String(error))) throw error;
+        return true;
+      }),
+    );
+  }
+
+  /** Waits for the job, and throws if it fails or its member restarts. */
+  async finish(id: string, at: ClusterMember): Promise<void> {
+    const job = await this.journal.until(`job ${id} ends`, async () => {
+      const current = await this.call<{ state: string; error?: string }>("GET", `/jobs/${id}`, { at }).catch(
+        (error: unknown) => ({ state: "failed", error: String(error) }),
+      );
+      return current.state !== "running" && current;
+    });
+    if (job.state !== "done") throw new Error(job.error);
+  }
+
+  /** Starts a job and waits for it. One attempt. */
+  async runJob(path: string, options: CallOptions = {}): Promise<true> {
+    const { at = this.anyMember() } = options;
+    await this.finish((await this.call<{ id: string }>("POST", path, { ...options, at })).id, at);
+    return true;
+  }
+
+  async listed(): Promise<ListedMember[]> {
+    return (await this.send<{ members: ListedMember[] }>("GET", "/members")).members;
+  }
+
+  leader(): Promise<ClusterMember> {
+    return this.journal.until("there is a leader", async () => {
+      const name = (await this.listed()).find(({ leader }) => leader)?.name;
+      return this.members.serving.find((member) => member.name === name);
+    });
+  }
+
+  /** What each member reports about its encryption, by name. Undefined for a member that does not respond. */
+  async encryption(at = this.anyMember()): Promise<Map<string, EncryptionJson | undefined>> {
+    const { members } = await this.call<Overview>("GET", "/overview", { at });
+    return new Map(members.map(({ name, figures }) => [name, figures?.encryption]));
+  }
+
+  /** The flags with which a command connects as root. */
+  connectionFlags(at = this.anyMember()): string[] {
+    const { tls } = this.secrets.root;
+    const files = Object.entries({ cacert: tls.ca, cert: tls.cert, key: tls.key });
+    return [
+      `--endpoints=${secureUrl(at)}`,
+      ...files.map(([flag, content]) => `--${flag}=${this.secrets.write(`root-${flag}.pem`, content)}`),
+    ];
+  }
+
+  /** Waits until exactly the members that clients use are voters, and all of them are ready. Returns them. */
+  async converged(): Promise<ListedMember[]> {
+    const { serving } = this.members;
+    const wanted = serving.map(({ name }) => name).join();
+    for (const member of serving) await this.members.ready(member);
+    return this.journal.until(`the voters are ${wanted}`, async () => {
+      const listed = await this.listed();
+      const found = listed.map(({ name, learner }) => (learner ? `${name} (learner)` : name)).sort();
+      if (found.join() !== wanted) throw new Error(found.join());
+      return listed;
+    });
+  }
+}

@@ -1,0 +1,131 @@
+/** The keys, certificates and secrets of a cluster, and the flags that pass the current ones to a member. */
+import { randomBytes } from "node:crypto";
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { generateIdentity } from "../../../src/base/age/keys";
+import { TestCa } from "../../../src/transport/tls/test-support";
+import type { Identity } from "../../tools/grpc-client";
+import { KmsPlugin } from "../../tools/kms";
+
+export const masterKeyKinds = ["file", "command", "kms"] as const;
+export type MasterKeyKind = (typeof masterKeyKinds)[number];
+
+export interface MasterKey {
+  /** The flag without `--encryption-` or `--encryption-old-`. */
+  readonly flag: string;
+  readonly kms?: { readonly plugin: KmsPlugin; keyIds: string[] };
+  discard(): Promise<void> | void;
+}
+
+export interface AgeKey {
+  readonly recipient: string;
+  readonly text: string;
+  readonly file: string;
+}
+
+const sides = ["client", "peer"] as const;
+type Authorities = Record<(typeof sides)[number], TestCa>;
+
+export const newSecret = (): string => randomBytes(32).toString("hex");
+
+export class Secrets {
+  masterKey: MasterKey | undefined;
+  oldMasterKey: MasterKey | undefined;
+  clusterSecret = newSecret();
+  tenantPassword = newSecret();
+  /** The certificate of the user root. It changes when the certificates are replaced. */
+  readonly root: { tls: NonNullable<Identity["tls"]> };
+  authorities: Authorities;
+  readonly #plugins: KmsPlugin[] = [];
+  #nextNumber = 1;
+
+  constructor(readonly directory: string) {
+    mkdirSync(directory);
+    this.authorities = this.newAuthorities();
+    this.root = { tls: { ca: Buffer.of(), cert: Buffer.of(), key: Buffer.of() } };
+    this.trust(this.authorities);
+    this.issueCertificates(this.authorities);
+    this.setClusterSecrets(this.clusterSecret);
+  }
+
+  /** Running members read some files at any time, so each is replaced atomically. */
+  write(name: string, content: string | Buffer): string {
+    const path = join(this.directory, name);
+    writeFileSync(`${path}.new`, content, { mode: 0o600 });
+    renameSync(`${path}.new`, path);
+    return path;
+  }
+
+  setClusterSecrets(...secrets: string[]): void {
+    this.write("cluster-secret", `${secrets.join("\n")}\n`);
+  }
+
+  newAuthorities(): Authorities {
+    const folder = join(this.directory, `ca-${this.#nextNumber++}`);
+    mkdirSync(folder);
+    const number = this.#nextNumber;
+    return {
+      client: new TestCa(folder, `client-ca-${number}`),
+      peer: new TestCa(folder, `peer-ca-${number}`),
+    };
+  }
+
+  trust(...all: Authorities[]): void {
+    for (const side of sides) this.write(`${side}-ca.crt`, all.map((one) => one[side].certificate).join(""));
+    this.root.tls = { ...this.root.tls, ca: readFileSync(join(this.directory, "client-ca.crt")) };
+  }
+
+  issueCertificates(authorities: Authorities): void {
+    for (const side of sides) {
+      const { certFile, keyFile } = authorities[side].issue(side);
+      // With both in one file, a member that starts meanwhile cannot read a mismatched pair.
+      this.write(`${side}.pem`, Buffer.concat([readFileSync(certFile), readFileSync(keyFile)]));
+    }
+    const { certFile, keyFile } = authorities.client.issue("root");
+    this.root.tls = { ...this.root.tls, cert: readFileSync(certFile), key: readFileSync(keyFile) };
+  }
+
+  /** Every KMS plugin calls its first key "1", as Vault's plugin does. */
+  async newMasterKey(kind: MasterKeyKind): Promise<MasterKey> {
+    if (kind === "kms") {
+      const plugin = new KmsPlugin(["1"], "file", newSecret());
+      this.#plugins.push(plugin);
+      await plugin.start();
+      const flag = `kms-endpoint=${plugin.endpoint}`;
+      return { flag, kms: { plugin, keyIds: ["1"] }, discard: () => plugin.kill() };
+    }
+    const path = this.write(`master-${this.#nextNumber++}.key`, newSecret());
+    return {
+      flag: kind === "file" ? `key-file=${path}` : `key-command=cat ${path}`,
+      discard: () => rmSync(path),
+    };
+  }
+
+  newAgeKey(): AgeKey {
+    const { recipient, text } = generateIdentity();
+    return { recipient, text, file: this.write(`age-${this.#nextNumber++}.txt`, text) };
+  }
+
+  flags(): string[] {
+    const file = (name: string): string => join(this.directory, name);
+    return [
+      `--cluster-secret-file=${file("cluster-secret")}`,
+      ...sides.flatMap((side) => {
+        const prefix = side === "peer" ? "--peer-" : "--";
+        return [
+          `${prefix}cert-file=${file(`${side}.pem`)}`,
+          `${prefix}key-file=${file(`${side}.pem`)}`,
+          `${prefix}trusted-ca-file=${file(`${side}-ca.crt`)}`,
+          `${prefix}client-cert-auth`,
+        ];
+      }),
+      ...(this.masterKey ? [`--encryption-${this.masterKey.flag}`] : []),
+      ...(this.masterKey?.kms ? ["--encryption-kms-poll-interval=2s"] : []),
+      ...(this.oldMasterKey ? [`--encryption-old-${this.oldMasterKey.flag}`] : []),
+    ];
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#plugins.map((plugin) => plugin.kill()));
+  }
+}

@@ -1,0 +1,72 @@
+/** Runs one seed: starts the cluster, runs the operator's actions under faults, and checks what happened. */
+import { join } from "node:path";
+import { messageOf } from "../../../src/base/errors";
+import { SeededRng } from "../../../src/base/rng";
+import { scratchDir } from "../../tools/server";
+import { actionNames, actions } from "./actions/all";
+import { shuffled } from "./draw";
+import { Journal } from "./journal";
+import { World } from "./world";
+
+export interface SeedOptions {
+  /** No further action starts after this time. */
+  readonly seconds: number;
+  /** Runs exactly these actions, instead of those that follow from the seed. */
+  readonly actions?: readonly string[] | undefined;
+}
+
+export interface SeedResult {
+  readonly actions: readonly string[];
+  readonly problems: readonly string[];
+  readonly counts: Readonly<Record<string, number>>;
+  /** Has `journal.log`, and the members' data and logs. */
+  readonly directory: string;
+}
+
+/** The time for the last action and the final checks, after which a seed counts as hanging. */
+const graceSeconds = 140;
+
+function planOf(seed: number): string[] {
+  const first = actionNames.at((seed - 1) % actionNames.length)!;
+  return [
+    first,
+    ...shuffled(
+      new SeededRng(seed),
+      actionNames.filter((name) => name !== first),
+    ),
+  ];
+}
+
+export async function runSeed(seed: number, options: SeedOptions): Promise<SeedResult> {
+  const directory = scratchDir(`everything-${seed}`);
+  const journal = new Journal(join(directory, "journal.log"), 1000 * (options.seconds + graceSeconds));
+  const world = new World(directory, journal, seed);
+  const plan = options.actions ?? planOf(seed);
+  const started: string[] = [];
+  try {
+    await world.start(actions[plan[0]!]!.masterKey);
+    for (const name of plan) {
+      const isLate =
+        options.actions === undefined && started.length > 0 && journal.elapsedMs > 1000 * options.seconds;
+      if (isLate || journal.problems.length > 0) break;
+      const action = actions[name]!;
+      if (action.isCalm) {
+        await world.weather.calm();
+        await world.settle();
+      } else world.weather.start();
+      journal.note(`action: ${name}`);
+      started.push(name);
+      await action.run(world);
+      await world.settle();
+      journal.count(`action: ${name}`);
+    }
+    await world.weather.calm();
+    journal.note("final checks");
+    await world.settle();
+    await world.finish();
+  } catch (error) {
+    journal.abort(messageOf(error));
+  }
+  await world.close();
+  return { actions: started, problems: journal.problems, counts: journal.counts, directory };
+}

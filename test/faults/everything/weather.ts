@@ -1,0 +1,93 @@
+/** The faults that come and go while the operator works. */
+import type { SeededRng } from "../../../src/base/rng";
+import type { ClusterMember } from "../../tools/cluster";
+import { pick } from "./draw";
+import type { Journal } from "./journal";
+import type { Members } from "./members";
+import type { Secrets } from "./secrets";
+
+interface Target {
+  readonly member: ClusterMember;
+  readonly others: readonly string[];
+  readonly members: Members;
+  readonly secrets: Secrets;
+  readonly rng: SeededRng;
+  /** Waits for as long as the fault lasts. */
+  last(durationMs: number): Promise<void>;
+}
+
+/** Each returns false if it does not apply. The network is healed after each. */
+const faults: Record<string, (target: Target) => Promise<false | void>> = {
+  async "slow links"({ member, others, members, rng, last }) {
+    const names = [member.name, ...others];
+    for (const from of names)
+      for (const to of names) members.network.slow(from, to, 20 + rng.below(100), 200_000);
+    await last(4_000);
+  },
+  async "slow member"({ member, others, members, rng, last }) {
+    for (const from of others) members.network.slow(from, member.name, rng.below(400), 40_000);
+    await last(4_000);
+  },
+  async partition({ member, others, members, last }) {
+    members.network.part([member.name], others);
+    await last(2_000);
+  },
+  async "one-way partition"({ member, others, members, last }) {
+    for (const to of others) members.network.block(member.name, to);
+    await last(2_000);
+  },
+  async "connection resets"({ member, others, members }) {
+    for (const other of [...others, "clients"]) members.network.reset(member.name, other);
+  },
+  async pause({ member: { server }, last }) {
+    server?.signal("SIGSTOP");
+    await last(1_500);
+    server?.signal("SIGCONT");
+  },
+  crash: ({ member, members }) => members.crash(member),
+  async "KMS outage"({ secrets, last }) {
+    const kms = secrets.masterKey?.kms;
+    if (kms === undefined) return false;
+    kms.plugin.set(kms.keyIds, "the vault is sealed");
+    await last(2_000);
+    return kms.plugin.set(kms.keyIds);
+  },
+};
+
+export const faultNames = Object.keys(faults);
+
+export class Weather {
+  #isCalm = true;
+  #current: Promise<void> | undefined;
+
+  constructor(
+    private readonly journal: Journal,
+    private readonly members: Members,
+    private readonly secrets: Secrets,
+    private readonly rng: SeededRng,
+  ) {
+    journal.repeat(1_500, () => (this.#current = this.#isCalm ? undefined : this.#strike()));
+  }
+
+  start(): void {
+    this.#isCalm = false;
+  }
+
+  /** Ends the current fault, and starts no other until {@link start}. */
+  async calm(): Promise<void> {
+    this.#isCalm = true;
+    await this.#current;
+  }
+
+  async #strike(): Promise<void> {
+    const { journal, members, secrets, rng } = this;
+    const name = pick(rng, faultNames);
+    const member = pick(rng, members.serving);
+    const others = members.all.filter((other) => other !== member).map((other) => other.name);
+    const last = (durationMs: number) => journal.linger(durationMs, () => this.#isCalm);
+    journal.note(`fault: ${name}, ${member.name}`);
+    if ((await faults[name]!({ member, others, members, secrets, rng, last })) !== false)
+      journal.count(`fault: ${name}`);
+    members.network.heal({ reset: rng.below(2) === 0 });
+  }
+}

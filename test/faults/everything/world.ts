@@ -1,0 +1,173 @@
+/** Everything that one seed runs: the cluster, its clients, the faults and the checks. Actions work on this. */
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { SeededRng } from "../../../src/base/rng";
+import { KV, Maintenance } from "../../../src/proto/gen/etcd/rpc_pb";
+import type { StoreState } from "../../check/history";
+import { compareMembers } from "../../check/members";
+import type { ClusterMember } from "../../tools/cluster";
+import { GrpcClient } from "../../tools/grpc-client";
+import { Anonymous } from "./checks/anonymous";
+import { PlainData } from "./checks/plain-data";
+import { Restorable } from "./checks/restorable";
+import { Tenant, tenantQuota } from "./checks/tenant";
+import { Destinations } from "./destinations";
+import { pick } from "./draw";
+import { allKeys, Epoch, tenantPrefix } from "./epoch";
+import type { Journal } from "./journal";
+import { Members, secureUrl } from "./members";
+import { Operator } from "./operator";
+import { Schedule } from "./schedule";
+import { type MasterKeyKind, masterKeyKinds, Secrets } from "./secrets";
+import { Weather } from "./weather";
+
+export interface Action {
+  /** Set if the action arranges its own faults, or its outcome is defined only without others. */
+  readonly isCalm?: true;
+  /** The master key that saves the action a rotation, if it is the first one of a seed. */
+  readonly masterKey?: MasterKeyKind;
+  run(world: World): Promise<void>;
+}
+
+export class World {
+  /** For the choices of actions only. The other parts have their own, so that their timing does not affect these. */
+  readonly rng: SeededRng;
+  readonly secrets: Secrets;
+  readonly destinations: Destinations;
+  readonly members: Members;
+  readonly operator: Operator;
+  readonly schedule: Schedule;
+  readonly weather: Weather;
+  readonly anonymous: Anonymous;
+  readonly plainData: PlainData;
+  readonly restorable: Restorable;
+  readonly tenant: Tenant;
+  readonly epochs: Epoch[] = [];
+
+  constructor(
+    directory: string,
+    readonly journal: Journal,
+    readonly seed: number,
+  ) {
+    const rngFor = (stream: number): SeededRng => new SeededRng(seed).fork(stream);
+    this.rng = rngFor(1);
+    const secrets = (this.secrets = new Secrets(join(directory, "secrets")));
+    const destinations = (this.destinations = new Destinations(directory, secrets));
+    const members = (this.members = new Members(directory, journal, secrets, destinations));
+    const operator = (this.operator = new Operator(journal, members, secrets, rngFor(2)));
+    // A frequent backup would soon hide a broken chain, so only some seeds have one.
+    const schedule = (this.schedule = new Schedule(
+      journal,
+      operator,
+      destinations,
+      seed % 3 === 0 ? "15s" : "24h",
+    ));
+    this.weather = new Weather(journal, members, secrets, rngFor(3));
+    this.anonymous = new Anonymous(journal, members, rngFor(4));
+    this.plainData = new PlainData(journal, members, operator, destinations, schedule);
+    this.restorable = new Restorable(directory, journal, destinations, schedule, this.epochs, rngFor(5));
+    this.tenant = new Tenant(journal, members, secrets, rngFor(6));
+  }
+
+  get epoch(): Epoch {
+    return this.epochs.at(-1)!;
+  }
+
+  /** Starts three members with every feature enabled. */
+  async start(masterKey = pick(this.rng, masterKeyKinds)): Promise<void> {
+    const { secrets, members, operator } = this;
+    secrets.masterKey = await secrets.newMasterKey(masterKey);
+    await members.create();
+    await members.launchAll(members.serving);
+    await operator.converged();
+    await operator.send("POST", "/apply", {
+      setup: {
+        roles: [{ name: "tenant", permissions: [{ prefix: tenantPrefix, access: "readwrite" }] }],
+        users: [
+          { name: "root", noPassword: true, roles: ["root"] },
+          { name: "tenant", password: secrets.tenantPassword, roles: ["tenant"] },
+        ],
+        quotas: [{ prefix: tenantPrefix, ...tenantQuota }],
+        authentication: true,
+      },
+    });
+    await this.openEpoch();
+    // Enough incompressible data for a transfer over a slow link to take several seconds.
+    await this.epoch.write(members.serving[0]!, randomBytes(90_000).toBase64());
+    await this.schedule.set([secrets.newAgeKey()]);
+    await this.settle();
+    this.anonymous.start();
+  }
+
+  /** Waits until the cluster is complete, and checks that each member has all acknowledged writes. */
+  async settle(): Promise<void> {
+    this.anonymous.listed = await this.operator.converged();
+    for (const member of this.members.serving) await this.epoch.checkKept(member);
+  }
+
+  #ask<Answer>(
+    member: ClusterMember,
+    what: string,
+    ask: (client: GrpcClient) => Promise<Answer>,
+  ): Promise<Answer> {
+    return this.journal.until(`${member.name} returns ${what}`, async () => {
+      const client = new GrpcClient(secureUrl(member), this.secrets.root);
+      return ask(client).finally(() => client.close());
+    });
+  }
+
+  /** Starts a new history, with clients, from the current state. Returns that state. */
+  async openEpoch(): Promise<StoreState> {
+    const { journal, members, secrets } = this;
+    await this.operator.converged();
+    const read = (member: ClusterMember) =>
+      this.#ask(member, "all keys", (client) => client.call(KV.method.range, allKeys));
+    // A linearizable read at each member, so that none is still behind the start.
+    const { header, kvs } = (await Promise.all(members.serving.map(read)))[0]!;
+    const start = { revision: Number(header!.revision), kvs };
+    journal.note(`a history starts at revision ${start.revision}`);
+    const epoch = new Epoch(journal, members, secrets, start, this.epochs.at(-1));
+    this.epochs.push(epoch);
+    epoch.startWorkloads(new SeededRng(this.seed).fork(100 + this.epochs.length));
+    epoch.addClient(() => this.tenant.run(epoch));
+    return start;
+  }
+
+  /** Stops the clients, and checks their history. */
+  async closeEpoch(): Promise<void> {
+    await this.epoch.close();
+    this.tenant.checkBytes(this.epoch);
+  }
+
+  /** Runs the checks of the end of a seed. */
+  async finish(): Promise<void> {
+    await this.restorable.check(pick(this.rng, this.destinations.all), true);
+    await this.closeEpoch();
+    const { revision } = this.epoch.recorder;
+    const hashOf = async (member: ClusterMember) => {
+      await this.epoch.checkKept(member);
+      const { hash, compactRevision } = await this.#ask(member, "its hash", (client) =>
+        client.call(Maintenance.method.hashKV, { revision: BigInt(revision) }),
+      );
+      return { member: member.name, revision, compactRevision: Number(compactRevision), hash };
+    };
+    this.journal.check(
+      "members agree",
+      compareMembers(await Promise.all(this.members.serving.map(hashOf))).problems,
+    );
+    await this.anonymous.stop();
+    await this.journal.end();
+    await this.plainData.check();
+    this.restorable.compare();
+  }
+
+  /** Stops everything that the seed has started. */
+  async close(): Promise<void> {
+    for (const epoch of this.epochs) epoch.isStopped = true;
+    await this.weather.calm();
+    await this.members.close();
+    await Promise.all([this.journal.end(), ...this.epochs.map(({ auditor }) => auditor.stop())]);
+    await this.secrets.close();
+    this.destinations.close();
+  }
+}
