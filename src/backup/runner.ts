@@ -205,7 +205,8 @@ export class Runner {
       last?.dueAtMs === dueMs &&
       last.takenAtMs < leader.wallMs() + clockErrorMs &&
       lost === undefined;
-    const backup = isFinished ? last : await this.#upload(survey, dueMs);
+    const finished = isFinished ? last : undefined;
+    const backup = finished ?? (await this.#upload(survey, dueMs));
     const { name, takenAtMs, revision, bytes, tookMs, recipientChanges } = backup;
     const recipients = backup.encryption?.recipients;
     const wasEncrypted = leader.progress()?.newest?.recipients !== undefined;
