@@ -57,14 +57,13 @@ test("a clock that is eight days ahead for a while deletes no moment and hides n
 });
 
 test("a relative time counts back from the cluster's time, not from the system clock", async () => {
-  await api.put({ relative: "1" });
-  const revision = String(store.server.member.revision);
-  await Bun.sleep(20);
+  expect(await preview("time=now")).toMatchObject({
+    holds: { revision: String(store.server.member.revision) },
+  });
   const now = Date.now;
-  const clock = spyOn(Date, "now").mockImplementation(() => now() - 8 * dayMs);
+  const clock = spyOn(Date, "now").mockImplementation(() => now() + 8 * dayMs);
   try {
-    for (const time of ["10ms", "now"])
-      expect(await preview(`time=${time}`)).toMatchObject({ holds: { revision } });
+    await expect(preview("time=1d")).rejects.toThrow("it is before the oldest backup");
   } finally {
     clock.mockRestore();
   }
