@@ -48,7 +48,7 @@ export interface Call {
   requires?(key: Uint8Array, rangeEnd: Uint8Array, access: "read" | "write"): void;
   /** Who removes what the call leaves behind, if its caller may have lost the permission for that. */
   readonly cleanupCaller?: Caller;
-  /** Throws `overloaded` if the responses that this API's clients have not read yet leave no space for `bytes` more. */
+  /** Throws `overloaded` if the responses that clients have not read yet leave no space for a large one of `bytes`. */
   refuseBesideUnread?(bytes: number): void;
 }
 

@@ -76,3 +76,22 @@ test("a task is refused while the queue is full, and accepted again afterwards",
   }
   expect(await Promise.all([outcomes[0], outcomes[2], late])).toEqual([0, 2, 4]);
 });
+
+test("a client that has filled the slots and the queue does not lock out another", async () => {
+  const { promise: held, resolve: release } = Promise.withResolvers<void>();
+  const started: string[] = [];
+  const pass = (gate: Gate, user: string) =>
+    gate.pass(() => (started.push(user), held), {
+      caller: { kind: "certificate", user },
+      canceled: false,
+      onCancel() {},
+    });
+  const [plain, spare] = [new Gate(1, 1), new Gate(1, 1, true)];
+  const outcomes = Promise.allSettled(
+    [plain, spare].flatMap((gate) => ["a", "a", "a", "b"].map((user) => pass(gate, user))),
+  );
+  expect(started).toEqual(["a", "a", "b"]);
+  release();
+  const ofOneGate = ["fulfilled", "fulfilled", "rejected", "fulfilled"];
+  expect<string[]>((await outcomes).map(({ status }) => status)).toEqual([...ofOneGate, ...ofOneGate]);
+});

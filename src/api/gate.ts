@@ -1,21 +1,55 @@
+import { clientOf } from "../base/byte-budget";
 import { refuse } from "../base/errors";
 import type { Call } from "./call";
 
-/** The fields of `Call` that tell the gate when a waiting caller cancels. */
-type Waiting = Pick<Call, "canceled" | "onCancel">;
+/** The fields of `Call` that tell the gate who waits, and when that caller cancels. */
+type Waiting = Pick<Call, "canceled" | "onCancel"> & Partial<Pick<Call, "caller" | "remote">>;
 
-/** Limits how many tasks run at the same time, and how many may wait for their turn. */
+/** Counts tasks, in total and for each client, and admits them by the rule of `base/shared-pool.ts`. */
+class Tasks {
+  total = 0;
+  readonly #byClient = new Map<string, number>();
+
+  constructor(
+    private readonly capacity: number,
+    private readonly hasReserve: boolean,
+  ) {}
+
+  admits(client: string): boolean {
+    const { total, capacity } = this;
+    return (
+      total < capacity ||
+      (this.hasReserve && total < 2 * capacity && (this.#byClient.get(client) ?? 0) < capacity / 8)
+    );
+  }
+
+  add(client: string, count: 1 | -1): void {
+    this.total += count;
+    const own = (this.#byClient.get(client) ?? 0) + count;
+    if (own === 0) this.#byClient.delete(client);
+    else this.#byClient.set(client, own);
+  }
+}
+
+/**
+ * Limits how many tasks run at the same time, and how many may wait for their turn. One client may fill the queue, but
+ * others can then still enter it.
+ */
 export class Gate {
-  #running = 0;
-  /**
-   * Callbacks that start the waiting tasks, oldest first. A set, so that a canceled task is cheap to remove.
-   */
-  readonly #waiting = new Set<() => void>();
+  readonly #running: Tasks;
+  readonly #queued: Tasks;
+  /** Callbacks that start the waiting tasks, oldest first, with their clients. */
+  readonly #waiting = new Map<() => void, string>();
 
   constructor(
     readonly concurrencyMax: number,
     readonly waitingMax = Infinity,
-  ) {}
+    /** For tasks that last as long as their client likes: if one client has all slots, others get extra ones. */
+    private readonly hasSpareSlots = false,
+  ) {
+    this.#running = new Tasks(concurrencyMax, hasSpareSlots);
+    this.#queued = new Tasks(waitingMax, true);
+  }
 
   /** The number of tasks that wait for their turn. */
   get waiting(): number {
@@ -28,28 +62,39 @@ export class Gate {
    */
   async pass<Result>(task: () => Promise<Result>, caller?: Waiting): Promise<Result> {
     if (caller?.canceled === true) throw refuse("canceled");
-    if (this.#running < this.concurrencyMax) this.#running++;
-    else if (this.#waiting.size < this.waitingMax) await this.#turn(caller);
+    const client = clientOf(caller?.caller?.user ?? "", caller?.remote);
+    if (this.#running.admits(client)) this.#running.add(client, 1);
+    else if (this.#queued.admits(client)) await this.#turn(client, caller);
     else throw refuse("overloaded");
     try {
       return await task();
     } finally {
-      // Hand the free slot directly to the oldest waiting task, so that a new task cannot jump the queue.
-      const [next] = this.#waiting;
-      if (next === undefined) this.#running--;
-      else {
-        this.#waiting.delete(next);
-        next();
-      }
+      this.#running.add(client, -1);
+      this.#startWaiting();
     }
   }
 
-  #turn(caller: Waiting | undefined): Promise<void> {
+  /** Hands free slots directly to the oldest waiting tasks, so that a new task cannot jump the queue. */
+  #startWaiting(): void {
+    for (const [begin, client] of this.#waiting) {
+      if (this.#running.admits(client)) {
+        this.#waiting.delete(begin);
+        this.#queued.add(client, -1);
+        this.#running.add(client, 1);
+        begin();
+      } else if (!this.hasSpareSlots) return;
+    }
+  }
+
+  #turn(client: string, caller: Waiting | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const begin = (): void => resolve();
-      this.#waiting.add(begin);
+      this.#waiting.set(begin, client);
+      this.#queued.add(client, 1);
       caller?.onCancel(() => {
-        if (this.#waiting.delete(begin)) reject(refuse("canceled"));
+        if (!this.#waiting.delete(begin)) return;
+        this.#queued.add(client, -1);
+        reject(refuse("canceled"));
       });
     });
   }

@@ -1,7 +1,10 @@
 /** The bookkeeping of one RPC, over gRPC or the JSON gateway: caller, deadline, admission, memory and metrics. */
 import type { DescMethod } from "@bufbuild/protobuf";
+import { type ByteBudget, clientOf } from "../base/byte-budget";
 import { GrpcCode, refuse, StoreError } from "../base/errors";
 import { Trace } from "../base/trace";
+import { KV, Lease, Maintenance } from "../proto/gen/etcd/rpc_pb";
+import { Health } from "../proto/gen/grpc/health_pb";
 import type { Admission, ClientMetadata } from "./admission";
 import { isDenial } from "./audit";
 import type { Call } from "./call";
@@ -19,10 +22,20 @@ export interface RpcCore {
   readonly deadlines: Deadlines;
   /** When there is no leader, this cancels the streams that were opened with the `hasleader` header. */
   readonly leaderWatch: LeaderWatch;
-  /** Bytes of received requests that are incomplete or wait for their handler. */
-  bufferedBytes: number;
-  readonly bufferedBytesMax: number;
+  /** Received requests that are incomplete or wait for their handler. Shared by address, because logins come later. */
+  readonly requests: ByteBudget;
+  /** Responses that clients have not read yet. */
+  readonly responses: ByteBudget;
 }
+
+/** A Range response of at least this size is a bulk item of its budget. */
+const bulkBytesMin = 1024 ** 2;
+/** The response to a write is never dropped up to this size. */
+const smallResponseBytesMax = 16 * 1024;
+/** A keep-alive or probe may always buffer this many bytes of requests. */
+const essentialRequestBytesMax = 4 * 1024;
+/** The memory of a call that stays open for its unread response. */
+const openCallBytes = 2 * 1024;
 
 export function deadlineExceeded(): StoreError {
   return new StoreError(GrpcCode.deadlineExceeded, "context deadline exceeded", false);
@@ -38,10 +51,11 @@ export abstract class RpcCall<Core extends RpcCore> extends Cancelable implement
    * for the client does not count as server latency.
    */
   protected answeredAtMs: number | undefined;
-  /** This call's part of `core.bufferedBytes`. */
+  /** This call's part of `core.requests`. */
   protected heldBytes = 0;
   #deadlineTicket = 0;
   #caller: Caller | undefined;
+  #reader: string | undefined;
 
   constructor(
     protected readonly core: Core,
@@ -117,8 +131,55 @@ export abstract class RpcCall<Core extends RpcCore> extends Cancelable implement
   protected hold(bytes: number): void {
     const more = bytes - this.heldBytes;
     this.heldBytes = bytes;
-    this.core.bufferedBytes += more;
-    if (more > 0 && this.core.bufferedBytes > this.core.bufferedBytesMax) throw refuse("overloaded");
+    if (more === 0) return;
+    const { requests } = this.core;
+    const sender = clientOf("", this.remote);
+    requests.add(sender, more);
+    if (more < 0 || requests.admits(sender, 0) || (this.isEssential && bytes <= essentialRequestBytesMax))
+      return;
+    throw refuse("overloaded");
+  }
+
+  /** Keep-alives and probes are served however much memory other calls hold. */
+  protected get isEssential(): boolean {
+    const { method } = this;
+    return (
+      method === Lease.method.leaseKeepAlive ||
+      method === Maintenance.method.status ||
+      method.parent === Health
+    );
+  }
+
+  /** The name of the client in `core.responses`. */
+  get #readerName(): string {
+    return (this.#reader ??= clientOf(this.caller.user, this.remote));
+  }
+
+  /** Whether the client may leave a response of `bytes` unread, beside those that are unread already. */
+  protected mayBuffer(bytes: number, isBulk = false): boolean {
+    const { responses } = this.core;
+    return responses.fits(bytes) || this.isEssential || responses.admits(this.#readerName, bytes, isBulk);
+  }
+
+  refuseBesideUnread(bytes: number): void {
+    if (!this.mayBuffer(bytes, true)) throw refuse("overloaded");
+  }
+
+  /**
+   * Throws if the response of a unary call must not be buffered. Only a Range is sure to have changed nothing. Other
+   * calls are refused before they run, but pipelined ones are all admitted before the first response is counted.
+   */
+  protected checkResponse(bytes: number): void {
+    if (this.method === KV.method.range) {
+      if (!this.mayBuffer(bytes, bytes >= bulkBytesMin)) throw refuse("overloaded");
+    } else if (bytes > smallResponseBytesMax && !this.mayBuffer(0)) throw refuse("responseUnread");
+  }
+
+  /** Counts a response as unread until the returned function is called. */
+  protected holdResponse(bytes: number): () => void {
+    const isBulk =
+      bytes >= bulkBytesMin && (this.method === KV.method.range || this.method === KV.method.rangeStream);
+    return this.core.responses.hold(this.#readerName, bytes + openCallBytes, isBulk);
   }
 
   /** Reports a failed authentication or permission check to the audit log. Other errors are ignored. */

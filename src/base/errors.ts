@@ -169,6 +169,15 @@ export const refusals = {
     code: GrpcCode.resourceExhausted,
     text: "keelson: the request was applied, but its response is too large (limit: 256 MiB): do not repeat it",
   },
+  /** The next two errors are for clients that leave too many responses unread (`byte-budget.ts`). */
+  responseUnread: {
+    code: GrpcCode.resourceExhausted,
+    text: "keelson: the request was applied, but its response was dropped because too many responses are unread: do not repeat it",
+  },
+  streamUnread: {
+    code: GrpcCode.unavailable,
+    text: "keelson: the stream was closed because too many responses are unread: read responses promptly, and retry",
+  },
   rangeTooLarge: {
     code: GrpcCode.resourceExhausted,
     text: "keelson: range requires more than half of the member's memory: read it in pages with a limit",
@@ -304,6 +313,8 @@ const indefinite: ReadonlySet<RefusalName> = new Set<RefusalName>([
   "timeoutDueToLeaderFail",
   "timeoutDueToConnectionLost",
   "responseDropped",
+  "responseUnread",
+  "streamUnread",
   "stopped",
   "canceled",
   "deadlineExceeded",

@@ -89,8 +89,8 @@ export const txnScanBytesMax = 2 * 1024 ** 3;
 /** The largest response of a single range, if no other large range is being read: half of the memory. */
 export const loneRangeBytesMax = Math.floor(process.constrainedMemory() / 2);
 /**
- * A memory limit for range responses, summed over all clients. It applies separately to responses that are being built
- * and to responses that clients have not read yet. Above the limit, further large ranges are refused.
+ * A memory limit for responses, summed over all clients. It applies separately to the large ranges that are being built,
+ * and to all responses that clients have not read yet (`byte-budget.ts`).
  */
 export const unreadRangeBytesMax = Math.min(2 * 1024 ** 3, Math.floor(process.constrainedMemory() / 4));
 /**

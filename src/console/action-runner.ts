@@ -19,6 +19,9 @@ const bodyBytesMaxDefault = 512 * 1024;
 /** The size limit for forms that need no login. */
 const openBodyBytesMax = 64 * 1024;
 
+/** A large form holds one of few slots, so it must arrive at this rate. */
+const largeFormBytesPerSecondMin = 32 * 1024;
+
 /** Tells htmx to update the page's content. Morphing preserves the focus and the scroll position. */
 const updateMain = {
   "hx-retarget": "#main",
@@ -39,7 +42,7 @@ function htmxRedirect(to: string, cookie?: string): Answer {
 
 export class ActionRunner {
   /** Limits how many large forms are in memory, from their first byte until their action has ended. */
-  readonly #largeForms = new Gate(2, 32);
+  readonly #largeForms = new Gate(2, 32, true);
 
   constructor(
     private readonly options: ConsoleOptions,
@@ -63,8 +66,8 @@ export class ActionRunner {
     }
     const bytesMax =
       action.permission === "open" ? openBodyBytesMax : (action.bodyBytesMax ?? bodyBytesMaxDefault);
-    const readAndRun = async (): Promise<Answer> => {
-      const body = await node.readBody(bytesMax);
+    const readAndRun = async (bytesPerSecondMin?: number): Promise<Answer> => {
+      const body = await node.readBody(bytesMax, bytesPerSecondMin);
       const form = await Form.read(node.header("content-type"), body);
       return (await this.forwarder.action(visit, form, body)) ?? this.#run(visit, found, { form });
     };
@@ -73,8 +76,8 @@ export class ActionRunner {
     return this.#largeForms.pass(() => {
       // The body of a request that was closed while it waited would never end.
       if (node.message?.destroyed === true) throw refuse("canceled");
-      return readAndRun();
-    });
+      return readAndRun(largeFormBytesPerSecondMin);
+    }, visit.call);
   }
 
   async #run(

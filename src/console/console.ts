@@ -11,7 +11,7 @@ import { visitorOf } from "../transport/http/admin-access";
 import type { Answer } from "../transport/http/answer";
 import { deniesAccess, requestEvent } from "../transport/http/audit-event";
 import type { PathHandler } from "../transport/http/path-handler";
-import { NodeRequest, send } from "../transport/http/node-request";
+import { newBodyBudget, NodeRequest, send } from "../transport/http/node-request";
 import { Problem, problemOf } from "../transport/http/problem";
 import { rawTarget } from "../transport/http/raw-target";
 import { ActionRunner } from "./action-runner";
@@ -64,7 +64,7 @@ export class Console implements PathHandler {
   readonly #forwarder: Forwarder;
   readonly #actions: ActionRunner;
   readonly #live: LivePages;
-  readonly #budget = { heldBytes: 0 };
+  readonly #budget = { bodies: newBodyBudget() };
   #requests = 0;
 
   constructor(options: ConsoleOptions) {

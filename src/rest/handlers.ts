@@ -11,7 +11,7 @@ import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
 import { type AdminAccess, visitorOf } from "../transport/http/admin-access";
 import type { Answer } from "../transport/http/answer";
 import type { PlainRequest } from "../transport/http/plain-request";
-import { type BodyBudget, NodeRequest, send, tooLarge } from "../transport/http/node-request";
+import { type BodyBudget, newBodyBudget, NodeRequest, send, tooLarge } from "../transport/http/node-request";
 import { Problem } from "../transport/http/problem";
 import { basePath } from "../api/paths";
 import type { RateLimit } from "./rate-limit";
@@ -23,7 +23,7 @@ const denialKinds = { 403: "forbidden", 421: "misdirected", 429: "too-many-reque
 
 /** Handles the requests that come from Node's HTTP server: REST, and the pages of the API explorer. */
 export class HttpRestHandler implements PathHandler, BodyBudget {
-  heldBytes = 0;
+  readonly bodies = newBodyBudget();
 
   constructor(
     readonly api: RestApi,
@@ -154,7 +154,7 @@ function unlessTooMuch(
   api: RestApi,
   waiting: WaitingAnswers,
 ): Promise<Answer> | Answer {
-  if (request.method !== "GET" || !isLarge(answer) || !waiting.isFull()) return answer;
+  if (request.method !== "GET" || !isLarge(answer) || !waiting.isFull(request.remote)) return answer;
   const [detail, fix] = tooManyWaiting;
   return api.ask(request, () => {
     throw new Problem("too-many-requests", detail, { fix });

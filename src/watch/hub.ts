@@ -4,6 +4,7 @@
  */
 import { ChurnMap } from "../base/churn-map";
 import { assert } from "../base/assert";
+import { ByteBudget } from "../base/byte-budget";
 import { toBinaryString } from "../base/bytes";
 import { isRefusal, refusals } from "../base/errors";
 import type { Revision } from "../base/ids";
@@ -111,7 +112,7 @@ export class WatchHub implements StreamHub {
   readonly #progressIntervalMs: number;
   readonly #jitter: () => number;
   readonly #revisionBytesMax: number;
-  readonly #watchersBytesMax: number;
+  readonly #watchersMemory: ByteBudget;
   readonly #scheduler: CatchUpScheduler | undefined;
   #history: History;
   #revision: Revision;
@@ -134,7 +135,6 @@ export class WatchHub implements StreamHub {
   /** Caches encoded response headers by revision. Each flush clears the cache, because the term may have changed. */
   readonly #flushHeaders = new ChurnMap<Revision, Uint8Array>();
   #watchers = 0;
-  #watchersBytes = 0;
   #eventsSent = 0;
   #caughtUpBytes = 0;
   /** True while the member keeps calling {@link work}. Set when the hub calls `wake`; cleared when no work is left. */
@@ -161,7 +161,7 @@ export class WatchHub implements StreamHub {
     this.#progressIntervalMs = options.progressIntervalMs ?? progressIntervalMsDefault;
     this.#jitter = options.jitter ?? (() => 0);
     this.#revisionBytesMax = options.revisionBytesMax ?? Infinity;
-    this.#watchersBytesMax = options.watchersBytesMax ?? Infinity;
+    this.#watchersMemory = new ByteBudget(options.watchersBytesMax ?? Infinity);
     this.#scheduler = options.scheduler;
   }
 
@@ -456,7 +456,7 @@ export class WatchHub implements StreamHub {
   hasCapacity(stream: WatchStream, { key, rangeEnd }: WatchCreateRequest): boolean {
     return (
       stream.watchers.size < streamWatchersMax &&
-      this.#watchersBytes + watcherBytes(key.length + rangeEnd.length) <= this.#watchersBytesMax
+      this.#watchersMemory.admits(stream.client, watcherBytes(key.length + rangeEnd.length))
     );
   }
 
@@ -504,7 +504,7 @@ export class WatchHub implements StreamHub {
       request.progressNotify,
     );
     stream.addWatcher(watcher);
-    this.#watchersBytes += bytesOf(interest);
+    this.#watchersMemory.add(stream.client, bytesOf(interest));
     if (this.#watchers++ === 0) this.#tail.restart(this.#revision + 1);
     if (watcher.progressNotify) {
       stream.notified.add(watcher);
@@ -874,7 +874,7 @@ export class WatchHub implements StreamHub {
   #remove(watcher: Watcher): void {
     const { stream, group } = watcher;
     stream.removeWatcher(watcher);
-    this.#watchersBytes -= bytesOf(group.interest);
+    this.#watchersMemory.add(stream.client, -bytesOf(group.interest));
     if (stream.notified.delete(watcher) && stream.notified.size === 0) this.#notified.delete(stream);
     this.#leaveUnsynced(watcher);
     group.synced.delete(watcher);

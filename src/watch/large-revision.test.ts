@@ -74,6 +74,16 @@ test("a watcher is canceled if the previous values of one revision do not fit in
   expect(revisionsOf(modest)).toHaveLength(40);
 });
 
+test("a client that has filled the memory for watchers does not lock out another", () => {
+  const hub = new WatchHub({ history: new ModelStore(), header: testHeader, watchersBytesMax: mebibyte });
+  const [greedy, other] = ["greedy", "other"].map((client) =>
+    Object.assign(hub.openStream(new Reader(), 0), { client }),
+  );
+  const request = createRequest("k");
+  while (hub.hasCapacity(greedy!, request)) greedy!.create(request);
+  expect([greedy!.watchers.size > 1_000, hub.hasCapacity(other!, request)]).toEqual([true, true]);
+});
+
 test("all streams share the memory for watchers, and long keys take more of it", () => {
   const hub = new WatchHub({ history: new ModelStore(), header: testHeader, watchersBytesMax: mebibyte });
   const [first, second] = [hub.openStream(new Reader(), 0), hub.openStream(new Reader(), 0)];

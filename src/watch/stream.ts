@@ -61,6 +61,8 @@ export class WatchStream {
   readonly notified = new Set<Watcher>();
   nextProgressAtMs = 0;
   closed = false;
+  /** Whose share of the member's memory the watchers use. It must not change while the stream has watchers. */
+  client = "";
   /** The client that most recently created a watcher. Catching up is charged to it. */
   owner: { readonly caller: { readonly user: string }; readonly remote?: string | undefined } | undefined;
 

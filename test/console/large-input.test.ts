@@ -17,7 +17,11 @@ beforeAll(async () => {
   server = await startKeelson({ flags: ["--bcrypt-cost=4"] });
   url = server.url;
   const client = new GrpcClient(url);
-  await enableUsers(client, { reader: [Permission.READ, "web/"], guest: undefined });
+  await enableUsers(client, {
+    reader: [Permission.READ, "web/"],
+    writer: [Permission.READWRITE, "web/"],
+    guest: undefined,
+  });
   client.close();
   root = await signedIn(url, "root");
 });
@@ -45,6 +49,17 @@ test("a large form is rejected unread if its sender may not write", async () => 
   for (const path of ["/ui/keys/import/preview", "/ui/key/preview", "/ui/key/revise"])
     for (const user of ["guest", "reader"])
       expect(await statusBeforeBody(path, 4_000_000, basic(user))).toBe(403);
+});
+
+test("slow uploads of large forms do not block another user, and end below a minimum rate", async () => {
+  const ended: (number | undefined)[] = [];
+  const slow = [1, 2].map(async () =>
+    ended.push(await statusBeforeBody("/ui/key/preview", 600_000, basic("writer"))),
+  );
+  const preview = await previewImport([{ key: "import/large", value: "x".repeat(600_000) }]);
+  expect([preview.status, ended]).toEqual([200, []]);
+  await Promise.all(slow);
+  expect(ended).toEqual([400, 400]);
 });
 
 const put = (key: string, body: string) =>

@@ -89,7 +89,10 @@ export class Safeguards {
       const [prefix] = truth.safeguards.prefixes;
       return {
         case: "record",
-        value: { kind: "protected", ...(prefix === undefined ? { name: key, value: "" } : { name: prefix }) },
+        value: {
+          kind: "protected",
+          ...(prefix === undefined ? { name: key.slice(0, 100), value: "" } : { name: prefix }),
+        },
       };
     }
     if (draw === 1) {

@@ -352,13 +352,18 @@ function* listPieces(kvs: readonly KeyValue[]): Generator<string> {
 const keyValueObjectBytes = 400;
 
 /** Writes a large response in pieces, with pauses, and not faster than the client reads it. */
-function largeAnswer(response: TxnResponse, request: TxnRequest, large: LargeResponses): Answer {
+function largeAnswer(
+  response: TxnResponse,
+  request: TxnRequest,
+  large: LargeResponses,
+  remote: string | undefined,
+): Answer {
   const { keys, bytes } = sizeOf(response);
   return {
     status: 200,
     headers: jsonHeaders,
     body: (writer) =>
-      large.whileUnread(bytes + keys * keyValueObjectBytes, async () => {
+      large.whileUnread(bytes + keys * keyValueObjectBytes, remote, async () => {
         let text = "";
         let sinceMs = performance.now();
         for (const piece of resultPieces(response, request, { revision: revisionOf(response) })) {
@@ -416,8 +421,9 @@ export const txnOperations: readonly Operation[] = [
     ],
     async handle(request, { kv }) {
       const txn = txnOf(request.body as TxnJson, kv.txnOpsMax);
-      const response = await kv.txnResponse(txn, request.call(KV.method.txn));
-      if (isLargeTxn(response)) return largeAnswer(response, txn, kv.largeResponses);
+      const call = request.call(KV.method.txn);
+      const response = await kv.txnResponse(txn, call);
+      if (isLargeTxn(response)) return largeAnswer(response, txn, kv.largeResponses, call.remote);
       return json(200, { revision: revisionOf(response), ...resultOf(response, txn) });
     },
   }),

@@ -65,7 +65,7 @@ test("large requests take turns, and are refused up front while responses are un
   expect(started).toEqual([100 * mebibyte, 5]);
   release();
   await Promise.all(running);
-  await large.whileUnread(2 * mebibyte, async () => {
+  await large.whileUnread(2 * mebibyte, undefined, async () => {
     await expect(run(3 * mebibyte)).rejects.toThrow("too many requests");
     await run(6);
   });

@@ -1,4 +1,5 @@
 /** The Watch service (E11). It connects each client's gRPC stream to its own `WatchStream` in the watch hub. */
+import { clientOf } from "../../base/byte-budget";
 import { grpcCodeNames, type QuotaError, refuse, type StoreError } from "../../base/errors";
 import type { WatchRequest, WatchRequestSchema, WatchResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Call, ServerStream } from "../../api/call";
@@ -131,6 +132,7 @@ export class WatchService {
           open.overQuota?.(excess);
           return watching.reject(reasonOf(excess));
         }
+        watching.client ||= clientOf(call.caller.user, call.remote);
         if (!this.#backend.hub.hasCapacity(watching, request))
           return watching.reject(reasonOf(refuse("tooManyWatchers")));
         open.caller = call.caller;

@@ -21,9 +21,6 @@ export interface GatewayCore extends RpcCore {
   readonly log: Logger;
   readonly onFatal: (error: Error) => void;
   readonly calls: Set<GatewayCall>;
-  /** Bytes of large answers that are being written. Limited by `answerBytesMax`. */
-  answerBytes: number;
-  readonly answerBytesMax: number;
 }
 
 /** Headers that etcd's gateway adds to every answer of a service. */

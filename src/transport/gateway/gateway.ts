@@ -1,5 +1,6 @@
 /** The JSON gateway. It serves /v3/* over HTTP/1.1 with the handlers of the method table. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { ByteBudget, unreadResponses } from "../../base/byte-budget";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { requestBytesMaxDefault, unreadRangeBytesMax } from "../../base/limits";
 import type { Logger } from "../../base/log";
@@ -14,7 +15,7 @@ import { UnaryGatewayCall } from "./unary";
 
 /** Default for {@link GatewayOptions.bufferedBytesMax}. */
 const bufferedBytesMaxDefault = 128 * 1024 * 1024;
-/** Default for {@link GatewayOptions.answerBytesMax}: half of the gRPC server's limit. */
+/** Default for {@link GatewayOptions.answerBytesMax}: half of the limit for all protocols. */
 const answerBytesMaxDefault = Math.floor(unreadRangeBytesMax / 2);
 
 export interface GatewayOptions {
@@ -83,10 +84,8 @@ export function createGateway(options: GatewayOptions): Gateway {
     deadlines: new Deadlines(),
     calls: new Set(),
     leaderWatch: new LeaderWatch(admission.member),
-    bufferedBytes: 0,
-    bufferedBytesMax: options.bufferedBytesMax ?? bufferedBytesMaxDefault,
-    answerBytes: 0,
-    answerBytesMax: options.answerBytesMax ?? answerBytesMaxDefault,
+    requests: new ByteBudget(options.bufferedBytesMax ?? bufferedBytesMaxDefault),
+    responses: new ByteBudget(options.answerBytesMax ?? answerBytesMaxDefault, unreadResponses),
   };
   const leaderCheck = setInterval(() => core.leaderWatch.check(), options.electionTimeoutMs ?? 1000);
   leaderCheck.unref();
@@ -132,8 +131,8 @@ export function createGateway(options: GatewayOptions): Gateway {
 
     counts: () => ({
       calls: core.calls.size,
-      bufferedRequestBytes: core.bufferedBytes,
-      answerBytes: core.answerBytes,
+      bufferedRequestBytes: core.requests.total,
+      answerBytes: core.responses.total,
     }),
   };
 }

@@ -3,10 +3,11 @@
  * requests, the body is a sequence of JSON messages.
  */
 import { create, type DescMessage, type Message, type MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, type StoreError } from "../../base/errors";
+import { GrpcCode, refuse, type StoreError } from "../../base/errors";
 import type { Answer, ServerStream } from "../../api/call";
 import type { BoundMethod } from "../../api/methods";
-import { jsonPieces, jsonText } from "./answer-json";
+import { EncodedMessage } from "../../proto/encoded-message";
+import { bytesIn, jsonPieces, jsonText } from "./answer-json";
 import { answerHeaders, GatewayCall, writeError } from "./call";
 import { readMessage } from "./json-reader";
 import { JsonScanner } from "./json-scanner";
@@ -103,6 +104,10 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
 
   send(message: Answer<DescMessage>): boolean {
     if (this.over) return true;
+    if (!this.mayBuffer(0)) {
+      this.cancelWith(refuse("streamUnread"));
+      return true;
+    }
     if (!this.response.headersSent) this.response.writeHead(200, answerHeaders);
     if (this.#writing !== undefined) {
       this.#waiting.push(message);
@@ -137,7 +142,8 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
         if (text === undefined) {
           this.#isMidLine = true;
           this.response.write('{"result":');
-          await writePieces(this.response, jsonPieces(this.method.output, next));
+          const release = this.holdResponse(next instanceof EncodedMessage ? bytesIn(next.chunks) : 0);
+          await writePieces(this.response, jsonPieces(this.method.output, next)).finally(release);
           this.response.write("}\n");
           this.#isMidLine = false;
           if (this.#lastLine !== undefined) this.response.end(this.#lastLine);

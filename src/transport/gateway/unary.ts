@@ -1,9 +1,8 @@
 /** A call with one request and one answer. */
 import { toBinary, type DescMessage, type Message } from "@bufbuild/protobuf";
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import { grpcOverheadBytes } from "../../base/limits";
-import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { type Answer } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import type { HandledCall } from "../../api/observer";
@@ -118,9 +117,9 @@ export class UnaryGatewayCall extends GatewayCall {
       const { output } = this.method;
       const text = jsonText(output, answer);
       if (text === undefined) {
-        const bytes = answer instanceof EncodedMessage ? bytesIn(answer.chunks) : 0;
-        // Only a Range may be refused after its handler ran. Other methods may already have changed the store.
-        if (this.method === KV.method.range) this.refuseBesideUnread(bytes);
+        const bytes =
+          answer instanceof EncodedMessage ? bytesIn(answer.chunks) : toBinary(output, answer).length;
+        this.checkResponse(bytes);
         this.answered();
         this.response.writeHead(200, answerHeaders);
         this.#answerInPieces(jsonPieces(output, answer), bytes);
@@ -137,14 +136,8 @@ export class UnaryGatewayCall extends GatewayCall {
     }
   }
 
-  /** Throws if `bytes` more would bring the total size of responses in flight above `answerBytesMax`. */
-  refuseBesideUnread(bytes: number): void {
-    const { answerBytes, answerBytesMax } = this.core;
-    if (answerBytes > 0 && answerBytes + bytes > answerBytesMax) throw refuse("overloaded");
-  }
-
   #answerInPieces(pieces: Iterable<string>, bytes: number): void {
-    this.core.answerBytes += bytes;
+    const release = this.holdResponse(bytes);
     writePieces(this.response, pieces)
       .then(
         () => {
@@ -154,9 +147,7 @@ export class UnaryGatewayCall extends GatewayCall {
         },
         (error: unknown) => this.fail(error),
       )
-      .finally(() => {
-        this.core.answerBytes -= bytes;
-      });
+      .finally(release);
   }
 
   protected override writeFailure(status: StoreError): void {

@@ -11,7 +11,7 @@ import type { HeaderList, Http2Stream, StreamReceiver } from "../http2/stream";
 import type { BoundMethod } from "../../api/methods";
 import type { CallHead } from "./call-head";
 import type { ServerCore } from "./core";
-import type { FrameReader } from "./frames";
+import { type FrameReader, prefixBytes } from "./frames";
 import { decodeUsual } from "../../proto/codec/decode";
 import { Encoder } from "../../proto/codec/encode";
 import { encodeGrpcMessage } from "./metadata";
@@ -133,22 +133,30 @@ export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamRece
   }
 
   /**
-   * Throws if admission control refuses the call, or if the client has left too many response bytes unread on this
-   * connection. etcd has no limit on unread bytes.
+   * Throws if admission control refuses the call, or if the client has left too many response bytes unread. etcd has no
+   * limit on unread bytes.
    */
   protected override admit(serializable: boolean): void {
-    if (this.connection.session.queuedBytes > this.core.settings.connectionAnswerBytesMax)
+    const { queuedBytes } = this.connection.session;
+    if (
+      queuedBytes > 0 &&
+      !this.isEssential &&
+      (queuedBytes > this.core.settings.connectionAnswerBytesMax || !this.mayBuffer(0))
+    )
       throw refuse("overloaded");
     super.admit(serializable);
   }
 
-  /**
-   * `answerBytesMax` limits the total size of all responses that clients have not read yet. Throws if a response
-   * of size `bytes` would exceed that limit. If no other response is unread, any size is allowed.
-   */
-  refuseBesideUnread(bytes: number): void {
-    const unread = this.core.unreadAnswerBytes();
-    if (unread > 0 && unread + bytes > this.core.settings.answerBytesMax) throw refuse("overloaded");
+  /** Whether a message of this size would wait in memory for the client. */
+  protected wouldQueue(bytes: number): boolean {
+    return !this.connection.session.maySend(this.stream, prefixBytes + bytes);
+  }
+
+  /** Sends a message. Returns false if it was queued. It then counts as unread until the stream's queue is freed. */
+  protected sendMessage({ chunks, bytes }: Encoded, flag = 0): boolean {
+    if (this.stream.send(chunks, bytes, flag)) return true;
+    this.stream.whenQueueIsFreed(this.holdResponse(bytes));
+    return false;
   }
 
   /** Sends the headers of the answer. */
@@ -167,11 +175,13 @@ export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamRece
   protected async compress({ chunks, bytes }: Encoded): Promise<Encoded> {
     const { session } = this.connection;
     session.queuedBytes += bytes;
+    const release = this.holdResponse(bytes);
     try {
       const compressed = await this.core.gzip.compress(chunks, bytes, this);
       return { chunks: compressed, bytes: compressed.reduce((sum, { length }) => sum + length, 0) };
     } finally {
       session.queuedBytes -= bytes;
+      release();
     }
   }
 

@@ -3,6 +3,7 @@ import type { Admission } from "../../api/admission";
 import type { GrpcObserver } from "../../api/observer";
 import type { RpcCore } from "../../api/rpc-call";
 import { LeaderWatch } from "../../api/leader-watch";
+import { ByteBudget } from "../../base/byte-budget";
 import { OutputBudget } from "../../proto/http2/output";
 import { Deadlines } from "../../api/deadlines";
 import { Gzip } from "./gzip";
@@ -15,18 +16,15 @@ export class ServerCore implements RpcCore {
   readonly budget: OutputBudget;
   readonly gzip = new Gzip();
   readonly leaderWatch: LeaderWatch;
-  bufferedBytes = 0;
-  readonly bufferedBytesMax: number;
+  readonly requests: ByteBudget;
+  readonly responses: ByteBudget;
   stopping = false;
 
-  constructor(
-    readonly settings: Settings,
-    /** Adds up the bytes of answers that clients have not read yet, over all connections. */
-    readonly unreadAnswerBytes: () => number,
-  ) {
+  constructor(readonly settings: Settings) {
     this.admission = settings.admission;
     this.observer = settings.observer;
-    this.bufferedBytesMax = settings.bufferedBytesMax;
+    this.requests = new ByteBudget(settings.bufferedBytesMax);
+    this.responses = settings.responses;
     this.leaderWatch = new LeaderWatch(settings.admission.member);
     this.budget = new OutputBudget(settings.responseBytesInFlightMax);
   }

@@ -20,6 +20,11 @@ const atOnceMax = 64 * 1024;
 const options = { level: constants.Z_BEST_SPEED };
 const gunzipElsewhere = promisify<Uint8Array, { maxOutputLength: number }, Buffer>(gunzip);
 
+/** The gate must not ask for the caller of a request whose token this member may not know yet. */
+function withoutCaller(call: Call): Pick<Call, "canceled" | "onCancel"> {
+  return { canceled: call.canceled, onCancel: (listener) => call.onCancel(listener) };
+}
+
 export class Gzip {
   readonly #large = new Gate(1);
 
@@ -38,7 +43,7 @@ export class Gzip {
       } catch (error) {
         throw refusalOf(error, bytesMax);
       }
-    }, call);
+    }, withoutCaller(call));
   }
 
   async compress(chunks: readonly Uint8Array[], bytes: number, call: Call): Promise<readonly Uint8Array[]> {
@@ -49,7 +54,7 @@ export class Gzip {
         for await (const piece of pieces) compressed.push(piece);
       });
       return compressed;
-    }, call);
+    }, withoutCaller(call));
   }
 }
 

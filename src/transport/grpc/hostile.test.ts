@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { WatchRequestSchema, WatchResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { ServerStream } from "../../api/call";
+import { ByteBudget } from "../../base/byte-budget";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { bindMethods } from "../../api/methods";
 import { Deadlines } from "../../api/deadlines";
@@ -151,13 +152,13 @@ describe("hostile clients", () => {
     await own.close();
   });
 
-  test("large ranges that clients do not read are bounded over all connections, and nothing else is", async () => {
+  test("large ranges that clients do not read are bounded over all connections, and small ones still pass", async () => {
     const large = new EncodedMessage([Buffer.from([0x7a, 0x80, 0x89, 0x7a]), Buffer.alloc(2_000_000)]);
     const small = new EncodedMessage([Buffer.from([0x7a, 0x02]), Buffer.alloc(2)]);
     let answer = large;
     const own = await start({
       methods: bindMethods({ kv: { range: () => answer } }),
-      answerBytesMax: 3_000_000,
+      responses: new ByteBudget(3_000_000),
     });
     const ask = message(Buffer.from([0x0a, 1, 0x61]));
     const deaf = connect(own.url, { settings: { initialWindowSize: 0 } });
@@ -178,6 +179,52 @@ describe("hostile clients", () => {
     other.destroy();
     await own.close();
   });
+
+  for (const [kind, path, refusal] of [
+    ["ranges", rangePath, "etcdserver: too many requests"],
+    ["pipelined writes", "/etcdserverpb.KV/Put", "the request was applied, but its response was dropped"],
+    ["streams", "/etcdserverpb.Watch/Watch", "too many responses are unread"],
+  ] as const) {
+    test(`unread responses of ${kind} are bounded whatever their size, and keep-alives still work`, async () => {
+      const medium = new EncodedMessage([Buffer.from([0x7a, 0xc0, 0x9a, 0x0c]), Buffer.alloc(200_000)]);
+      const responses = new ByteBudget(1_000_000);
+      // No call is answered before all are admitted.
+      const { promise: admitted, resolve: answerAll } = Promise.withResolvers<void>();
+      let calls = 0;
+      const answer = async () => {
+        if (++calls === 20) answerAll();
+        await admitted;
+        return medium;
+      };
+      const own = await start({
+        methods: bindMethods({
+          kv: { range: answer, put: answer },
+          watch: { watch: async (stream) => void stream.send(await answer()) },
+          lease: { leaseKeepAlive: async (stream) => void stream.send(new EncodedMessage([])) },
+        }),
+        responses,
+      });
+      const deaf = connect(own.url, { settings: { initialWindowSize: 0 } });
+      deaf.on("error", () => {});
+      const messages: string[] = [];
+      const ask = (askedPath: string) =>
+        new Promise<string | undefined>((resolve) => {
+          const stream = deaf.request(grpcHeaders(askedPath));
+          stream.on("error", () => {});
+          stream.on("response", (headers) => resolve(headers["grpc-message"] as string | undefined));
+          stream.end(message(Buffer.alloc(0)));
+        });
+      for (const text of await Promise.all(Array.from({ length: 20 }, () => ask(path))))
+        if (text !== undefined) messages.push(text);
+      expect(messages.length).toBeGreaterThanOrEqual(15);
+      for (const text of messages) expect(text).toContain(refusal);
+      expect(responses.total).toBeLessThan(1_300_000);
+      expect(await ask("/etcdserverpb.Lease/LeaseKeepAlive")).toBeUndefined();
+      deaf.destroy();
+      await until("all is given back", () => responses.total === 0);
+      await own.close();
+    });
+  }
 
   test("an answer that its client leaves unread for long is given up, one that is read slowly is not", async () => {
     const large = new EncodedMessage([Buffer.from([0x7a, 0x80, 0x89, 0x7a]), Buffer.alloc(2_000_000)]);

@@ -1,6 +1,7 @@
 /** The options of a gRPC server. */
 import type { Duplex } from "node:stream";
-import { grpcOverheadBytes, requestBytesMaxDefault, unreadRangeBytesMax } from "../../base/limits";
+import { type ByteBudget, unreadResponses } from "../../base/byte-budget";
+import { grpcOverheadBytes, requestBytesMaxDefault } from "../../base/limits";
 import type { BoundMethods } from "../../api/methods";
 import { Admission } from "../../api/admission";
 import type { GrpcObserver } from "../../api/observer";
@@ -41,8 +42,8 @@ export interface GrpcServerOptions {
   readonly bufferedBytesMax?: number;
   /** While a connection has more unread response bytes than this, its new calls are refused. Default 1 GiB. */
   readonly connectionAnswerBytesMax?: number;
-  /** While all connections together have more unread response bytes than this, large Range requests are refused. */
-  readonly answerBytesMax?: number;
+  /** Limits the unread responses of all connections. Default: the budget of the process. */
+  readonly responses?: ByteBudget;
   /** If a client reads nothing of a waiting answer for this long, the call is ended. Default 2 min. */
   readonly unreadAnswerMs?: number;
   /**
@@ -75,7 +76,7 @@ export interface Settings {
   readonly connectionBufferedBytesMax: number;
   readonly bufferedBytesMax: number;
   readonly connectionAnswerBytesMax: number;
-  readonly answerBytesMax: number;
+  readonly responses: ByteBudget;
   readonly unreadAnswerMs: number;
   readonly responseBytesInFlightMax: number;
   readonly observer: GrpcObserver;
@@ -98,7 +99,7 @@ export function withDefaults(options: GrpcServerOptions): Settings {
     connectionBufferedBytesMax: options.connectionBufferedBytesMax ?? 64 * 1024 ** 2,
     bufferedBytesMax: options.bufferedBytesMax ?? 256 * 1024 ** 2,
     connectionAnswerBytesMax: options.connectionAnswerBytesMax ?? 1024 ** 3,
-    answerBytesMax: options.answerBytesMax ?? unreadRangeBytesMax,
+    responses: options.responses ?? unreadResponses,
     unreadAnswerMs: options.unreadAnswerMs ?? 120_000,
     responseBytesInFlightMax: options.responseBytesInFlightMax ?? 64 * 1024 ** 2,
     observer: options.observer ?? {},

@@ -30,11 +30,7 @@ export class GrpcServer {
 
   constructor(options: GrpcServerOptions) {
     const settings = withDefaults(options);
-    this.#core = new ServerCore(settings, () => {
-      let bytes = 0;
-      for (const { session } of this.#connections) bytes += session.queuedBytes;
-      return bytes;
-    });
+    this.#core = new ServerCore(settings);
     const { keepaliveIntervalMs, keepaliveTimeoutMs, electionTimeoutMs } = settings;
     if (keepaliveIntervalMs > 0) {
       const everyMs = Math.max(20, Math.min(keepaliveIntervalMs, keepaliveTimeoutMs, 60_000) / 4);
@@ -91,7 +87,7 @@ export class GrpcServer {
       connections: this.#connections.size,
       calls,
       deadlines: this.#core.deadlines.armed,
-      bufferedRequestBytes: this.#core.bufferedBytes,
+      bufferedRequestBytes: this.#core.requests.total,
       responseBytesInFlight: this.#core.budget.inFlight,
     };
   }

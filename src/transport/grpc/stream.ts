@@ -1,6 +1,6 @@
 /** A streaming gRPC call, with backpressure in both directions between the client and the handler. */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, StoreError } from "../../base/errors";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import type { Answer, ServerStream, StreamHandler } from "../../api/call";
 import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
@@ -114,11 +114,15 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   send(answer: Answer<DescMessage>): boolean {
     if (this.over) return true;
     const encoded = encodeAnswer(this.method.output, answer);
-    const { chunks, bytes } = encoded;
+    const { bytes } = encoded;
+    if (!this.mayBuffer(0) && this.wouldQueue(bytes)) {
+      this.cancelWith(refuse("streamUnread"));
+      return true;
+    }
     this.respond();
     this.core.observer.sent?.(this.row, bytes);
     this.connection.wrote();
-    if (!this.head.compressesAnswers) return this.stream.send(chunks, bytes);
+    if (!this.head.compressesAnswers) return this.sendMessage(encoded);
     const before = this.#compressing;
     const compressing = this.#sendCompressed(encoded, before).finally(() => {
       if (this.#compressing === compressing) this.#compressing = undefined;
@@ -131,7 +135,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     try {
       const compressed = await this.compress(encoded);
       await before;
-      if (!this.over) this.stream.send(compressed.chunks, compressed.bytes, compressedFlag);
+      if (!this.over) this.sendMessage(compressed, compressedFlag);
     } catch (error) {
       this.failWith(error);
     }

@@ -5,15 +5,11 @@
 import type { DescMessage, Message } from "@bufbuild/protobuf";
 import { GrpcCode, StoreError } from "../../base/errors";
 import { EncodedMessage } from "../../proto/encoded-message";
-import { KV } from "../../proto/gen/etcd/rpc_pb";
 import type { Answer, UnaryHandler } from "../../api/call";
 import { deadlineExceeded } from "../../api/rpc-call";
 import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 import type { HandledCall } from "../../api/observer";
-
-/** A Range response of at least this size may be refused if clients have left too many response bytes unread. */
-const largeAnswerBytes = 1024 ** 2;
 
 export class UnaryCall extends GrpcCall implements HandledCall {
   request: Message | undefined;
@@ -122,8 +118,7 @@ export class UnaryCall extends GrpcCall implements HandledCall {
     try {
       const encoded = encodeAnswer(this.method.output, answer);
       const { bytes } = encoded;
-      // Only a Range may be refused after its handler ran. Other methods may already have changed the store.
-      if (bytes >= largeAnswerBytes && this.method === KV.method.range) this.refuseBesideUnread(bytes);
+      if (!this.core.responses.fits(bytes) && this.wouldQueue(bytes)) this.checkResponse(bytes);
       this.core.observer.sent?.(this.row, bytes);
       this.connection.wrote();
       this.answer = answer;
@@ -139,11 +134,10 @@ export class UnaryCall extends GrpcCall implements HandledCall {
     }
   }
 
-  #send({ chunks, bytes }: Encoded, flag: number): void {
+  #send(encoded: Encoded, flag: number): void {
     if (this.over) return;
     this.respond();
-    const { stream } = this;
-    if (!stream.send(chunks, bytes, flag)) this.answeredAtMs = performance.now();
-    stream.finishOk();
+    if (!this.sendMessage(encoded, flag)) this.answeredAtMs = performance.now();
+    this.stream.finishOk();
   }
 }

@@ -14,6 +14,7 @@ import type { Page } from "./pages";
 import { isPasswordConnection, passwordListenerDenial } from "./password-listener";
 import type { PathHandler } from "./path-handler";
 import { splitTarget } from "./target";
+import { remoteAddress } from "../remote-address";
 import { tooManyWaiting, type WaitingAnswers } from "./waiting-answers";
 
 interface DispatcherParts {
@@ -85,12 +86,14 @@ export class Dispatcher {
    * Refuses requests that may have a large response, while too many response bytes are waiting for slow clients.
    * Whether a response may be large is guessed from the HTTP method and the path.
    */
-  #overload({ method, url = "" }: IncomingMessage, path: string | undefined): Denial | undefined {
+  #overload({ method, socket, url = "" }: IncomingMessage, path: string | undefined): Denial | undefined {
     const { rest, console: ui, waiting } = this.#parts;
     const mayBeLarge =
       (method === "GET" && (rest?.owns(url) === true || ui?.owns(url) === true)) ||
       (this.#isGatewayPath(path) && path?.endsWith("/range") === true);
-    return mayBeLarge && waiting.isFull() ? { status: 429, text: tooManyWaiting.join("\n") } : undefined;
+    return mayBeLarge && waiting.isFull(remoteAddress(socket))
+      ? { status: 429, text: tooManyWaiting.join("\n") }
+      : undefined;
   }
 
   /** If the request must not be served, sends the error in the format of its API and returns true. */

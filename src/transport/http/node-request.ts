@@ -3,6 +3,7 @@
  * streams no faster than the client reads.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { ByteBudget, clientOf } from "../../base/byte-budget";
 import { countOf } from "../../base/format";
 import type { Answer, BodyWriter } from "./answer";
 import { bodyGoesOn } from "./connection-deadlines";
@@ -15,15 +16,33 @@ import { remoteAddress } from "../remote-address";
 /** Limit for all request bodies that are in memory at the same time, in bytes. */
 const bodyBytesHeldMax = 128 * 1024 * 1024;
 
+/** A minimum rate applies from this time after the start of a body. */
+const rateGraceMs = 10_000;
+
 /** How many bytes of request bodies are in memory, over all requests of one API. */
 export interface BodyBudget {
-  heldBytes: number;
+  readonly bodies: ByteBudget;
+}
+
+export function newBodyBudget(): ByteBudget {
+  return new ByteBudget(bodyBytesHeldMax);
 }
 
 export function tooLarge(bytesMax: number): Problem {
   return new Problem("too-large", `The request body exceeds ${countOf(bytesMax)} bytes.`, {
     headers: { connection: "close" },
   });
+}
+
+function tooSlow(bytesPerSecond: number): Problem {
+  return new Problem(
+    "bad-request",
+    `The request body arrived at less than ${countOf(bytesPerSecond)} bytes per second.`,
+    {
+      fix: "Retry on a faster connection.",
+      headers: { connection: "close" },
+    },
+  );
 }
 
 export class NodeRequest implements PlainRequest {
@@ -55,30 +74,42 @@ export class NodeRequest implements PlainRequest {
     return Array.isArray(value) ? value.join(", ") : value;
   }
 
-  readBody(bytesMax: number): Promise<Uint8Array> {
-    const { message, budget } = this;
+  readBody(bytesMax: number, bytesPerSecondMin?: number): Promise<Uint8Array> {
+    const {
+      message,
+      budget: { bodies },
+    } = this;
     if (Number(message.headers["content-length"] ?? 0) > bytesMax) return Promise.reject(tooLarge(bytesMax));
+    const sender = clientOf("", this.remote);
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];
       let bytes = 0;
+      let timer: ReturnType<typeof setTimeout> | undefined;
       const release = (): void => {
-        budget.heldBytes -= bytes;
+        clearTimeout(timer);
+        bodies.add(sender, -bytes);
         bytes = 0;
       };
-      message.on("data", (chunk: Buffer) => {
-        bytes += chunk.length;
-        budget.heldBytes += chunk.length;
-        chunks.push(chunk);
-        if (bytes <= bytesMax && budget.heldBytes <= bodyBytesHeldMax) return;
-        const problem =
-          bytes > bytesMax
-            ? tooLarge(bytesMax)
-            : new Problem("unavailable", "Too many request bodies are being received concurrently.");
+      const fail = (problem: Problem): void => {
         release();
         chunks.length = 0;
         message.removeAllListeners("data");
         message.resume();
         reject(problem);
+      };
+      // Each byte that arrives extends the deadline.
+      const checkRate = (perSecond: number, creditedBytes: number): void => {
+        if (bytes === creditedBytes) fail(tooSlow(perSecond));
+        else timer = setTimeout(checkRate, (1_000 * (bytes - creditedBytes)) / perSecond, perSecond, bytes);
+      };
+      if (bytesPerSecondMin !== undefined) timer = setTimeout(checkRate, rateGraceMs, bytesPerSecondMin, 0);
+      message.on("data", (chunk: Buffer) => {
+        bytes += chunk.length;
+        bodies.add(sender, chunk.length);
+        chunks.push(chunk);
+        if (bytes > bytesMax) fail(tooLarge(bytesMax));
+        else if (!bodies.admits(sender, 0))
+          fail(new Problem("unavailable", "Too many request bodies are being received concurrently."));
       });
       message.on("end", () => {
         release();

@@ -7,8 +7,8 @@ export interface PlainRequest {
   readonly remote?: string;
   /** The value of a header, by its name in lower case. The values of a repeated header are joined. */
   header(name: string): string | undefined;
-  /** Reads the whole body. Throws a Problem if the body exceeds `bytesMax` or the client disconnects. */
-  readBody(bytesMax: number): Promise<Uint8Array> | Uint8Array;
+  /** Reads the whole body. Throws a Problem if it is too large or too slow, or if the client disconnects. */
+  readBody(bytesMax: number, bytesPerSecondMin?: number): Promise<Uint8Array> | Uint8Array;
   /** Streams the body in chunks, with no size limit. This method is absent if the whole body is already in memory. */
   pieces?(): AsyncIterable<Uint8Array>;
   /** Calls `listener` when the client disconnects. */

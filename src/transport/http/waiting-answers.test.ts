@@ -74,7 +74,8 @@ test("with too many of them reads are refused at once, probes are not, and all i
   }
   const statusOf = async (path: string, method = "GET"): Promise<number> =>
     (await fetch(httpServer.url + path, { method })).status;
-  await until("too much waits", () => waiting.isFull());
+  await until("too much waits", () => waiting.isFull("127.0.0.1:1"));
+  expect(waiting.isFull("192.0.2.1:1")).toBe(false);
   expect(await statusOf("/value")).toBe(429);
   const range = await fetch(`${httpServer.url}/v3/kv/range`, { method: "POST", body: "{}" });
   expect([range.status, await range.json()]).toEqual([

@@ -1,9 +1,11 @@
 /**
  * Counts the response bytes that stay in memory because clients are slow to receive them. Above a limit, further read
- * requests are refused.
+ * requests are refused. Clients are told apart by their address.
  */
 import type { Duplex } from "node:stream";
+import { ByteBudget, clientOf, unreadResponses } from "../../base/byte-budget";
 import { unreadRangeBytesMax } from "../../base/limits";
+import { remoteAddress } from "../remote-address";
 
 /** The error message for a read request that is refused because too many response bytes are unread. */
 export const tooManyWaiting = [
@@ -21,22 +23,24 @@ const bytesMaxDefault = Math.floor(unreadRangeBytesMax / 8);
 const unreadMsMax = 10_000;
 
 interface Waiting {
-  readonly bytes: number;
+  readonly release: () => void;
   readonly sinceMs: number;
 }
 
 export class WaitingAnswers {
   /** The sockets with unread responses, the longest-waiting first. */
   readonly #waiting = new Map<Duplex, Waiting>();
-  #bytes = 0;
+  readonly #budget: ByteBudget;
 
   constructor(
     readonly bytesMax = bytesMaxDefault,
     readonly nowMs = () => performance.now(),
-  ) {}
+  ) {
+    this.#budget = new ByteBudget(bytesMax, unreadResponses);
+  }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#budget.total;
   }
 
   /**
@@ -46,9 +50,8 @@ export class WaitingAnswers {
   count(socket: Duplex): void {
     // Skip a socket below its high-water mark: it will not emit "drain", so its bytes would stay counted.
     if (!socket.writableNeedDrain || this.#waiting.has(socket)) return;
-    const bytes = socket.writableLength;
-    this.#waiting.set(socket, { bytes, sinceMs: this.nowMs() });
-    this.#bytes += bytes;
+    const release = this.#budget.hold(clientOf("", remoteAddress(socket)), socket.writableLength);
+    this.#waiting.set(socket, { release, sinceMs: this.nowMs() });
     const over = (): void => {
       socket.removeListener("drain", over);
       socket.removeListener("close", over);
@@ -59,22 +62,22 @@ export class WaitingAnswers {
   }
 
   /**
-   * Whether the unread response bytes exceed `bytesMax`. First tries to get within the limit by closing connections
-   * whose response has been unread for `unreadMsMax`.
+   * Whether the client at `remote` must not get another large response. First tries to get within the limit by closing
+   * connections whose response has been unread for `unreadMsMax`.
    */
-  isFull(): boolean {
-    if (this.#bytes <= this.bytesMax) return false;
+  isFull(remote?: string): boolean {
+    if (this.#budget.fits(0)) return false;
     const nowMs = this.nowMs();
     for (const [socket, { sinceMs }] of this.#waiting) {
-      if (nowMs - sinceMs < unreadMsMax || this.#bytes <= this.bytesMax) break;
+      if (nowMs - sinceMs < unreadMsMax || this.#budget.fits(0)) break;
       this.#forget(socket);
       socket.destroy();
     }
-    return this.#bytes > this.bytesMax;
+    return !this.#budget.admits(clientOf("", remote), 0);
   }
 
   #forget(socket: Duplex): void {
-    this.#bytes -= this.#waiting.get(socket)?.bytes ?? 0;
+    this.#waiting.get(socket)?.release();
     this.#waiting.delete(socket);
   }
 }

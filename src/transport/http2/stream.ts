@@ -74,6 +74,7 @@ export class Http2Stream {
   #first = 0;
   #offset = 0;
   #queuedBytes = 0;
+  #queueListeners: (() => void)[] | undefined;
   /** The remaining bytes of a partly sent message. */
   #begunBytes = 0;
   /** How the response ends once the queue is empty: with OK trailers, the last DATA frame, or the given trailers. */
@@ -143,6 +144,12 @@ export class Http2Stream {
   /** Bytes of the answer that wait to be sent. */
   get queuedBytes(): number {
     return this.#queuedBytes;
+  }
+
+  /** Calls `listener` once, when everything that is queued has been sent or dropped. */
+  whenQueueIsFreed(listener: () => void): void {
+    if (this.#queuedBytes === 0) listener();
+    else (this.#queueListeners ??= []).push(listener);
   }
 
   /** Whether anything waits to be sent. */
@@ -324,5 +331,6 @@ export class Http2Stream {
     this.#queue = undefined;
     this.#first = 0;
     this.#offset = 0;
+    if (this.#queueListeners !== undefined) for (const listener of this.#queueListeners.splice(0)) listener();
   }
 }
