@@ -5,7 +5,7 @@
 import { isIP } from "node:net";
 import { coverFor, keyUsageFix, lacksDigitalSignature } from "./x509/key-usage";
 import type { Certificate } from "./x509/parse";
-import { certificatesPem, readCertificates, readPem, readPrivateKey } from "./x509/pem";
+import { certificatesPem, readCas, readCertificates, readPem, readPrivateKey } from "./x509/pem";
 
 export { readPem } from "./x509/pem";
 
@@ -64,7 +64,7 @@ export function readClientTls(tls: ClientTls): TlsOptions {
 let lastCaFile: { readonly text: string; readonly ca: string } | undefined;
 
 function readCaFile(path: string, text = readPem(path)): string {
-  if (text !== lastCaFile?.text) lastCaFile = { text, ca: certificatesPem(readCertificates(path, text)) };
+  if (text !== lastCaFile?.text) lastCaFile = { text, ca: certificatesPem(readCas(path, text)) };
   return lastCaFile.ca;
 }
 

@@ -3,7 +3,7 @@ import { statSync } from "node:fs";
 import { isSecure } from "../client/server-address";
 import type { ClientTls } from "../client/tls";
 import { keyUsageFix, lacksDigitalSignature } from "../client/x509/key-usage";
-import { readCertificates, readPrivateKey } from "../client/x509/pem";
+import { readCas, readCertificates, readPrivateKey } from "../client/x509/pem";
 import { messageOf } from "../base/errors";
 import { clientCaIn, clientPairIn, requireFile } from "./certs-dir";
 import { boolean } from "./flag-types";
@@ -68,7 +68,7 @@ export class ClientTlsSettings {
     const ca = this.#ca ?? this.#caInDirectory();
     const hasPair = (this.#certificate ?? this.#key) !== undefined;
     const [certificate, key] = hasPair ? [this.#certificate, this.#key] : this.#pairInDirectory();
-    if (ca !== undefined) readIn(ca, readCertificates);
+    if (ca !== undefined) readIn(ca, (path) => readCas(path, undefined, warn));
     if (certificate !== undefined || key !== undefined) checkPair(certificate, key, warn);
     return {
       caFile: ca?.text,

@@ -2,6 +2,7 @@
 import { isIP } from "node:net";
 import { addressText } from "./host-names";
 import type { Certificate, Names } from "./parse";
+import { isDomain, isEmailAddress } from "./syntax";
 
 /** Whether `name` is the domain `constraint` or below it. A leading dot in the constraint allows only subdomains. */
 function isInDomain(name: string, constraint: string): boolean {
@@ -34,13 +35,12 @@ function isMailbox(email: string, constraint: string): boolean {
 
 const uriHost = (uri: string): string =>
   /^[a-z][a-z0-9+.-]*:\/\/(?:[^/?#]*@)?([^/?#:[\]]*)/i.exec(uri)?.[1] ?? "";
-const isDomain = (name: string): boolean => name.split(".").every((label) => /^[!-~]+$/.test(label));
 
 /** A name that constraints cannot be applied to. It is rejected by a CA with constraints of any kind. */
 function unmatchable({ dns, emails, uris }: Names): string | undefined {
   return (
     dns.find((name) => name !== "" && !isDomain(name)) ??
-    emails.find((email) => email.lastIndexOf("@") < 1 || !isDomain(domainOf(email))) ??
+    emails.find((email) => !isEmailAddress(email) || !isDomain(domainOf(email))) ??
     uris.find((uri) => !isDomain(uriHost(uri)) || isIP(uriHost(uri)) !== 0)
   );
 }

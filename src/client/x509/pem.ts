@@ -1,4 +1,4 @@
-/** Reads certificates and private keys from PEM files, as tolerantly as Go's `encoding/pem`. */
+/** Reads certificates and private keys from PEM files. */
 import { createPrivateKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { pem } from "../../base/certificate";
@@ -39,8 +39,7 @@ export function readPem(path: string): string {
     const { code = String(error) } = error as NodeJS.ErrnoException;
     throw new Error(`cannot read ${path} (${code})`, { cause: error });
   }
-  // Bun finds nothing in PEM text that is indented or has a byte-order mark, so strip both.
-  const text = decode(bytes).replaceAll(/^[ \t]+/gm, "");
+  const text = decode(bytes);
   if (text.includes("-----BEGIN ")) return text;
   throw new Error(`${path} contains no PEM data`);
 }
@@ -62,8 +61,33 @@ export function certificateBlocks(text: string): Buffer[] {
 }
 
 /** Reads all certificates of a file. Throws an error that names the file if it has none, or an invalid one. */
-export function readCertificates(path: string, text = readPem(path)): Certificate[] {
-  const blocks = certificateBlocks(text);
+export function readCertificates(path: string): Certificate[] {
+  return parsedFrom(path, certificateBlocks(readPem(path)));
+}
+
+const strictBlock =
+  /^-----BEGIN ([^\n-]+)-----[ \t\r]*\n(?:[^\n:]*:.*\r?\n)*([^-]*\n)-----END \1-----[ \t\r]*$/gm;
+
+/**
+ * Reads a CA file. Only the blocks that Go's `encoding/pem` finds are trusted, because people disable a CA by commenting
+ * out or indenting its first line. `warn` is called if there are others.
+ */
+export function readCas(path: string, text = readPem(path), warn?: (warning: string) => void): Certificate[] {
+  const blocks = [...text.matchAll(strictBlock)].flatMap(([block, , body]) => {
+    const base64 = body!.replaceAll(/[ \t\r\n]/g, "");
+    return base64.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(base64) ? certificateBlocks(block) : [];
+  });
+  if (blocks.length < certificateBlocks(text).length) {
+    const problem =
+      `${path} contains a certificate that is not trusted because it is not valid PEM; ` +
+      "its BEGIN and END markers must each be on a line of their own, without indentation";
+    if (blocks.length === 0) throw new Error(problem);
+    warn?.(problem);
+  }
+  return parsedFrom(path, blocks);
+}
+
+function parsedFrom(path: string, blocks: readonly Buffer[]): Certificate[] {
   if (blocks.length === 0) throw new Error(`${path} contains no PEM certificate`);
   try {
     return blocks.map(parseCertificate);

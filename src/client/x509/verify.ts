@@ -30,6 +30,8 @@ export const chainLengthMax = 16;
 /** How many intermediates are tried, in all branches together. */
 const searchStepsMax = 100;
 const rsaBitsMin = 1024;
+/** For the certificates of a handshake. A CA file may contain larger keys. */
+const rsaBitsMax = 8192;
 
 const usageOids = { server: oid("1.3.6.1.5.5.7.3.1"), client: oid("1.3.6.1.5.5.7.3.2") } as const;
 const anyUsage = oid("2.5.29.37.0");
@@ -46,7 +48,9 @@ const secureAlgorithms: ReadonlySet<string> = new Set(
 /** Parses the certificates of a handshake. */
 export function parseChain(sent: readonly Buffer[]): Certificate[] | CertificateError {
   try {
-    return sent.map(parseCertificate);
+    const chain = sent.map(parseCertificate);
+    if (!chain.some((one) => (rsaBitsOf(one) ?? 0) > rsaBitsMax)) return chain;
+    return new CertificateError(`certificate contains RSA key larger than ${rsaBitsMax} bits`);
   } catch (error) {
     return new CertificateError(messageOf(error));
   }
@@ -149,14 +153,21 @@ function issuerProblem(issuer: Certificate, intermediatesBelow: number): Certifi
   return validityProblem(issuer) ?? keyProblem(issuer);
 }
 
-function keyProblem({ x509 }: Certificate): CertificateError | undefined {
-  let bits: number;
+/** Zero for a key of another type, and undefined for one that the runtime does not support. */
+function rsaBitsOf({ x509 }: Certificate): number | undefined {
   try {
-    bits = x509.publicKey.asymmetricKeyDetails?.modulusLength ?? Infinity;
+    return x509.publicKey.asymmetricKeyDetails?.modulusLength ?? 0;
   } catch {
-    return new CertificateError("x509: unsupported public key algorithm");
+    return undefined;
   }
-  return bits < rsaBitsMin ? new CertificateError(`crypto/rsa: ${bits}-bit keys are insecure`) : undefined;
+}
+
+function keyProblem(certificate: Certificate): CertificateError | undefined {
+  const bits = rsaBitsOf(certificate);
+  if (bits === undefined) return new CertificateError("x509: unsupported public key algorithm");
+  return bits > 0 && bits < rsaBitsMin
+    ? new CertificateError(`crypto/rsa: ${bits}-bit keys are insecure`)
+    : undefined;
 }
 
 function validityProblem(certificate: Certificate): CertificateError | undefined {

@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import { clientOnlyComment } from "../../base/certificate";
 import { names } from "../../client/names";
 import { canonicalAddress, hostProblem } from "../../client/x509/host-names";
-import { type Certificate, commonNameOf } from "../../client/x509/parse";
+import type { Certificate } from "../../client/x509/parse";
 import { isSignedBy } from "../../client/x509/verify";
 import type { TlsSettings } from "../../config/server-options";
 import { namesOfAddress } from "./hosts-file";
@@ -12,7 +12,7 @@ const verified = new WeakMap<Duplex, string>();
 
 /** Records that the client's certificate has passed all checks. The socket's own `authorized` is not our verdict. */
 export function markVerified(socket: Duplex, certificate: Certificate): void {
-  verified.set(socket, commonNameOf(certificate));
+  verified.set(socket, certificate.commonName);
 }
 
 /** The common name in the client's certificate. Undefined if there is no verified certificate or no common name. */
@@ -27,7 +27,7 @@ export function nameProblem(certificate: Certificate, settings: TlsSettings): st
   const { allowedCommonNames, allowedHosts } = settings;
   if (allowedCommonNames.length === 0 && allowedHosts.length === 0) return undefined;
   const isAllowed =
-    allowedCommonNames.includes(commonNameOf(certificate)) ||
+    allowedCommonNames.includes(certificate.commonName) ||
     allowedHosts.some((host) => hostProblem(certificate, host) === undefined);
   return isAllowed ? undefined : "client certificate authentication failed";
 }

@@ -1,6 +1,6 @@
 /** Finds problems in a member's own certificates that would make others reject them, for the log and `--check`. */
 import { keyUsageFix, lacksDigitalSignature } from "../../client/x509/key-usage";
-import { type Certificate, commonNameOf } from "../../client/x509/parse";
+import type { Certificate } from "../../client/x509/parse";
 import type { TrustStore } from "../../client/x509/trust-store";
 import { allowsUsage, isSignedBy, signatureProblem, verifyChain } from "../../client/x509/verify";
 import type { TlsSettings } from "../../config/server-options";
@@ -85,7 +85,7 @@ export function sharedCaWarning(
   );
   if (shared === undefined) return undefined;
   const risk =
-    `The client port and the peer port both trust the CA ${JSON.stringify(commonNameOf(shared))}, ` +
+    `The client port and the peer port both trust the CA ${JSON.stringify(shared.commonName)}, ` +
     "so a client's certificate may be used to connect as a member and to read or change all data.";
   return { risk, fix: sharedCaFix };
 }

@@ -4,7 +4,7 @@ import { createSecureContext } from "node:tls";
 import { readKeyPair } from "../../client/tls";
 import { lacksDigitalSignature } from "../../client/x509/key-usage";
 import type { Certificate } from "../../client/x509/parse";
-import { certificatesPem, readCertificates } from "../../client/x509/pem";
+import { certificatesPem, readCas } from "../../client/x509/pem";
 import { TrustStore, trustStoreOf } from "../../client/x509/trust-store";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
@@ -120,17 +120,22 @@ function read(settings: TlsSettings, kind: EndpointKind): TlsContent {
   const texts = pair(certFile, keyFile, isAlsoClient ? ["server", "client"] : ["server"]);
   const needsCover = kind === "client" && lacksDigitalSignature(own[0]!.chain[0]!);
   if (outgoing !== undefined) pair(outgoing.certFile, outgoing.keyFile, ["client"]);
+  const warnings: string[] = [];
   const ca =
     trustedCaFile === undefined
       ? undefined
-      : { file: trustedCaFile, trust: new TrustStore(readCertificates(trustedCaFile)) };
+      : {
+          file: trustedCaFile,
+          trust: new TrustStore(readCas(trustedCaFile, undefined, (warning) => warnings.push(warning))),
+        };
   if (ca !== undefined) noteExpiry(ca.file, ca.trust.anchors, Math.max);
+  if (!settings.selfSigned) warnings.push(...own.flatMap((one) => ownCertificateWarnings(one, kind, ca)));
   return {
     ...texts,
     coveredCert: needsCover ? readKeyPair(certFile, keyFile, true).texts.cert : texts.cert,
     ca: ca && certificatesPem(ca.trust.anchors),
     trust: settings.needsClientCertificate ? (ca?.trust ?? trustStoreOf(undefined)) : undefined,
-    warnings: settings.selfSigned ? [] : own.flatMap((one) => ownCertificateWarnings(one, kind, ca)),
+    warnings,
     revoked: crlFile === undefined ? new Set() : readRevoked(crlFile),
     expiries,
   };

@@ -182,7 +182,7 @@ describe("client certificates", () => {
 
   test("are known by authorities in files that any editor saved", async () => {
     const trustedCaFile = join(directory, "edited.crt");
-    const text = `\ufeff# ours\n${authority.certificate.replaceAll(/^/gm, "  ")}`.replaceAll("\n", "\r\n");
+    const text = `\ufeff# ours\n${authority.certificate}`.replaceAll("\n", "\r\n");
     writeFileSync(trustedCaFile, text);
     const port = await open({ trustedCaFile });
     expect(await ask(port.port, client("good"))).toContain("/x true");

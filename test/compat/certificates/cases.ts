@@ -1,7 +1,8 @@
 /** The certificates that etcd and Keelson are both shown, with the verdict that both must reach. */
-import { generateKeyPairSync } from "node:crypto";
+import { createPublicKey, generateKeyPairSync } from "node:crypto";
 import {
   ecKey,
+  edited,
   isCa,
   issue,
   type Issued,
@@ -299,4 +300,58 @@ for (const [name, edit] of Object.entries({
 } satisfies Record<string, (pem: string) => string>)) {
   const root = newCa();
   add(`a CA file with ${name}`, all, edit(root.pem), [newLeaf(root)]);
+}
+for (const [name, edit] of Object.entries({
+  "a BEGIN line that is commented out": (pem) => `#${pem}`,
+  "an indented BEGIN line": (pem) => ` ${pem}`,
+  "an indented END line": (pem) => pem.replace("-----END", " $&"),
+  "text after the END marker": (pem) => pem.replace(/\n$/, " old\n"),
+  "too much base64 padding": (pem) => pem.replace("-----END", "=\n$&"),
+} satisfies Record<string, (pem: string) => string>)) {
+  const root = newCa();
+  add(`a CA file with ${name}`, none, edit(root.pem), [newLeaf(root)]);
+}
+
+// Certificates that Go's parser rejects.
+for (const [type, tag, acceptedAs] of [
+  ["PrintableString", 0x13, all],
+  ["TeletexString", 0x14, all],
+  ["VisibleString", 0x1a, none],
+  ["BIT STRING", 0x03, none],
+  ["NumericString with letters", 0x12, none],
+] as const) {
+  const root = newCa();
+  const leaf = newLeaf(root, { subject: "/CN=root/CN=four" });
+  const text = tag === 0x03 ? "\0our" : "four";
+  const edit = (bytes: string): string =>
+    bytes.replace("\x0c\x04four", `${String.fromCharCode(tag)}\x04${text}`);
+  add(`a second common name as ${type}`, acceptedAs, [root], [edited(leaf, root, edit)]);
+}
+for (const constraint of [
+  "DNS:example.test.",
+  "IP:10.0.0.0/255.0.255.0",
+  "email:a..b@example.test",
+  "URI:10.0.0.1",
+])
+  triple(`the malformed exclusion ${constraint}`, none, having(`nameConstraints=excluded;${constraint}`));
+for (const [uri, acceptedAs] of [
+  ["spiffe://user@example.test:1/a%20b?c", all],
+  ["https://[::1]:1/", all],
+  ["spiffe://example.test./a", none],
+  ["spiffe://example.test:port/a", none],
+  ["spiffe://example.test/%zz", none],
+  ["://example.test", none],
+] as const) {
+  const root = newCa();
+  add(`the URI ${uri}`, acceptedAs, [root], [issue(root, having(`${localNames},URI:${uri}`))]);
+}
+for (const [bytes, acceptedAs] of [
+  [1024, all],
+  [1025, none],
+] as const) {
+  // Generating such a key takes too long, so it is in a certificate that is sent but not needed.
+  const n = Buffer.alloc(bytes, 0xff).toString("base64url");
+  const key = createPublicKey({ format: "jwk", key: { kty: "RSA", n, e: "AQAB" } });
+  const root = newCa();
+  add(`an RSA key of ${8 * bytes} bits`, acceptedAs, [root], [newLeaf(root), newCa(root, { key })]);
 }

@@ -1,7 +1,9 @@
 /** Makes certificates with the `openssl` program, as operators do. */
-import { createPublicKey, generateKeyPairSync, type KeyObject } from "node:crypto";
+import { createPublicKey, generateKeyPairSync, type KeyObject, sign, X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { pem } from "../../../src/base/certificate";
+import { der, derChildren, derTag, readDer } from "../../../src/base/der";
 import { ensureDebianProgram, runToEnd } from "../../tools/install";
 import { scratchDir } from "../../tools/server";
 
@@ -45,11 +47,25 @@ export function issue(issuer: Issued | undefined, request: Request): Issued {
       ? ["-key", saved(keyPem(key))]
       : [
           ["-CA", saved(issuer.pem), "-CAkey", saved(keyPem(issuer.key))],
-          ["-force_pubkey", saved(createPublicKey(key).export({ type: "spki", format: "pem" }))],
+          [
+            "-force_pubkey",
+            saved(
+              (key.type === "public" ? key : createPublicKey(key)).export({ type: "spki", format: "pem" }),
+            ),
+          ],
         ].flat();
   const extensionFile = extensions.length === 0 ? [] : ["-extfile", saved(extensions.join("\n"))];
   const command = [openssl, "x509", "-new", "-days", "90", "-subj", subject];
   return { pem: runToEnd([...command, ...signer, ...extensionFile, ...options]), key };
+}
+
+/** Changes the signed bytes, as Latin-1 text of the same length, in a way that `openssl` does not offer. */
+export function edited(issued: Issued, issuer: Issued, edit: (bytes: string) => string): Issued {
+  const { raw } = new X509Certificate(issued.pem);
+  const [before, algorithm] = derChildren(raw, readDer(raw, 0)).map(({ at, end }) => raw.subarray(at, end));
+  const content = Buffer.from(edit(before!.toString("latin1")), "latin1");
+  const signature = der(derTag.bitString, Buffer.of(0), sign("sha256", content, issuer.key));
+  return { ...issued, pem: pem("CERTIFICATE", der(derTag.sequence, content, algorithm!, signature)) };
 }
 
 export const isCa = "basicConstraints=critical,CA:true";
