@@ -39,6 +39,9 @@ export class Machine {
   readonly #root = scratchDir("machine");
   readonly notifications = new DatagramReceiver(join(this.#root, "notify"));
   #child: ChildProcess | undefined;
+  #isStopping = false;
+  /** The exit code of each run that ended without a stop. */
+  readonly exitCodes: (number | null)[] = [];
 
   /** `shared` has further folders to mount, by their path on the machine. */
   constructor(
@@ -61,7 +64,7 @@ export class Machine {
     return [...namespaces, "sh", "-ec", `${script.join("\n")}\nexec "$@"`, "machine"];
   }
 
-  /** Starts the installed unit. */
+  /** Starts the installed unit, and restarts it as its settings ask. */
   start(allowedCalls: readonly string[]): void {
     const unit = this.#read("etc/systemd/system/keelson.service");
     const setting = (name: string): string => settingsOf(unit, name)[0]!;
@@ -102,10 +105,18 @@ export class Machine {
     ].flat();
     const log = openSync(join(this.#root, "log"), "a");
     this.#child = spawn(program!, args, { stdio: ["ignore", log, log] });
+    this.#child.once("exit", (code) => {
+      if (this.#isStopping) return;
+      this.exitCodes.push(code);
+      const finalCodes = settingsOf(unit, "RestartPreventExitStatus").flatMap((codes) => codes.split(" "));
+      if (setting("Restart") !== "always" || finalCodes.includes(String(code))) return;
+      setTimeout(() => this.start(allowedCalls), 1_000 * Number.parseInt(setting("RestartSec"), 10)).unref();
+    });
   }
 
   /** Resolves to the exit code. */
   async stop(): Promise<unknown> {
+    this.#isStopping = true;
     const exited = once(this.#child!, "exit");
     this.#child!.kill("SIGTERM");
     return (await exited)[0];

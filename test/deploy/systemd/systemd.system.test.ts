@@ -38,7 +38,7 @@ test("keelson init prints the manual's commands", () => {
 
 isolatedTest(
   import.meta.path,
-  "three machines form a cluster and take a backup within the unit's restrictions",
+  "three machines, one with late certificates, form a cluster and take a backup within the unit's restrictions",
   async () => {
     const shell = { cwd: scratchDir("admin"), path: manualPath() };
     await runShell(manualBlock("production systemd"), shell);
@@ -66,7 +66,20 @@ isolatedTest(
       cpSync(join(shell.cwd, "certs", hostname), join(cwd, "certs"), { recursive: true });
       const script = `systemctl() { :; }\n${manualBlock("production systemd install")}`;
       await runShell(script, { cwd, path: "/usr/bin:/bin", wrapper: machine.enter() });
+      const move = (from: string, to: string) =>
+        runShell(`mv /etc/keelson/${from} /etc/keelson/${to}`, {
+          cwd,
+          path: "/usr/bin:/bin",
+          wrapper: machine.enter(),
+        });
+      const isLate = machines.length === 0;
+      if (isLate) await move("certs", "late");
       machine.start(allowedCalls);
+      if (isLate) {
+        await until("the member exits", () => machine.exitCodes.length > 0);
+        expect(machine.exitCodes[0]).toBe(2);
+        await move("late", "certs");
+      }
       machines.push(machine);
     }
     for (const machine of machines) {
