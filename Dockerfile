@@ -1,7 +1,8 @@
 # Two images: `docker build .` makes Keelson's own, `docker build --target etcd .` one that takes the place of etcd's.
 
 # The executable is built from the sources; Node and npm only fetch Bun and the packages, for which Debian's older Node does.
-FROM --platform=$BUILDPLATFORM debian:bookworm-slim AS build
+# Only BuildKit sets BUILDPLATFORM and TARGETARCH. Without it, the image is built for this machine.
+FROM --platform=${BUILDPLATFORM:-linux} debian:bookworm-slim AS build
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates nodejs npm \
  && rm -rf /var/lib/apt/lists/*
@@ -13,7 +14,7 @@ COPY src src
 COPY web web
 # Bun cross-compiles, so the build needs no emulation. It calls amd64 "x64".
 ARG TARGETARCH
-RUN npm run build -- --target "linux-$(echo "$TARGETARCH" | sed s/amd64/x64/)"
+RUN npm run build -- ${TARGETARCH:+--target "linux-$(echo "$TARGETARCH" | sed s/amd64/x64/)"}
 # Links, not symbolic ones: tools copy single files out of the image, or mount it and start them there.
 RUN mkdir etcd && for name in keelson etcd etcdctl etcdutl; do ln dist/keelson etcd/$name; done
 
@@ -33,7 +34,8 @@ RUN for name in etcd etcdctl etcdutl; do ln -s keelson /usr/local/bin/$name; don
  && chmod 0700 /var/lib/keelson
 # A new volume takes the owner of its mount point, so a volume for backups is writable here.
 RUN install -d -o keelson -g keelson -m 0700 /var/backups/keelson
-USER keelson
+# A number, because Kubernetes cannot check a name against runAsNonRoot.
+USER 2379
 WORKDIR /var/lib/keelson
 VOLUME /var/lib/keelson
 # Variables rather than arguments: whoever gives some of either keeps the rest.

@@ -53,6 +53,11 @@ test("Keelson's image is what `docker build` makes, and its defaults stay when o
   expect(started([], { KEELSON_DATA_DIR: "/data" }).dataDirectory).toBe("/data");
 });
 
+test("the image builds without BuildKit's variables, and its user is a number, as runAsNonRoot requires", () => {
+  expect(text("Dockerfile")).not.toMatch(/\$BUILDPLATFORM|build -- --target/);
+  expect(valuesOf("keelson", "USER")).toEqual([/--uid (\d+)/.exec(text("Dockerfile"))![1]!]);
+});
+
 test("the image in place of etcd's has its user, its command and its programs", () => {
   expect(valuesOf("etcd", "USER")).toEqual([]);
   expect(valuesOf("etcd", "ENTRYPOINT")).toEqual([]);

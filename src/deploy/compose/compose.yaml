@@ -43,7 +43,6 @@ x-member: &member
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   ulimits:
-    nofile: 65536
     core: 0
   logging: &logging
     driver: json-file
