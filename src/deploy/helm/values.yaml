@@ -3,6 +3,9 @@
 # Number of members, 1 to 15. Change it with `helm upgrade`, not with `kubectl scale`.
 replicas: 3
 
+# imageRegistry, imagePullSecrets, storageClass and defaultStorageClass. Other entries are left to other charts.
+global: {}
+
 nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local
@@ -117,16 +120,21 @@ extraArgs: []
 extraEnv: []
 extraEnvFrom: []
 extraContainers: []
+extraInitContainers: []
 extraVolumes: []
 extraVolumeMounts: []
 
 persistence:
   # If disabled, the data is lost when a majority of the pods is replaced at the same time.
   enabled: true
-  # Default: the default StorageClass.
+  # Default: the default StorageClass. "-" selects volumes without a class.
   storageClass: ""
   size: 8Gi
   annotations: {}
+
+# An init container that runs as root and gives the volumes to the member's user. For hostPath and NFS, which ignore fsGroup.
+volumePermissions:
+  enabled: false
 
 resources:
   requests:
@@ -138,6 +146,8 @@ service:
   port: 2379
   # Used only with tls.clientCertAuth.
   httpPort: 2382
+  # Of the client port. Default: tls, or tcp without TLS.
+  appProtocol: ""
   annotations: {}
 
 serviceAccount:
@@ -156,6 +166,7 @@ podLabels: {}
 podAnnotations: {}
 terminationGracePeriodSeconds: 30
 
+# "enabled: false" removes a security context.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 2379

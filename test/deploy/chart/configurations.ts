@@ -64,7 +64,9 @@ export function runWithClientCertificates(kubernetes: Kubernetes): Promise<void>
     expect(await put(release.client("root")).catch(() => "rejected")).toBe("rejected");
 
     const rootPassword = "a new password";
-    await release.upgrade({ auth: { rootPassword }, tls: { extraDnsNames: ["db.example"] } });
+    // Kubernetes would reject the upgrade if the global class changed the claims.
+    const global = { storageClass: "other" };
+    await release.upgrade({ global, auth: { rootPassword }, tls: { extraDnsNames: ["db.example"] } });
     const headers = { authorization: `Basic ${btoa(`root:${rootPassword}`)}` };
     const tls = { ca: await Bun.file(join(pki, "ca.crt")).text(), serverName: "db.example" };
     const read = () =>

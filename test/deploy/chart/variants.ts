@@ -34,8 +34,9 @@ export const variants = {
   },
   everything: {
     replicas: 5,
+    global: { imagePullSecrets: [{ name: "shared" }] },
     fullnameOverride: "store",
-    commonLabels: { team: "apps" },
+    commonLabels: { team: "{{ .Release.Namespace }}" },
     image: {
       repository: "registry.example/keelson",
       digest: `sha256:${"0".repeat(64)}`,
@@ -48,6 +49,7 @@ export const variants = {
       users: [
         { name: "web", roles: ["web"], existingSecret: "web" },
         { name: "batch", noPassword: true },
+        { name: "system:apiserver", existingSecret: "apiserver" },
       ],
     },
     protectedPrefixes: ["web/"],
@@ -69,7 +71,8 @@ export const variants = {
     extraEnvFrom: [{ configMapRef: { name: "settings" } }],
     extraVolumes: [{ name: "s3", configMap: { name: "s3-ca" } }],
     extraVolumeMounts: [{ name: "s3", mountPath: "/etc/s3" }],
-    persistence: { storageClass: "fast", annotations: { note: "data" } },
+    securityContext: { enabled: true },
+    persistence: { storageClass: "-", annotations: { note: "data" } },
     service: { type: "LoadBalancer", annotations: { note: "clients" } },
     serviceAccount: { annotations: { note: "backups" } },
     podAntiAffinity: "hard",

@@ -62,12 +62,14 @@ automountServiceAccountToken: false
 {{- /* A Service named keelson would add variables such as KEELSON_PORT, which look like settings. */}}
 enableServiceLinks: false
 securityContext:
-  {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- with .Values.image.pullSecrets }}
+  {{- include "keelson.securityContext" .Values.podSecurityContext | nindent 2 }}
+{{- $pullSecrets := list }}
+{{- range concat (.Values._global.imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
+{{- $pullSecrets = append $pullSecrets (kindIs "string" . | ternary (dict "name" .) .) }}
+{{- end }}
+{{- with uniq $pullSecrets }}
 imagePullSecrets:
-  {{- range . }}
-  - name: {{ quote . }}
-  {{- end }}
+  {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
 {{- with get $.Values $field }}
@@ -76,14 +78,18 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
-{{- define "keelson.container" -}}
+{{- define "keelson.image" -}}
 {{- with .Values.image -}}
-image: {{ .digest | empty | ternary (printf "%s:%s" .repository (.tag | default $.Chart.AppVersion)) (printf "%s@%s" .repository .digest) | quote }}
+image: {{ print (include "keelson.repository" $) (empty .digest | ternary (print ":" (.tag | default $.Chart.AppVersion)) (print "@" .digest)) | quote }}
 imagePullPolicy: {{ .pullPolicy }}
 {{- end }}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- define "keelson.container" -}}
+{{ include "keelson.image" . }}
 securityContext:
-  {{- toYaml .Values.securityContext | nindent 2 }}
+  {{- include "keelson.securityContext" .Values.securityContext | nindent 2 }}
 {{- end }}
 
 {{/* The contents of --apply-file. It is empty if there is nothing to apply. */}}
@@ -92,7 +98,7 @@ securityContext:
 {{- if .Values.auth.enabled -}}
   {{- $users := list -}}
   {{- range include "keelson.users" . | fromYamlArray -}}
-    {{- $password := .noPassword | default false | ternary (dict "noPassword" true) (dict "passwordFile" (printf "/etc/keelson/secrets/%s-password" .name)) -}}
+    {{- $password := .noPassword | default false | ternary (dict "noPassword" true) (dict "passwordFile" (print "/etc/keelson/secrets/" (include "keelson.passwordKey" .name))) -}}
     {{- $users = append $users (merge (dict "name" .name "roles" (.roles | default list)) $password) -}}
   {{- end -}}
   {{- $file = dict "authentication" true "roles" .Values.auth.roles "users" $users -}}

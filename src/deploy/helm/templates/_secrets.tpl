@@ -6,6 +6,11 @@
 {{- end -}}
 {{- end }}
 
+{{/* Takes a user name. The keys of a Secret allow fewer characters. */}}
+{{- define "keelson.passwordKey" -}}
+{{ regexReplaceAll "[^-._A-Za-z0-9]" . "_" }}-password
+{{- end }}
+
 {{/* Takes (list $ SUFFIX). The base64 data of a Secret of this release, as it is in the cluster now. */}}
 {{- define "keelson.liveSecret" -}}
 {{- $ := first . -}}
@@ -32,7 +37,7 @@
   {{- $data := dict -}}
   {{- range include "keelson.users" . | fromYamlArray -}}
     {{- if not (or .existingSecret .noPassword) -}}
-      {{- $key := printf "%s-password" .name -}}
+      {{- $key := include "keelson.passwordKey" .name -}}
       {{- $_ := set $data $key (.password | default "" | b64enc | default (get $live $key) | default (randAlphaNum 32 | b64enc)) -}}
       {{- /* Anyone who can read pods sees the checksum, and could test guesses against it without a salt. */ -}}
       {{- $_ := set $data "checksum-salt" (get $live "checksum-salt" | default (randAlphaNum 32 | b64enc)) -}}

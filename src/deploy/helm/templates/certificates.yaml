@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- /* Clients and peers have separate CAs, so no client certificate is valid on the peer port. No pod mounts a CA's key. */}}
 {{- $name := include "keelson.fullname" . }}
 {{- $tls := .Values.tls }}

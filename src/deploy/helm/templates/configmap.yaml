@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- /* The size and restoreFrom are here and not in the pod template, so that changing them restarts no pod. */ -}}
 apiVersion: v1
 kind: ConfigMap

@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- with .Values.metrics.serviceMonitor }}
 {{- if .enabled }}
 ---

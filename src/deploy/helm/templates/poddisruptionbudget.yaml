@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- if .Values.podDisruptionBudget.enabled -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

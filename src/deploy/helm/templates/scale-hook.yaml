@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- if .Values.scaleHook.enabled -}}
 {{- $name := include "keelson.fullname" . -}}
 {{- $size := .Values.replicas | int -}}
@@ -58,7 +59,7 @@ spec:
       volumes:
         - name: secrets
           projected:
-            defaultMode: 288
+            defaultMode: {{ include "keelson.secretMode" . }}
             {{- /* They are optional because the same upgrade may create them. The pod would then never start. */}}
             sources:
               - secret:

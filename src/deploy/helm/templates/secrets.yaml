@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- if not .Values.clusterSecret.existingSecret }}
 {{- $live := include "keelson.liveSecret" (list . "-cluster") | fromYaml }}
 {{- $data := dict }}

@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- if .Values.serviceAccount.create -}}
 {{- /* It has no permissions. Cloud providers bind the identity for backups to it. */ -}}
 apiVersion: v1

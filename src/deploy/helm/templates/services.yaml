@@ -1,3 +1,7 @@
+{{- include "keelson.expandValues" . -}}
+{{- /* The client port serves both gRPC and HTTP/1.1, so a proxy must pass its connections through unchanged. */ -}}
+{{- $opaque := .Values.tls.enabled | ternary "tls" "tcp" -}}
+{{- $client := .Values.service.appProtocol | default $opaque | quote -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,9 +16,9 @@ spec:
   selector:
     {{- include "keelson.memberLabels" . | nindent 4 }}
   ports:
-    - { name: client, port: {{ .Values.service.port | int }}, targetPort: client }
+    - { name: client, port: {{ .Values.service.port | int }}, targetPort: client, appProtocol: {{ $client }} }
     {{- if .Values.tls.clientCertAuth }}
-    - { name: console, port: {{ .Values.service.httpPort | int }}, targetPort: console }
+    - { name: console, port: {{ .Values.service.httpPort | int }}, targetPort: console, appProtocol: https }
     {{- end }}
 ---
 apiVersion: v1
@@ -29,6 +33,6 @@ spec:
   selector:
     {{- include "keelson.memberLabels" . | nindent 4 }}
   ports:
-    - { name: client, port: 2379, targetPort: client }
-    - { name: peer, port: 2380, targetPort: peer }
-    - { name: metrics, port: 2381, targetPort: metrics }
+    - { name: client, port: 2379, targetPort: client, appProtocol: {{ $opaque }} }
+    - { name: peer, port: 2380, targetPort: peer, appProtocol: {{ $opaque }} }
+    - { name: metrics, port: 2381, targetPort: metrics, appProtocol: http }

@@ -1,3 +1,4 @@
+{{- include "keelson.expandValues" . -}}
 {{- $name := include "keelson.fullname" . -}}
 {{- $domain := include "keelson.memberDomain" . -}}
 {{- $scheme := include "keelson.scheme" . -}}
@@ -50,67 +51,40 @@ spec:
       topologySpreadConstraints:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- /* `helm upgrade --reuse-values` does not add the defaults of newer values. */}}
+      {{- $setsOwner := ($v.volumePermissions).enabled }}
+      {{- if or $setsOwner $v.extraInitContainers }}
+      initContainers:
+        {{- if $setsOwner }}
+        {{- $context := merge (include "keelson.securityContext" $v.securityContext | fromYaml) (include "keelson.securityContext" $v.podSecurityContext | fromYaml) }}
+        - name: volume-permissions
+          {{- include "keelson.image" . | nindent 10 }}
+          {{- $owner := dig "runAsUser" 2379 $context | int }}
+          {{- /* A backup share may refuse the change, which must not keep the member from starting. */}}
+          command: [sh, -c, "{{ if $v.backup.existingClaim }}chown {{ $owner }} /backups; {{ end }}chown -R {{ $owner }} /var/lib/keelson"]
+          securityContext:
+            runAsUser: 0
+            runAsNonRoot: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL], add: [CHOWN, DAC_OVERRIDE] }
+          resources:
+            {{- toYaml $v.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/keelson }
+            {{- if $v.backup.existingClaim }}
+            - { name: backups, mountPath: /backups }
+            {{- end }}
+        {{- end }}
+        {{- with $v.extraInitContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: keelson
           {{- include "keelson.container" . | nindent 10 }}
           args:
-            - --name=$(POD_NAME)
-            - --peers=srv:_peer._tcp.{{ $domain }}
-            - --cluster-size=$(CLUSTER_SIZE)
-            - --cluster-secret-file=/etc/keelson/secrets/cluster-secret
-            - --admin-token-file=/etc/keelson/secrets/admin-token
-            - --restore-from-file=/etc/keelson/config/restore-from
-            - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
-            - --listen-metrics-urls=http://0.0.0.0:2381
-            - --initial-advertise-peer-urls={{ $scheme }}://$(POD_NAME).{{ $domain }}:2380
-            {{- if $v.tls.enabled }}
-            - --certs-dir=/etc/keelson/tls
-            - --client-cert-auth={{ $v.tls.clientCertAuth }}
-            {{- /* A pod's address changes before DNS is updated. Its certificate and the cluster secret identify it. */}}
-            - --peer-skip-client-san-verification
-            {{- end }}
-            {{- if $v.tls.clientCertAuth }}
-            - --listen-client-http-urls=https://0.0.0.0:2382
-            - --http-client-cert-auth=false
-            {{- end }}
-            {{- if $applyFile }}
-            - --apply-file=/etc/keelson/config/apply.yaml
-            {{- end }}
-            {{- if and $v.backup.to $v.backup.preventEmptyStart }}
-            - {{ print "--prevent-empty-start=" (join "," $v.backup.to) | quote }}
-            {{- end }}
-            {{- if $v.encryption.existingSecret }}
-            - --encryption-key-file=/etc/keelson/keys/master-key
-            {{- end }}
-            {{- with $v.encryption.kmsEndpoint }}
-            - {{ print "--encryption-kms-endpoint=" . | quote }}
-            {{- end }}
-            {{- if $v.encryption.oldExistingSecret }}
-            - --encryption-old-key-file=/etc/keelson/keys/old-master-key
-            {{- end }}
-            {{- with $v.encryption.oldKmsEndpoint }}
-            - {{ print "--encryption-old-kms-endpoint=" . | quote }}
-            {{- end }}
-            {{- with $v.backup.recipients }}
-            - {{ print "--backup-recipient=" (join "," .) | quote }}
-            {{- end }}
-            {{- if $v.restoreIdentitySecret }}
-            - --restore-identity-file=/etc/keelson/keys/identity
-            {{- end }}
-            {{- with $v.s3.endpoint }}
-            - {{ print "--s3-endpoint=" . | quote }}
-            {{- end }}
-            {{- with $v.s3.region }}
-            - {{ print "--s3-region=" . | quote }}
-            {{- end }}
-            - --s3-addressing-style={{ $v.s3.addressingStyle }}
-            {{- with $v.leaderPriority }}
-            - --leader-priority={{ range $ordinal, $priority := . }}{{ if $ordinal }},{{ end }}{{ $name }}-{{ $ordinal }}={{ int $priority }}{{ end }}
-            {{- end }}
-            - --auto-compaction-mode={{ $v.autoCompaction.mode }}
-            - {{ print "--auto-compaction-retention=" (include "keelson.text" $v.autoCompaction.retention) | quote }}
-            - --quota-backend-bytes={{ include "keelson.text" $v.quotaBackendBytes }}
-            - --log-level={{ $v.logLevel }}
+            {{- include "keelson.flags" . | nindent 12 }}
             {{- range $v.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -190,8 +164,7 @@ spec:
           configMap: { name: {{ $name }} }
         - name: secrets
           projected:
-            {{- /* 0440: the files belong to root and the fsGroup. */}}
-            defaultMode: 288
+            defaultMode: {{ include "keelson.secretMode" . }}
             sources:
               - secret:
                   name: {{ include "keelson.clusterSecretName" . | quote }}
@@ -200,7 +173,7 @@ spec:
                     - { key: admin-token, path: admin-token }
               {{- range include "keelson.users" . | fromYamlArray }}
               {{- if not .noPassword }}
-              {{- $path := printf "%s-password" .name }}
+              {{- $path := include "keelson.passwordKey" .name }}
               - secret:
                   name: {{ .existingSecret | default (print $name "-users") | quote }}
                   items:
@@ -211,7 +184,7 @@ spec:
         {{- if $v.tls.enabled }}
         - name: tls
           projected:
-            defaultMode: 288
+            defaultMode: {{ include "keelson.secretMode" . }}
             sources:
               {{- range $folder, $secret := dict "" (include "keelson.tlsSecretName" .) "peer/" (include "keelson.peerTlsSecretName" .) }}
               - secret:
@@ -225,7 +198,7 @@ spec:
         {{- if $hasKeys }}
         - name: keys
           projected:
-            defaultMode: 288
+            defaultMode: {{ include "keelson.secretMode" . }}
             sources:
               {{- range $path, $secret := dict "master-key" $v.encryption.existingSecret "old-master-key" $v.encryption.oldExistingSecret }}
               {{- if $secret }}
@@ -262,8 +235,8 @@ spec:
         {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with $v.persistence.storageClass }}
-        storageClassName: {{ quote . }}
+        {{- with include "keelson.storageClass" . }}
+        storageClassName: {{ eq . "-" | ternary "" . | quote }}
         {{- end }}
         resources:
           requests:
