@@ -194,6 +194,7 @@ export const clusterOperations: readonly Operation[] = [
       "until it is promoted.",
     rules: rulesOf(Cluster.method.memberAdd),
     write: "local",
+    worksWithoutQuorum: { dryRunIn: "query" },
     query: { dryRun },
     body: {
       kind: "json",
@@ -242,6 +243,7 @@ export const clusterOperations: readonly Operation[] = [
     rules: rulesOf(Cluster.method.memberUpdate),
     write: "local",
     pathParameters: { id },
+    worksWithoutQuorum: { dryRunIn: "query" },
     query: { dryRun },
     body: { kind: "json", schema: named("MemberAddresses", { peerUrls: PeerUrls }) },
     answers: { 200: previewAnswer },
@@ -284,6 +286,7 @@ export const clusterOperations: readonly Operation[] = [
     rules: rulesOf(Cluster.method.memberRemove),
     write: "local",
     pathParameters: { id },
+    worksWithoutQuorum: { dryRunIn: "query" },
     query: { dryRun },
     answers: { 200: previewAnswer },
     problems: membershipProblems,
@@ -310,6 +313,7 @@ export const clusterOperations: readonly Operation[] = [
     rules: rulesOf(Cluster.method.memberPromote),
     write: "local",
     pathParameters: { id },
+    worksWithoutQuorum: { dryRunIn: "query" },
     query: { dryRun },
     answers: { 200: previewAnswer },
     problems: membershipProblems,
@@ -337,6 +341,7 @@ export const clusterOperations: readonly Operation[] = [
     rules: rulesOf(Maintenance.method.moveLeader),
     write: "local",
     pathParameters: { id },
+    worksWithoutQuorum: { dryRunIn: "query" },
     query: { dryRun },
     answers: {
       200: {
