@@ -10,7 +10,7 @@ import { create } from "@bufbuild/protobuf";
 import type { Clock } from "../ports";
 import { type Command, EndRollbackSchema } from "../proto/gen/keelson/command_pb";
 import { momentKind } from "../state/safeguards/moments";
-import type { Rollback } from "../state/safeguards/rollbacks";
+import type { Rollback } from "../state/safeguards/rollback-records";
 import type { StateMachine } from "../state/state-machine";
 import type { ClockSync } from "./clock-sync";
 import type { LogClock } from "./log-clock";

@@ -12,7 +12,7 @@ import type { Ports } from "../ports";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../state/results";
-import type { Rollback } from "../state/safeguards/rollbacks";
+import type { Rollback } from "../state/safeguards/rollback-records";
 import type { StateMachine } from "../state/state-machine";
 import type { DurableLog } from "../storage/wal/types";
 import type { WatchHub } from "../watch/hub";

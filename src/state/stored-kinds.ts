@@ -23,7 +23,7 @@ import { quotaKind } from "./quotas/quota-records";
 import { restoreKind } from "./restore/restores";
 import { momentKind, momentUsageKind, momentVersionKind } from "./safeguards/moments";
 import { protectedKind } from "./safeguards/protected-prefixes";
-import { rollbackKind, rollbackVersionKind } from "./safeguards/rollbacks";
+import { rollbackKind, rollbackVersionKind } from "./safeguards/rollback-records";
 import { appliedFilesKind } from "./setup";
 
 export const storedKinds = new Catalog([

@@ -10,7 +10,7 @@ import type { Revision } from "../../base/ids";
 import type { Member } from "../../member/member";
 import type { PutRequest } from "../../proto/gen/etcd/rpc_pb";
 import { EndRollbackSchema, PutWithRollbackSchema } from "../../proto/gen/keelson/command_pb";
-import type { Rollback as StoredRollback } from "../../state/safeguards/rollbacks";
+import type { Rollback as StoredRollback } from "../../state/safeguards/rollback-records";
 import { checkPut } from "../../state/txn/validate";
 import { refusalOfRead } from "../auth/permissions";
 

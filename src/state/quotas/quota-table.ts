@@ -13,7 +13,7 @@ import { contentBytesOf, type ContentObserver } from "../mvcc/content";
 import type { KeyEntry } from "../mvcc/key-entry";
 import { prefixEndOf } from "../mvcc/listing";
 import type { MvccStore } from "../mvcc/store";
-import { savedVersionsOf } from "../safeguards/rollbacks";
+import { savedVersionsOf } from "../safeguards/rollback-records";
 import { type Slice, spend, type Steps } from "../slices";
 import { bytesAfterDelete, DeletedKeyBytes, deletedBytesOf } from "./long-keys";
 import { type PrefixNode, PrefixTable } from "./prefix-table";

@@ -2,7 +2,6 @@
  * Puts that are rolled back unless somebody confirms them in time. Each pending rollback is a named record. The key's
  * previous version is copied to a bulk setting, where compaction cannot remove it.
  */
-import { Type } from "@sinclair/typebox";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
 import { accountingLevel, hardeningLevel } from "../../base/feature-level";
@@ -10,9 +9,6 @@ import type { LeaseId, Revision } from "../../base/ids";
 import { SharedPool } from "../../base/shared-pool";
 import type { Command, EndRollback, PutWithRollback } from "../../proto/gen/keelson/command_pb";
 import { openPlain, sealPlain } from "../../base/seal";
-import { bytesCodec, jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
-import { DamagedStateError } from "../database/damage";
-import { declareBulk, declareRecords } from "../database/kinds";
 import { type NamedRecords, recordLimits } from "../database/named-records";
 import type { SettingsTable, StoredBulk } from "../database/settings-table";
 import { contentBytesOf } from "../mvcc/content";
@@ -21,58 +17,9 @@ import type { MvccStore } from "../mvcc/store";
 import type { GrowthCheck } from "../quotas/growth";
 import { type ApplyResult, refusedByQuota } from "../results";
 import { resolvePut } from "../txn/txn";
-
-const RollbackShape = Type.Object({
-  /** The revision of the put. */
-  revision: Type.Number(),
-  /** The key of the put, as a binary string (one character per byte). */
-  key: Type.String(),
-  /** When the put is rolled back, by the leader's clock as recorded in log entries. */
-  untilMs: Type.Number(),
-  /** The revision of the version to restore. 0 if the key did not exist; the rollback then deletes it. */
-  previousRevision: Type.Number(),
-  /** Who made the put. Recorded from feature level 5 on, if the caller has a name. */
-  user: Type.Optional(Type.String()),
-  /** The content size of the saved version, which counts against byte quotas. Recorded from feature level 6 on. */
-  savedBytes: Type.Optional(Type.Number()),
-});
-export type Rollback = JsonOf<typeof RollbackShape>;
-
-/** The name of a record is the revision of the put. */
-export const rollbackKind = declareRecords({
-  id: "rollback",
-  codec: jsonCodec(RollbackShape),
-  restore: "drop",
-  rebase: "keep",
-  export: "keep",
-});
-
-/** The sealed key version that a rollback restores, by the revision of the put. */
-export const rollbackVersionKind = declareBulk({
-  prefix: "~rollback:",
-  encryption: "value-only",
-  key: numberCodec,
-  codec: bytesCodec,
-  restore: "drop",
-  rebase: "keep",
-  export: "keep",
-});
+import { type Rollback, rollbackKind, rollbackVersionKind } from "./rollback-records";
 
 const pool = new SharedPool("rollbacks", recordLimits.perKind);
-
-/** The saved versions that count against byte quotas. An invalid record is skipped, because it must not stop a member. */
-export function* savedVersionsOf(
-  records: NamedRecords,
-): Generator<{ key: string; savedBytes: number }, void> {
-  for (const name of records.namesOf(rollbackKind)) {
-    try {
-      const { key, savedBytes } = records.get(rollbackKind, name)!.value;
-      if (savedBytes !== undefined) yield { key, savedBytes };
-    } catch (error) {
-      if (!(error instanceof DamagedStateError)) throw error;
-    }
-  }
-}
 
 export class Rollbacks {
   readonly #namedRecords: NamedRecords;
