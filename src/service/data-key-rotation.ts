@@ -86,6 +86,8 @@ export class DataKeyRotation {
     shape: Shape,
   ): Promise<Static<Shape>> {
     const { calls, requestTimeoutMs } = this.#member;
+    if (to.id !== this.#member.id && this.#member.newestLevelOf(to.id) === undefined)
+      throw new Error(`member ${to.name} is unreachable`);
     try {
       return decodeJson(shape, await calls.call(to.id, method, encodeJson({}), requestTimeoutMs));
     } catch (error) {

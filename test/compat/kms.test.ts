@@ -113,7 +113,7 @@ test("a managed cluster follows a new key_id, serves during an outage, and waits
       "Do not discard old keys yet",
     );
 
-    expect(await rotate()).toContain(`the request to member ${last.name} failed`);
+    expect(await rotate()).toContain(`member ${last.name} is unreachable; start it`);
 
     kms.set(["key-2"]);
     // A repair would have given the member a new id.

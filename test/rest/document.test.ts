@@ -3,6 +3,8 @@
  * invalid values meets no status and no shape that it does not declare.
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import Ajv, { type ValidateFunction } from "ajv";
 import { SeededRng } from "../../src/base/rng";
@@ -75,7 +77,12 @@ function toJsonSchema(value: unknown): unknown {
 }
 
 beforeAll(async () => {
-  [store, managed] = await Promise.all([RestHarness.start(["--bcrypt-cost=4"]), RestHarness.startManaged()]);
+  const keyFile = join(scratchDir("key"), "master.key");
+  writeFileSync(keyFile, "01".repeat(32), { mode: 0o600 });
+  [store, managed] = await Promise.all([
+    RestHarness.start(["--bcrypt-cost=4"]),
+    RestHarness.startManaged([`--encryption-key-file=${keyFile}`]),
+  ]);
   // The examples' folder would outlive the test, and other runs would share it.
   const text = (await store.server.rest.document()).replaceAll("/tmp/keelson-backups", scratchDir("backups"));
   document = JSON.parse(text) as Document;
@@ -86,7 +93,8 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([store.stop(), managed.stop()]));
 
-const serverFor = (target: string): RestHarness => (target.startsWith("/managed") ? managed : store);
+const serverFor = (target: string): RestHarness =>
+  /^\/(?:managed|maintenance\/rotate)/.test(target) ? managed : store;
 
 /** Every operation with where it is. */
 function routes(): { path: string; method: string; route: Route }[] {

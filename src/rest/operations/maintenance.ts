@@ -218,7 +218,7 @@ export const maintenanceOperations: readonly Operation[] = [
     },
     answers: { 202: acceptedAnswer },
     problems: ["bad-parameter", "member-not-found", "conflict"],
-    examples: [{ summary: "Encryption is disabled", target: "/maintenance/rotate-data-keys", status: 409 }],
+    examples: [{ summary: "Rotate on all members", target: "/maintenance/rotate-data-keys", status: 202 }],
     async handle(request, services) {
       const { rotation, jobs } = services;
       const { member } = request.body;
