@@ -14,11 +14,11 @@ const [first, ...rest] = words;
 if (first?.startsWith("__complete"))
   await (await import("./command/completion/complete")).runComplete(name, words);
 else if (first === "__backup-folder")
-  (await import("./backup/stores/folder-helper")).serveFolder(rest[0] ?? "");
+  (await import("./destination/folder-helper")).serveFolder(rest[0] ?? "");
 else if (name === "etcdctl" || name === "etcdutl") await runCommand(name, await links[name](), words);
 else if (isCommandName(first)) await runCommand(`keelson ${first}`, await loadCommand(first, rest), rest);
 else {
-  (await import("./process/runtime-settings")).applyRuntimeSettings();
+  (await import("./server/process/runtime-settings")).applyRuntimeSettings();
   await runTopLevel((await import("./command/top-level")).parseTopLevel(words, process.env));
 }
 
@@ -33,9 +33,9 @@ async function runTopLevel(parsed: TopLevel): Promise<void> {
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   switch (parsed.kind) {
     case "server": {
-      const { StopSignals } = await import("./process/stop-signals");
+      const { StopSignals } = await import("./server/process/stop-signals");
       const signals = new StopSignals();
-      const { serve } = await import("./process/serve");
+      const { serve } = await import("./server/process/serve");
       await serve(parsed.options, parsed.warnings, name === "etcd", signals);
       break;
     }

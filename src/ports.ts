@@ -1,15 +1,15 @@
 /**
  * The interfaces through which a member, its storage and its leases use the outside world. In production they
- * are implemented with the operating system (`src/storage/disk.ts`, `src/member/system.ts`), in tests with
+ * are implemented with the operating system (`src/storage/disk.ts`, `src/base/system.ts`), in tests with
  * fakes, and in the simulator with a virtual clock, disk and network.
  */
 import type { Database } from "bun:sqlite";
-import type { DataKeys } from "./base/data-keys";
-import type { EntryCompressor } from "./base/entry-compressor";
+import type { DataKeys } from "./base/crypto/data-keys";
+import type { EntryCompressor } from "./base/compression/entry-compressor";
 import type { FeatureLevels } from "./base/feature-level";
 import type { ClusterId, LogIndex, MemberId, Revision, Term } from "./base/ids";
 import type { Rng } from "./base/rng";
-import type { Compress } from "./base/zstd";
+import type { Compress } from "./base/compression/zstd";
 import type { RowBatch, TableTotals } from "./state/database/row-reader";
 import type { Precompressor } from "./state/mvcc/precompressor";
 import type { RestoreEntry } from "./state/restore/graft";

@@ -46,7 +46,7 @@ test("consensus, state and watch use no clock, randomness, timer or I/O", () => 
   expect(found).toEqual([]);
 });
 
-/** Why: the simulator can only run what goes through `ports.ts`. `member/system.ts` implements the real clock. */
+/** Why: the simulator can only run what goes through `ports.ts`. `base/system.ts` implements the real clock. */
 test("a member reaches files, Workers, clocks and random numbers only through its ports", () => {
   const banned =
     /\bDate\.now|\bnew (?:Date\(\)|Worker\(|Database\()|\bMath\.random|\bperformance\.now|\bset(?:Timeout|Interval|Immediate)\(|\bBun\.(?:sleep|file|write|spawn|nanoseconds)|\b(?:randomBytes|randomUUID|getRandomValues|openStateDatabase)\b/;

@@ -4,7 +4,7 @@
  */
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
 import { concatBytes } from "../base/bytes";
-import type { Idempotency } from "../base/idempotency";
+import type { Idempotency } from "../base/domain/idempotency";
 import { EncodedMessage } from "../proto/encoded-message";
 import type { Trace } from "../base/trace";
 import type { Caller } from "./caller";

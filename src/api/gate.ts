@@ -5,7 +5,7 @@ import type { Call } from "./call";
 /** The fields of `Call` that tell the gate who waits, and when that caller cancels. */
 type Waiting = Pick<Call, "canceled" | "onCancel"> & Partial<Pick<Call, "caller" | "remote">>;
 
-/** Counts tasks, in total and for each client, and admits them by the rule of `base/shared-pool.ts`. */
+/** Counts tasks, in total and for each client, and admits them by the rule of `base/domain/shared-pool.ts`. */
 class Tasks {
   total = 0;
   readonly #byClient = new Map<string, number>();

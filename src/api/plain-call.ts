@@ -1,5 +1,5 @@
 /** A call that did not arrive as an RPC: from REST, the console, or the member itself. */
-import type { Idempotency } from "../base/idempotency";
+import type { Idempotency } from "../base/domain/idempotency";
 import type { Call } from "./call";
 import { Cancelable } from "./cancelable";
 import { type Caller, thisMember } from "./caller";

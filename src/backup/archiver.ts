@@ -1,5 +1,5 @@
 /** Copies applied Raft log entries to a backup destination, resuming after the last entry stored there. */
-import { encryptBytes } from "../base/age/stream";
+import { encryptBytes } from "../base/crypto/age/stream";
 import { refuse } from "../base/errors";
 import type { LogIndex } from "../base/ids";
 import { archivedData, commandOf, replacesStore } from "./archived-entry";
@@ -16,7 +16,7 @@ import {
 } from "./segment";
 import type { Series } from "./series";
 import { ArchiveHasher } from "./state-hash";
-import { writeChecked } from "./stores/checked";
+import { writeChecked } from "../destination/checked";
 
 const sliceBytes = 64 * 1024;
 const segmentBytes = 4 * 1024 ** 2;

@@ -1,11 +1,11 @@
 /** Lists the backups at a destination, and removes those past their retention. Works without a running cluster. */
 import { setImmediate as yieldTurn } from "node:timers/promises";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { type Backup, decodeManifest, parseFileName } from "./manifest";
-import { parseRetention, retained } from "./retention";
+import { parseRetention, retained } from "../config/backups/retention";
 import { folderOf, parseSegmentName, pathOf, type Segment } from "./segment";
-import { readWhole } from "./stores/checked";
-import type { Store } from "./stores/store";
+import { readWhole } from "../destination/checked";
+import type { Store } from "../destination/store";
 
 const manifestBytesMax = 64 * 1024;
 const parallelRequests = 8;

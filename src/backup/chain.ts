@@ -1,8 +1,8 @@
 /** Chooses the newest of the series at a destination, by the ancestors that their manifests name and without clocks. */
 import type { LogIndex, Revision } from "../base/ids";
-import { formatTime } from "../base/time";
+import { formatTime } from "../base/text/time";
 import { type Ancestor, mergeAncestors } from "../state/lineage";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import type { Catalog, Contents } from "./catalog";
 import { type Backup, parseFileName } from "./manifest";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { refuse } from "../base/errors";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { checkIntervalMs } from "./checker";
 import { endOf, planRestore } from "./restore-plan";
 import { TestCluster } from "./test-support";

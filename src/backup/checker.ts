@@ -1,11 +1,11 @@
 /** Checks that the destination still has what a restore of the newest state reads: a backup and the log after it. */
 import { refuse } from "../base/errors";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import type { Catalog, Contents } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Leader } from "./leader";
 import { planRestore, type RestorePlan } from "./restore-plan";
-import { checkSize, readChecked } from "./stores/checked";
+import { checkSize, readChecked } from "../destination/checked";
 
 export const checkIntervalMs = 2 * 60_000;
 /**

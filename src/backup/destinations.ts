@@ -1,13 +1,13 @@
 /** Gives a running server access to the backups in folders and buckets. */
 import type { OnCancel, ReportProgress } from "../ports";
-import type { S3Settings } from "./options";
+import type { S3Settings } from "../destination/options";
 import { JobThread } from "../storage/jobs/job-thread";
 import { Catalog } from "./catalog";
 import type { Fetched, FetchJob } from "./fetch-worker";
 import type { Backup } from "./manifest";
 import { planRestore, type RestorePlan, type RestorePoint, type Span, spansOf } from "./restore-plan";
-import { probe } from "./stores/checked";
-import { openStore } from "./stores/open-store";
+import { probe } from "../destination/checked";
+import { openStore } from "../destination/open-store";
 import type { Verification } from "./verify";
 
 const catalogsMax = 16;

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDir } from "../../test/tools/server";
-import { generateIdentity, parseIdentities } from "../base/age/keys";
+import { generateIdentity, parseIdentities } from "../base/crypto/age/keys";
 import { withIdentities } from "./encryption";
 import { fetchSnapshot } from "./fetch";
 import { planRestore, type RestorePoint } from "./restore-plan";

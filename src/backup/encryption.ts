@@ -1,14 +1,14 @@
 /** Reads encrypted backups and log segments with the identities of a store. */
-import { AgeError } from "../base/age/age-error";
-import type { Identity } from "../base/age/keys";
-import { decrypt, decryptBytes } from "../base/age/stream";
-import { BackupError, MissingIdentity } from "./backup-error";
+import { AgeError } from "../base/crypto/age/age-error";
+import type { Identity } from "../base/crypto/age/keys";
+import { decrypt, decryptBytes } from "../base/crypto/age/stream";
+import { BackupError, MissingIdentity } from "../destination/backup-error";
 import type { Backup } from "./manifest";
 import type { RestorePlan } from "./restore-plan";
 import { checkEncryptedSegment, decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
 import type { StateHash } from "./state-hash";
-import { readChecked, readWhole } from "./stores/checked";
-import type { Store } from "./stores/store";
+import { readChecked, readWhole } from "../destination/checked";
+import type { Store } from "../destination/store";
 
 export function hasEncryptedFiles({ backup, segments }: RestorePlan): boolean {
   return backup.encryption !== undefined || segments.some((one) => one.encrypted);

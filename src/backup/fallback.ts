@@ -1,15 +1,15 @@
 /** Restores from an earlier backup and the archived log when the backup that a plan starts from is damaged. */
 import { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { BackupError, isDamage, MissingIdentity } from "./backup-error";
+import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
 import { Catalog } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Backup } from "./manifest";
 import { UnusableBackup } from "./replay";
 import { earlierPlans, endOf, formatPreciseTime, type RestorePlan } from "./restore-plan";
 import type { Segment } from "./segment";
-import { readChecked } from "./stores/checked";
-import type { Store } from "./stores/store";
+import { readChecked } from "../destination/checked";
+import type { Store } from "../destination/store";
 
 interface Outcome<Result> {
   readonly result: Result;

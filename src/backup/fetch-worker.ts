@@ -1,18 +1,18 @@
 /** The Worker in which a server runs `fetchSnapshot` and `verifyPlan`, so that its event loop is not blocked. */
 import { mkdirSync, rmSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Identity } from "../base/age/keys";
-import { DataKeys } from "../base/data-keys";
+import type { Identity } from "../base/crypto/age/keys";
+import { DataKeys } from "../base/crypto/data-keys";
 import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../ports";
-import type { S3Settings } from "./options";
+import type { S3Settings } from "../destination/options";
 import { answerJobs } from "../storage/jobs/job-thread";
 import { hasEncryptedFiles, withIdentities } from "./encryption";
 import { restoreWithFallback } from "./fallback";
 import { fetchSnapshot } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
-import { openStore } from "./stores/open-store";
-import { requireFreeSpace } from "./stores/free-space";
+import { openStore } from "../destination/open-store";
+import { requireFreeSpace } from "../destination/free-space";
 import { verifyPlan } from "./verify";
 
 export interface Fetched {

@@ -2,18 +2,18 @@
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { encrypt } from "../base/age/stream";
-import { noKeys } from "../base/data-keys";
+import { encrypt } from "../base/crypto/age/stream";
+import { noKeys } from "../base/crypto/data-keys";
 import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../ports";
 import { systemDisk } from "../storage/disk";
 import { ContentReader } from "../storage/encryption/content-reader";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
 import { openStateDatabase } from "../storage/sqlite";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
-import type { Store } from "./stores/store";
+import type { Store } from "../destination/store";
 
 const pieceBytes = 1024 ** 2;
 

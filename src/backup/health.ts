@@ -1,9 +1,9 @@
 /** Checks whether backups are overdue or cannot be restored. The check uses only replicated state, so every member can run it. */
-import { parseDurationMs } from "../base/duration";
+import { parseDurationMs } from "../base/text/duration";
 import { messageOf } from "../base/errors";
-import type { BackupSchedule } from "./options";
+import type { BackupSchedule } from "../destination/options";
 import { type Progress, type Records, storedProgress, storedSchedule } from "../state/backup-records";
-import { parseTiming } from "./cron";
+import { parseTiming } from "../config/backups/cron";
 
 /** Tolerated clock skew. A stored backup time that lies further in the future must have come from a wrong clock. */
 export const clockErrorMs = 10 * 60_000;

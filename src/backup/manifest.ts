@@ -5,7 +5,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import type { Rng } from "../base/rng";
 import { AncestorShape } from "../state/lineage";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { StateHashShape } from "./state-hash";
 
 /** The format version of manifests and log segments. */

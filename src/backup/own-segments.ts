@@ -1,6 +1,6 @@
 /** Lists the archived log of a series, and checks that it is this cluster's log. */
 import { decodeCommand } from "../member/requests/command-codec";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import type { Catalog } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Leader } from "./leader";
@@ -14,7 +14,7 @@ import {
   type Segment,
   segmentBytesMax,
 } from "./segment";
-import { readWhole } from "./stores/checked";
+import { readWhole } from "../destination/checked";
 
 /** Only this many of the newest segments are searched for foreign ones. It is also one page of an S3 listing. */
 const recentMax = 1_000;

@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { buildDatabase } from "./replay";
 import { planRestore, spansOf } from "./restore-plan";
-import { probe } from "./stores/checked";
+import { probe } from "../destination/checked";
 import { TestCluster } from "./test-support";
 
 const hourMs = 3_600_000;

@@ -6,7 +6,7 @@ import { rebaseState } from "../state/restore/rebase";
 import { openStateDatabase } from "../storage/sqlite";
 import { Catalog } from "./catalog";
 import { decodeManifest, encodeManifest } from "./manifest";
-import type { RestoreSource } from "./options";
+import type { RestoreSource } from "../destination/options";
 import { buildExactPoint, planRecovery, tryRecovery } from "./recovery";
 import { bumpMin, revisionAbove, writeRestoreMark } from "./revision-bump";
 import { pathOf } from "./segment";

@@ -1,6 +1,6 @@
 /** Plans what `--restore-from` restores, and builds that state. */
 import { rmSync } from "node:fs";
-import { formatTime } from "../base/time";
+import { formatTime } from "../base/text/time";
 import { join } from "node:path";
 import { type Static, Type } from "@sinclair/typebox";
 import type { ReportProgress } from "../ports";
@@ -8,17 +8,17 @@ import { unencryptedRowSum } from "../state/database/unencrypted-sum";
 import { Journal } from "../state/database/position";
 import { type Ancestor, mergeAncestors } from "../state/lineage";
 import { openStateDatabase } from "../storage/sqlite";
-import { BackupError, isDamage } from "./backup-error";
+import { BackupError, isDamage } from "../destination/backup-error";
 import type { Catalog } from "./catalog";
 import { chainFrom, findSeries, newestSeries, type SeriesEnd, seriesEnds } from "./chain";
 import { restoreWithFallback } from "./fallback";
 import { timeText } from "./json";
 import { type Backup, parseFileName } from "./manifest";
-import type { RestoreSource } from "./options";
+import type { RestoreSource } from "../destination/options";
 import { buildDatabase } from "./replay";
 import { endOf, planRestore, planUntilIndex, type RestorePlan } from "./restore-plan";
 import { restoreMarksIn, type RevisionMark } from "./revision-bump";
-import type { Store } from "./stores/store";
+import type { Store } from "../destination/store";
 import { newestHashIn, trialRestore } from "./verify";
 
 export interface Recovery {

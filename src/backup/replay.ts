@@ -3,7 +3,7 @@ import type { Database } from "bun:sqlite";
 import { rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { create } from "@bufbuild/protobuf";
-import { noKeys } from "../base/data-keys";
+import { noKeys } from "../base/crypto/data-keys";
 import { decodeCommand } from "../member/requests/command-codec";
 import type { ReportProgress } from "../ports";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
@@ -13,12 +13,12 @@ import { StateMachine } from "../state/state-machine";
 import { encodePieces } from "../storage/encryption/sealed-file";
 import { BadSnapshot, snapshotToDatabase } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
-import { BackupError, isDamage, MissingIdentity } from "./backup-error";
+import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
 import { readSegment, readSnapshot } from "./encryption";
 import type { Backup } from "./manifest";
 import { pointText, type RestorePlan } from "./restore-plan";
 import { type ArchivedEntry, decodeSegment, pathOf, type Segment } from "./segment";
-import type { Store } from "./stores/store";
+import type { Store } from "../destination/store";
 import { TimeCut } from "./time-cut";
 
 /** How many log segments are downloaded in parallel. Most segments are small. */

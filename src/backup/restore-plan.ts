@@ -1,8 +1,8 @@
 /** Finds the backup and the log segments needed to restore a revision or a point in time. */
 import type { LogIndex, Revision } from "../base/ids";
-import { formatTime } from "../base/time";
+import { formatTime } from "../base/text/time";
 import { correctionWindowMs } from "../member/clock-sync";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import type { Contents } from "./catalog";
 import { type Backup, parseFileName } from "./manifest";
 import { pathOf, type Segment } from "./segment";

@@ -3,8 +3,8 @@
  * those that were never archived, and those of a restored cluster that was lost before its first backup.
  */
 import type { Revision } from "../base/ids";
-import { writeChecked } from "./stores/checked";
-import type { Store } from "./stores/store";
+import { writeChecked } from "../destination/checked";
+import type { Store } from "../destination/store";
 
 /** Covers what is written between two backups, even if the clocks are wrong. etcd's manual recommends the same. */
 export const bumpMin = 1_000_000_000;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { spansOf } from "./restore-plan";
 import type { Runner } from "./runner";
 import { TestCluster } from "./test-support";

@@ -1,10 +1,10 @@
 /** Runs the schedule for one destination while this member leads: backups, retention, the log archive and checks. */
-import { parseDurationMs } from "../base/duration";
+import { parseDurationMs } from "../base/text/duration";
 import { isRefusal, messageOf, refuse, StoreError } from "../base/errors";
 import type { ReportProgress } from "../ports";
-import type { BackupSchedule } from "./options";
+import type { BackupSchedule } from "../destination/options";
 import { Archiver } from "./archiver";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { type Catalog, orphansOf } from "./catalog";
 import { withEnds } from "./chain";
 import { Checker, checkIntervalMs } from "./checker";

@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";
 import type { Entry } from "../consensus/types";
 import type { LogIndex, Revision } from "../base/ids";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { backupFormat, refuseNewerFormat } from "./manifest";
 import type { StateHash } from "./state-hash";
 

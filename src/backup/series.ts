@@ -1,5 +1,5 @@
 /** Keeps the replicated `Progress` of one destination, and starts a new series when the current one is not safe to continue. */
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import type { Catalog, SeriesFiles } from "./catalog";
 import type { Leader } from "./leader";
 import { newSeries } from "./manifest";

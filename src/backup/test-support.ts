@@ -4,13 +4,13 @@ import type { Entry } from "../consensus/types";
 import { refuse } from "../base/errors";
 import { newestLevel } from "../base/feature-level";
 import { decodeCommand, encodeCommand } from "../member/requests/command-codec";
-import { systemRng } from "../member/system";
+import { systemRng } from "../base/system";
 import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import { StateMachine } from "../state/state-machine";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
 import { openStateDatabase } from "../storage/sqlite";
 import { commandOf, replacesStore } from "./archived-entry";
-import { BackupError } from "./backup-error";
+import { BackupError } from "../destination/backup-error";
 import { Catalog } from "./catalog";
 import { type DestinationHealth, healthByDestination } from "./health";
 import type { Leader, Origin } from "./leader";
@@ -22,8 +22,8 @@ import {
   type StoredSchedule,
 } from "../state/backup-records";
 import { Runner } from "./runner";
-import { checkSchedule, type ScheduleInput } from "./schedule";
-import type { Store } from "./stores/store";
+import { checkSchedule, type ScheduleInput } from "../config/backups/schedule";
+import type { Store } from "../destination/store";
 
 export type CommandInit = Omit<MessageInitShape<typeof CommandSchema>, "$typeName" | "$unknown">;
 

@@ -3,14 +3,14 @@
  * encrypted if there are recipients.
  */
 import { createHash } from "node:crypto";
-import { encrypt, encryptBytes } from "../base/age/stream";
+import { encrypt, encryptBytes } from "../base/crypto/age/stream";
 import { refuse } from "../base/errors";
 import { hex16 } from "../base/ids";
 import type { Leader, SnapshotSource } from "./leader";
 import { type Backup, encodeManifest, newBackupName } from "./manifest";
 import { hashState, type StateHash } from "./state-hash";
-import { readChecked, writeChecked } from "./stores/checked";
-import type { Store } from "./stores/store";
+import { readChecked, writeChecked } from "../destination/checked";
+import type { Store } from "../destination/store";
 
 const chunkBytes = 512 * 1024;
 

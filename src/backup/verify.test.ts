@@ -6,8 +6,8 @@ import { Catalog } from "./catalog";
 import { planRestore } from "./restore-plan";
 import { decodeSegment, encodeEntries, encodeSegment, hashOfSegment, pathOf } from "./segment";
 import { ArchiveHasher } from "./state-hash";
-import { FolderStore } from "./stores/folder-store";
-import type { Store } from "./stores/store";
+import { FolderStore } from "../destination/folder-store";
+import type { Store } from "../destination/store";
 import { TestCluster } from "./test-support";
 import { verifyPlan } from "./verify";
 

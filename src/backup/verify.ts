@@ -4,15 +4,15 @@ import type { ReportProgress } from "../ports";
 import { DamagedStateError } from "../state/database/damage";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";
-import { BackupError, isDamage, MissingIdentity } from "./backup-error";
+import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
 import { checkSegment, hasEncryptedFiles, readSegment, recordedHashOf } from "./encryption";
 import { restoreWithFallback } from "./fallback";
 import { buildDatabase, stepOf } from "./replay";
 import { endOf, type RestorePlan } from "./restore-plan";
 import { hashOfSegment } from "./segment";
 import type { StateHash } from "./state-hash";
-import { readChecked } from "./stores/checked";
-import type { Store } from "./stores/store";
+import { readChecked } from "../destination/checked";
+import type { Store } from "../destination/store";
 
 /** The same in the CLI and in REST, where 64-bit numbers are strings. */
 export interface Verification {

@@ -3,7 +3,7 @@
  * etcd's clients recognise errors by their text. Each API turns them into its own form in one place: a gRPC
  * status, a gateway body or a REST problem. Broken invariants are not refusals; see `assert.ts`.
  */
-import { breachText, type QuotaBreach } from "./quota";
+import { breachText, type QuotaBreach } from "./domain/quota";
 
 /** The standard gRPC status codes. */
 export const GrpcCode = {

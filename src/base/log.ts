@@ -1,11 +1,11 @@
 /**
  * Structured logs: JSON lines, or readable text on a terminal. pino makes the JSON lines. A single-file executable
- * cannot load pino's transports, which run in worker threads. So we implement the outputs (`process/log-outputs.ts`)
+ * cannot load pino's transports, which run in worker threads. So we implement the outputs (`server/process/log-outputs.ts`)
  * and the text format ourselves.
  */
 import pino from "pino";
 import { messageOf } from "./errors";
-import { printable } from "./printable-json";
+import { printable } from "./text/printable-json";
 
 type LogLevel = "debug" | "info" | "warn" | "error" | "panic" | "fatal";
 

@@ -3,7 +3,7 @@ import { pacer } from "../api/pacer";
 import { fromBinaryString, toBinaryString } from "../base/bytes";
 import { protectedAmong, sizeOf, type Write } from "../service/kv/batches";
 import { revertOf } from "../service/restore/revert";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 import { differencesOf, keyAt, oldOf, type Sides } from "./comparison";
 import { countSelected, selectedKeys, selectedKeysMax, type Selection, tooManyKeys } from "./selection";
 import { getKey, prefixRange, type ServiceAccess } from "./store";

@@ -4,11 +4,11 @@
  */
 import { pacer } from "../api/pacer";
 import { fromBinaryString, toBinaryString } from "../base/bytes";
-import { countOf } from "../base/format";
+import { countOf } from "../base/text/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { type Found, prefixBounds } from "../service/browse/key-scanner";
 import type { SearchText } from "../service/browse/key-search";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 import { countKeys, getKey, oneKey, prefixRange, type Range, type ServiceAccess } from "./store";
 import { keysOf } from "./stream";
 

@@ -1,10 +1,10 @@
 /** Plans the writes of an import, copy, rename or undo by comparing them with the store. */
 import { pacer } from "../api/pacer";
 import type { QuotaError } from "../base/errors";
-import { bytesOf, written } from "../base/format";
+import { bytesOf, written } from "../base/text/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { singleWrites, sizeOf, type Write } from "../service/kv/batches";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 import { plainLine } from "../values/visible";
 import { getKey, type ServiceAccess } from "./store";
 

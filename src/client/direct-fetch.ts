@@ -3,8 +3,8 @@
  * every address, even local ones that a proxy cannot reach.
  */
 
-import { socketPathOf } from "../base/socket-url";
-import { isLoopbackHost, isUnspecifiedHost } from "../base/loopback";
+import { socketPathOf } from "../base/net/socket-url";
+import { isLoopbackHost, isUnspecifiedHost } from "../base/net/loopback";
 import { isSecure, serverAddressOf } from "./server-address";
 import type { ClientTls } from "./tls";
 

@@ -6,7 +6,7 @@
  */
 import dns from "node:dns";
 import { isIP, type LookupFunction } from "node:net";
-import { fingerprintOf, watchFiles } from "../base/outside-files";
+import { fingerprintOf, watchFiles } from "../base/files/outside-files";
 
 export interface Address {
   readonly address: string;

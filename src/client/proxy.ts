@@ -1,6 +1,6 @@
 /** Chooses the proxy for a request from the environment, by the rules of Go programs such as etcd. */
 import { BlockList, isIP } from "node:net";
-import { withoutBrackets } from "../base/loopback";
+import { withoutBrackets } from "../base/net/loopback";
 
 /** The proxy that `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, or their lowercase forms, select for a URL. */
 export function proxyFor(url: URL, environment = process.env): URL | undefined {

@@ -1,6 +1,6 @@
 /** Derives the connection target from a server's URL. */
-import { withoutBrackets } from "../base/loopback";
-import { socketPathOf } from "../base/socket-url";
+import { withoutBrackets } from "../base/net/loopback";
+import { socketPathOf } from "../base/net/socket-url";
 
 /** Where a server listens: host and port, or the path of a Unix socket. */
 export type ServerAddress = { readonly host: string; readonly port: number } | { readonly path: string };

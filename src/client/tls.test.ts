@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { type CertificatePair, makeCertificate } from "../base/certificate";
+import { type CertificatePair, makeCertificate } from "../base/crypto/certificate";
 import { PutResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { fetchMember } from "./direct-fetch";
 import { callOnce } from "./test-support";

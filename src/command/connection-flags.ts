@@ -3,7 +3,7 @@ import type { ClientOptions, Login } from "../client/grpc-client";
 import { isSecure } from "../client/server-address";
 import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
 import { parseClientEndpoints } from "../config/client-endpoints";
-import { durationHint, parseDurationMs } from "../base/duration";
+import { durationHint, parseDurationMs } from "../base/text/duration";
 import { boolean } from "../config/flag-types";
 import { directory, file, flag, textAs } from "./framework/flag";
 

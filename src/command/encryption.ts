@@ -1,5 +1,5 @@
 /** The command `keelson encryption`. */
-import { printableJson } from "../base/printable-json";
+import { printableJson } from "../base/text/printable-json";
 import type { JobJson } from "../rest/operations/maintenance";
 import { clusterFlags, nonEmpty } from "./backup/common";
 import { type Command, command } from "./framework/command-line";

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { makeCertificate } from "../base/certificate";
+import { makeCertificate } from "../base/crypto/certificate";
 import { runCaptured } from "./framework/test-support";
 import { healthCommand } from "./health";
 import { parseCommandLine } from "../config/parse";

@@ -1,6 +1,6 @@
 /** Flags that accept a revision, a time or a moment's name, and how commands resolve them. */
-import { isExplicitPoint, pointHint } from "../base/history-point";
-import { formatTime, parseInformalTimeMs, timeHint } from "../base/time";
+import { isExplicitPoint, pointHint } from "../base/domain/history-point";
+import { formatTime, parseInformalTimeMs, timeHint } from "../base/text/time";
 import { BadValue, custom } from "../config/flag-types";
 import type { RevisionJson } from "../rest/operations/revision";
 

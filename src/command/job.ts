@@ -1,7 +1,7 @@
 /** The command `keelson job`, which lists, waits for and cancels the long-running jobs of members. */
-import { countOf } from "../base/format";
-import { printableJson } from "../base/printable-json";
-import { formatTime } from "../base/time";
+import { countOf } from "../base/text/format";
+import { printableJson } from "../base/text/printable-json";
+import { formatTime } from "../base/text/time";
 import type { RestClient } from "../client/rest-client";
 import type { JobJson } from "../rest/operations/maintenance";
 import { type Command, command } from "./framework/command-line";

@@ -1,8 +1,8 @@
 /** The flags with which commands read or create an encrypted data directory. The server has the same ones. */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { type DataKeys, noKeys } from "../base/data-keys";
-import type { MasterKeySources } from "../base/master-key-source";
+import { type DataKeys, noKeys } from "../base/crypto/data-keys";
+import type { MasterKeySources } from "../base/crypto/master-key-source";
 import { BadUsage } from "../config/bad-usage";
 import { type KeyFlagName, readMasterKeySources } from "../config/encryption-settings";
 import { systemDisk } from "../storage/disk";

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readIdentityFile } from "../base/age/keys";
+import { readIdentityFile } from "../base/crypto/age/keys";
 import { readMasterKeyFile } from "../storage/encryption/master-key";
 import { runCaptured } from "./framework/test-support";
 import { keygenCommand } from "./keygen";

@@ -2,8 +2,8 @@
 import { randomBytes } from "node:crypto";
 import { closeSync, fstatSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { generateIdentity } from "../base/age/keys";
-import { keyBytes } from "../base/cipher";
+import { generateIdentity } from "../base/crypto/age/keys";
+import { keyBytes } from "../base/crypto/cipher";
 import { messageOf } from "../base/errors";
 import { BadUsage } from "../config/bad-usage";
 import { boolean } from "../config/flag-types";

@@ -1,6 +1,6 @@
 /** The command `keelson label`, which shows, sets and removes the name and color of the cluster. */
-import { faultOfLabelName, labelColors, labelNameLengthMax } from "../base/cluster-label";
-import { printableJson } from "../base/printable-json";
+import { faultOfLabelName, labelColors, labelNameLengthMax } from "../base/domain/cluster-label";
+import { printableJson } from "../base/text/printable-json";
 import { BadUsage } from "../config/bad-usage";
 import { oneOf } from "../config/flag-types";
 import type { LabelJson } from "../rest/operations/label";

@@ -1,5 +1,5 @@
 /** Generates the manual's reference pages from the tables of commands and flags. `npm run generate` runs this file. */
-import { code, generatedMark, pageOf, pagePath, prose, table } from "../base/reference-page";
+import { code, generatedMark, pageOf, pagePath, prose, table } from "../base/text/reference-page";
 import { commandNames, commands, links, loadCommand } from "./commands";
 import type { Command } from "./framework/command-line";
 import type { Flags } from "./framework/flag";

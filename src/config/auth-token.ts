@@ -3,7 +3,7 @@ import { createPublicKey } from "node:crypto";
 import { accessSync, constants, readFileSync } from "node:fs";
 
 import type { JwtFiles } from "./server-options";
-import { parseDurationMs } from "../base/duration";
+import { parseDurationMs } from "../base/text/duration";
 import { BadValue, custom } from "./flag-types";
 
 const signMethods = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { generateIdentity } from "../base/age/keys";
+import { generateIdentity } from "../base/crypto/age/keys";
 import { parseCommandLine } from "./parse";
 
 test("a relative folder becomes absolute, and missing credentials are a warning", () => {

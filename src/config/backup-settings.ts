@@ -1,13 +1,13 @@
 /** Reads the flags of scheduled backups. */
-import { BackupError } from "../backup/backup-error";
-import { fromWorkingDirectory, isUrl } from "../backup/destination";
-import { BadSchedule, checkSchedule } from "../backup/schedule";
-import { checkS3Access } from "../backup/stores/s3-access";
-import { parseEndpoint } from "../backup/stores/s3-address";
-import { AgeError } from "../base/age/age-error";
-import { parseRecipients, readRecipientsFile } from "../base/age/keys";
+import { BackupError } from "../destination/backup-error";
+import { fromWorkingDirectory, isUrl } from "../destination/destination";
+import { BadSchedule, checkSchedule } from "./backups/schedule";
+import { checkS3Access } from "../destination/s3-access";
+import { parseEndpoint } from "../destination/s3-address";
+import { AgeError } from "../base/crypto/age/age-error";
+import { parseRecipients, readRecipientsFile } from "../base/crypto/age/keys";
 import type { ServerOptions } from "./server-options";
-import type { BackupSchedule } from "../backup/options";
+import type { BackupSchedule } from "../destination/options";
 import { type FlagName, flagOf, type FlagValues } from "./flags";
 import { readRestoreSettings } from "./restore-settings";
 

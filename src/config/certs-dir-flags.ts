@@ -1,5 +1,5 @@
 /** Derives a server's TLS settings from `--certs-dir`. Settings that the user gave take precedence. */
-import { firstLabel } from "../base/host-url";
+import { firstLabel } from "../base/net/host-url";
 import { type MemberPaths, memberPathsIn, requireFile } from "./certs-dir";
 import type { FlagName } from "./flags";
 import { BadUsage, inPlace, parseSetting, type Settings } from "./settings";

@@ -2,7 +2,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { makeCertificate } from "../base/certificate";
+import { makeCertificate } from "../base/crypto/certificate";
 import { readKeyPair } from "../client/tls";
 import { readArguments } from "./arguments";
 import { type ClientTlsFlags, ClientTlsSettings } from "./client-tls";

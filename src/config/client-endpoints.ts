@@ -1,5 +1,5 @@
 /** Parses the flag `--endpoints` of `keelson` commands. Accepts the same forms as etcdctl, plus Unix socket URLs. */
-import { socketPathOf } from "../base/socket-url";
+import { socketPathOf } from "../base/net/socket-url";
 import { BadValue } from "./flag-types";
 
 const portDefault = 2379;

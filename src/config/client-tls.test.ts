@@ -3,7 +3,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type CertificatePair, type CertificateRequest, makeCertificate } from "../base/certificate";
+import { type CertificatePair, type CertificateRequest, makeCertificate } from "../base/crypto/certificate";
 import { type ClientTlsFlags, ClientTlsSettings } from "./client-tls";
 import { runCaptured } from "../command/framework/test-support";
 import { healthCommand } from "../command/health";

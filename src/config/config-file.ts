@@ -4,7 +4,7 @@
  */
 import { readFileSync, statSync } from "node:fs";
 import { type Document, isMap, isScalar, isSeq, type Pair, Scalar } from "yaml";
-import { hasTypographicQuotes } from "../base/typographic-quotes";
+import { hasTypographicQuotes } from "../base/text/typographic-quotes";
 import { boolean } from "./flag-types";
 import { type FlagName, flagNames, flagOf } from "./flags";
 import { literalTextHint } from "./literal-text";

@@ -1,7 +1,7 @@
 /** Reads the flags of encryption at rest. */
-import { containsIdentity } from "../base/age/keys";
-import type { MasterKeySource, MasterKeySources } from "../base/master-key-source";
-import { socketProblemOf } from "../base/socket-url";
+import { containsIdentity } from "../base/crypto/age/keys";
+import type { MasterKeySource, MasterKeySources } from "../base/crypto/master-key-source";
+import { socketProblemOf } from "../base/net/socket-url";
 import type { FlagValues } from "./flags";
 import type { EncryptionSettings } from "./server-options";
 

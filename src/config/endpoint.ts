@@ -1,7 +1,7 @@
 /** Parses URLs of listeners and members by etcd's rules. */
 import { isIP } from "node:net";
 
-import { socketProblemOf } from "../base/socket-url";
+import { socketProblemOf } from "../base/net/socket-url";
 import { BadValue } from "./flag-types";
 import type { Endpoint } from "./server-options";
 

@@ -1,6 +1,6 @@
 /** The types of flag values: how each is parsed, and its name in the help text. */
-import { formatDurationMs, parseDurationMs } from "../base/duration";
-import { parseGoInteger } from "../base/go-integer";
+import { formatDurationMs, parseDurationMs } from "../base/text/duration";
+import { parseGoInteger } from "../base/text/go-integer";
 
 /** Thrown for an invalid value. The message completes the sentence "--flag: ...". */
 export class BadValue extends Error {

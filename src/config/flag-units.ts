@@ -1,7 +1,7 @@
 /** Lets numeric flags with a fixed unit, such as `--quota-backend-bytes`, also accept values like "8GB" or "5m". */
-import { dayMs, parseDurationMs, parseSeconds, secondsHint } from "../base/duration";
-import { parseGoInteger } from "../base/go-integer";
-import { parseSizeBytes, sizeHint } from "../base/size";
+import { dayMs, parseDurationMs, parseSeconds, secondsHint } from "../base/text/duration";
+import { parseGoInteger } from "../base/text/go-integer";
+import { parseSizeBytes, sizeHint } from "../base/text/size";
 import { BadValue, type FlagType } from "./flag-types";
 
 /** `convert` returns the number of `unit`s, or undefined or NaN for invalid text. */

@@ -3,8 +3,8 @@
  * compatibility list all use it. Names and defaults are those of etcd 3.6.
  */
 import { isIP } from "node:net";
-import { parseDurationMs } from "../base/duration";
-import { keepDefault } from "../backup/schedule";
+import { parseDurationMs } from "../base/text/duration";
+import { keepDefault } from "./backups/schedule";
 import { authToken } from "./auth-token";
 import { cipherSuites } from "./cipher-suites";
 import { parseEndpoints, type UrlUse } from "./endpoint";

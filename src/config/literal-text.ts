@@ -2,7 +2,7 @@
  * Detects shell and template syntax in settings. Keelson does not expand such syntax, so the setting probably does not
  * have the value that its author intended.
  */
-import { hasTypographicQuotes } from "../base/typographic-quotes";
+import { hasTypographicQuotes } from "../base/text/typographic-quotes";
 
 const patterns = [
   [/^(["']).*\1$/s, "the quotes are part of the value; remove them"],

@@ -1,6 +1,6 @@
 /** Parses --log-rotation-config-json, in which plain sizes are megabytes and plain ages are days, as in etcd. */
-import { dayMs, durationHint, parseDurationMs } from "../base/duration";
-import { parseSizeBytes, sizeHint } from "../base/size";
+import { dayMs, durationHint, parseDurationMs } from "../base/text/duration";
+import { parseSizeBytes, sizeHint } from "../base/text/size";
 import { BadValue, custom } from "./flag-types";
 import type { LogRotation } from "./server-options";
 

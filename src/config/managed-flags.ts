@@ -3,8 +3,8 @@
  * are derived from the host name and `--peers`.
  */
 import { isIP } from "node:net";
-import { firstLabel, urlOf } from "../base/host-url";
-import { isLoopbackHost } from "../base/loopback";
+import { firstLabel, urlOf } from "../base/net/host-url";
+import { isLoopbackHost } from "../base/net/loopback";
 import { type FlagName, flagOf, type FlagValues } from "./flags";
 import { defaultPeerPort, type PeerItem } from "./peer-sources";
 import { type Endpoint, isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";

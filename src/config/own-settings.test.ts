@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { generateIdentity } from "../base/age/keys";
+import { generateIdentity } from "../base/crypto/age/keys";
 import { flagNames, isOwnFlag } from "./flags";
 import { parseCommandLine } from "./parse";
 

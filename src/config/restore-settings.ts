@@ -1,10 +1,10 @@
 /** Reads `--restore-from` and the flags that belong to it. */
-import { BackupError } from "../backup/backup-error";
-import { fromWorkingDirectory, parseDestination } from "../backup/destination";
+import { BackupError } from "../destination/backup-error";
+import { fromWorkingDirectory, parseDestination } from "../destination/destination";
 import { parseFileName } from "../backup/manifest";
-import type { RestoreSource } from "../backup/options";
-import { parseRevision } from "../backup/point-text";
-import { containsIdentity, identityAsPathProblem } from "../base/age/keys";
+import type { RestoreSource } from "../destination/options";
+import { parseRevision } from "./backups/point-text";
+import { containsIdentity, identityAsPathProblem } from "../base/crypto/age/keys";
 import type { FlagName, FlagValues } from "./flags";
 import type { ServerOptions } from "./server-options";
 

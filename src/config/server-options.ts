@@ -3,9 +3,9 @@
  * named after etcd's flags, without abbreviations and with the unit last, as in `heartbeatIntervalMs`.
  */
 import { join } from "node:path";
-import type { BackupSchedule, RestoreSource, S3Settings } from "../backup/options";
-import { isLoopbackHost, isUnspecifiedHost } from "../base/loopback";
-import type { MasterKeySources } from "../base/master-key-source";
+import type { BackupSchedule, RestoreSource, S3Settings } from "../destination/options";
+import { isLoopbackHost, isUnspecifiedHost } from "../base/net/loopback";
+import type { MasterKeySources } from "../base/crypto/master-key-source";
 
 /** An address where a listener binds, or that a member advertises, already parsed. */
 export interface Endpoint {

@@ -12,9 +12,9 @@ import {
   visit,
   type YAMLMap,
 } from "yaml";
-import { BadText, readSavedText } from "../base/saved-text";
-import { isEnvironmentFile } from "../base/secret-file";
-import { unknownAliasText, tagProblem, yamlErrorText } from "../base/yaml-errors";
+import { BadText, readSavedText } from "../base/files/saved-text";
+import { isEnvironmentFile } from "../base/files/secret-file";
+import { unknownAliasText, tagProblem, yamlErrorText } from "../base/text/yaml-errors";
 import { BadUsage } from "./bad-usage";
 
 export class YamlFile {

@@ -1,9 +1,9 @@
 /** Answers POST requests: reads the form, checks its CSRF token, runs the action and records what it did. */
 import { Gate } from "../api/gate";
 import { refuse } from "../base/errors";
-import type { Answer } from "../transport/http/answer";
-import { requestEvent } from "../transport/http/audit-event";
-import { Problem } from "../transport/http/problem";
+import type { Answer } from "../api/http/answer";
+import { requestEvent } from "../transport/http/access/audit-event";
+import { Problem } from "../api/http/problem";
 import { Form } from "./form";
 import type { Forwarder } from "./forwarder";
 import { loginPath } from "./login";

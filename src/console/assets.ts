@@ -27,7 +27,7 @@ import plotsSheet from "../../web/plots.css" with { type: "text" };
 import iconSprite from "../../web/icons.svg" with { type: "text" };
 import mark from "../../web/mark.svg" with { type: "text" };
 import { acceptedEncodings } from "../transport/http/accept-encoding";
-import type { Answer } from "../transport/http/answer";
+import type { Answer } from "../api/http/answer";
 import { securityHeaders } from "./headers";
 
 export const assetsPath = "/ui/assets/";

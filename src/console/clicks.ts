@@ -1,8 +1,8 @@
 /** The changes that each session has made, as shell commands. Each member keeps its own in memory. */
 import { Type } from "@sinclair/typebox";
 import { StoreError } from "../base/errors";
-import { formatTime } from "../base/time";
-import { plural } from "../base/format";
+import { formatTime } from "../base/text/time";
+import { plural } from "../base/text/format";
 import { remember } from "../service/auth/remember";
 import type { Relay } from "../service/relay";
 

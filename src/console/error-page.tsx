@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The error page. It says what failed, when, whether anything was changed, and what to do. */
-import { type Problem, type ProblemKind, problemKinds } from "../transport/http/problem";
+import { type Problem, type ProblemKind, problemKinds } from "../api/http/problem";
 import { NoticeBox } from "./components/boxes";
 import { LinkButton } from "./components/button";
 import { Prose } from "./components/prose";

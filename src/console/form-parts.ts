@@ -2,8 +2,8 @@
  * Splits the body of a posted form into its parts, in linear time. The runtime's `formData()` is not used, because it
  * cannot limit the number of parts, and replaces bytes that are not UTF-8.
  */
-import { Problem } from "../transport/http/problem";
-import { percentDecode } from "../transport/http/raw-target";
+import { Problem } from "../api/http/problem";
+import { percentDecode } from "../api/http/raw-target";
 import { pacer } from "../api/pacer";
 
 export interface FormPart {

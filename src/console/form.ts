@@ -1,5 +1,5 @@
 /** Reads the fields of a posted form. They are bytes, because browsers may send text that is not UTF-8. */
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 import { type FormPart, multipartParts, urlEncodedParts } from "./form-parts";
 
 const utf8 = new TextDecoder("utf-8", { fatal: false });

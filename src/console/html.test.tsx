@@ -5,7 +5,7 @@ import { Bytes } from "./components/values";
 import { Html } from "./html";
 import { Live } from "./components/live";
 import { jsx } from "./jsx-runtime";
-import { piecesOf } from "../base/format";
+import { piecesOf } from "../base/text/format";
 
 const hostile = `<script>alert("1")</script>' onload='x`;
 

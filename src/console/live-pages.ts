@@ -1,8 +1,8 @@
 /** Answers /ui/live: checks the viewer's permissions and renders the `<Live>` elements that `live.ts` sends. */
 import type { Call } from "../api/call";
 import { ownCall } from "../api/plain-call";
-import type { Answer } from "../transport/http/answer";
-import { rawTarget } from "../transport/http/raw-target";
+import type { Answer } from "../api/http/answer";
+import { rawTarget } from "../api/http/raw-target";
 import { Clicks } from "./clicks";
 import type { Forwarder } from "./forwarder";
 import { type Html, join, type LiveCell } from "./html";

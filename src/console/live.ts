@@ -4,9 +4,9 @@
  * changed cells are then sent in one event, as `hx-partial` elements.
  */
 import { QuotaError } from "../base/errors";
-import { type PoolUsage, SharedPool } from "../base/shared-pool";
-import type { Answer, BodyWriter } from "../transport/http/answer";
-import { Problem, problemOf } from "../transport/http/problem";
+import { type PoolUsage, SharedPool } from "../base/domain/shared-pool";
+import type { Answer, BodyWriter } from "../api/http/answer";
+import { Problem, problemOf } from "../api/http/problem";
 import { securityHeaders } from "./headers";
 import { escapeText, type LiveCell } from "./html";
 import type { Query } from "./query";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The login page. It asks for the admin token or, while authentication is on, for a user and password. */
 import { ownCall } from "../api/plain-call";
-import type { Problem } from "../transport/http/problem";
+import type { Problem } from "../api/http/problem";
 import { NoticeBox } from "./components/boxes";
 import { Button } from "./components/button";
 import { ClusterName } from "./components/cluster-name";

@@ -2,7 +2,7 @@
 import type { Call } from "../api/call";
 import type { Permission } from "../api/methods";
 import type { ApiServices } from "../service/services";
-import type { Answer } from "../transport/http/answer";
+import type { Answer } from "../api/http/answer";
 import type { Html } from "./html";
 import type { ClusterStatus } from "../service/status/cluster-status";
 import type { Form } from "./form";

@@ -1,5 +1,5 @@
 /** The query parameters of a URL. A parameter can be read as text, or as bytes if it holds a key of the store. */
-import { queryParameters } from "../transport/http/raw-target";
+import { queryParameters } from "../api/http/raw-target";
 
 const utf8 = new TextDecoder("utf-8", { fatal: false });
 

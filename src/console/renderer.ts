@@ -1,9 +1,9 @@
 /** Builds the request that a page sees, and turns the page's content or an error into an HTTP response. */
 import type { Call } from "../api/call";
 import { Cancelable } from "../api/cancelable";
-import type { Answer } from "../transport/http/answer";
-import type { Problem } from "../transport/http/problem";
-import { whileLoggedIn } from "../transport/http/while-logged-in";
+import type { Answer } from "../api/http/answer";
+import type { Problem } from "../api/http/problem";
+import { whileLoggedIn } from "../transport/http/access/while-logged-in";
 import { ClicksBySession } from "./clicks";
 import { errorPage } from "./error-page";
 import { pageHeaders } from "./headers";

@@ -1,5 +1,5 @@
 /** Finds the page or action for a path below /ui. */
-import { rawTarget } from "../transport/http/raw-target";
+import { rawTarget } from "../api/http/raw-target";
 import type { Action, Page } from "./page";
 import { actions, pages } from "./pages";
 import { consolePath } from "./visit";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { HttpLogins } from "../service/auth/http-logins";
-import { AdminAccess } from "../transport/http/admin-access";
+import { AdminAccess } from "../transport/http/access/admin-access";
 import { cookiesOf, type Session, Sessions, type SessionSharing } from "./session";
 
 const origin = "https://m1:2379";

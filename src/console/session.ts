@@ -14,7 +14,7 @@ import type { TLSSocket } from "node:tls";
 import { admin, type Caller } from "../api/caller";
 import { remember } from "../service/auth/remember";
 import { loginMs, type SharedSessions } from "../service/auth/shared-sessions";
-import type { AdminAccess } from "../transport/http/admin-access";
+import type { AdminAccess } from "../transport/http/access/admin-access";
 import type { NodeRequest } from "../transport/http/node-request";
 import {
   cookieValueOf,

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { PlainCall } from "../api/plain-call";
-import type { BodyWriter } from "../transport/http/answer";
+import type { BodyWriter } from "../api/http/answer";
 import { join } from "./html";
 import { LiveRooms } from "./live";
 import { Plans } from "./pages/keys/plan";

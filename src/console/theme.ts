@@ -3,7 +3,7 @@
  * that works without scripts.
  */
 import type { Action } from "./page";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 
 export const themeCookie = "keelson-theme";
 const yearSeconds = 365 * 24 * 3_600;

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 import { expect, test } from "bun:test";
-import { formatTime, parseInformalTimeMs } from "../base/time";
+import { formatTime, parseInformalTimeMs } from "../base/text/time";
 import { Bytes, Commands, ExactTime, Time } from "./components/values";
 import type { Html } from "./html";
 import { inZone, timeConverter, zoneOfCookie } from "./time-zone";

@@ -2,9 +2,9 @@
  * The time zone in which the console shows and reads times. Pages, live cells and the services' messages are rendered
  * in UTC, because viewers share them. Each response is then converted to the zone in the viewer's cookie.
  */
-import { isTimeZone, offsetsOf } from "../base/time";
-import type { Answer, BodyWriter } from "../transport/http/answer";
-import { Problem } from "../transport/http/problem";
+import { isTimeZone, offsetsOf } from "../base/text/time";
+import type { Answer, BodyWriter } from "../api/http/answer";
+import { Problem } from "../api/http/problem";
 import type { Action } from "./page";
 import { preferenceCookie } from "./theme";
 

@@ -3,10 +3,10 @@ import type { ClusterView, MemberView } from "../service/status/cluster-status";
 import { isFresh, roleLabels, roleOf } from "../service/status/member-state";
 import { shellQuoted } from "./components/values";
 import { isSecure, memberFlags, type Model } from "./member-flags";
-import { plural, shortened, spanOf, written } from "../base/format";
+import { plural, shortened, spanOf, written } from "../base/text/format";
 import { plainLine } from "../values/visible";
-import { isLoopbackUrl } from "../base/loopback";
-import { membersCalled } from "../base/member-names";
+import { isLoopbackUrl } from "../base/net/loopback";
+import { membersCalled } from "../base/domain/member-names";
 
 /** Makes untrusted text, such as a member's name, safe to show: invisible characters become codes like ⟨U+202E⟩. */
 export function plainText(text: string): string {

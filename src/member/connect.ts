@@ -11,7 +11,7 @@ import type { PeerHandler, Peers } from "../ports";
 import type { StagedFiles } from "./restore/staged-files";
 import type { StateMachine } from "../state/state-machine";
 import { readKeyPiece } from "./encryption/key-exchange";
-import type { DataKeys } from "../base/data-keys";
+import type { DataKeys } from "../base/crypto/data-keys";
 
 /** What the transport needs from its member. */
 export interface ConnectedMember {

@@ -8,7 +8,7 @@ import type { Database } from "bun:sqlite";
 import { assert } from "../base/assert";
 import { messageOf } from "../base/errors";
 import type { Entry } from "../consensus/types";
-import { EntryCompressor } from "../base/entry-compressor";
+import { EntryCompressor } from "../base/compression/entry-compressor";
 import { hardeningLevel, newestLevel, UnknownLevelError } from "../base/feature-level";
 import { type ClusterId, hexId, type LogIndex, type MemberId } from "../base/ids";
 import { logTailBytesMax, startReserveBytes } from "../base/limits";

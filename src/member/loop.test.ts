@@ -4,7 +4,7 @@ import type { Entry, Ready } from "../consensus/types";
 import type { DurableLog } from "../storage/wal/types";
 import { ConsensusLoop, type LoopHost } from "./loop";
 import type { Clock, Peers } from "../ports";
-import { systemClock } from "./system";
+import { systemClock } from "../base/system";
 
 const nothing: Ready = {
   hardState: undefined,

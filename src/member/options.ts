@@ -35,7 +35,7 @@ export interface MemberOptions {
    * and is ignored as long as that file exists.
    */
   readonly forceNewCluster?: boolean;
-  /** Present in managed mode. It comes from `start/managed/node.ts`. */
+  /** Present in managed mode. It comes from `bootstrap/managed/node.ts`. */
   readonly managed?: ManagedOptions;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;

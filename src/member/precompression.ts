@@ -1,5 +1,5 @@
 /** Finds the values in new log entries, so that their rows can be compressed before the entries are committed. */
-import { payloadBytes } from "../base/entry-compressor";
+import { payloadBytes } from "../base/compression/entry-compressor";
 import type { Entry } from "../consensus/types";
 import { decodeUsual } from "../proto/codec/decode";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";

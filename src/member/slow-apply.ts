@@ -1,5 +1,5 @@
 /** The fields of etcd's log message "apply request took too long", for slow writes and reads. */
-import { formatGoDuration } from "../base/duration";
+import { formatGoDuration } from "../base/text/duration";
 import {
   CompactionRequestSchema,
   DeleteRangeRequestSchema,

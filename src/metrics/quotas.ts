@@ -1,5 +1,5 @@
 /** The metrics of quotas. No label names a prefix or a user: there may be thousands, and /metrics needs no login. */
-import { limitNames, replicatedPoolNames } from "../base/quota";
+import { limitNames, replicatedPoolNames } from "../base/domain/quota";
 import type { Member } from "../member/member";
 import { quotaStates } from "../member/quotas/monitor";
 import { exportCounters, exportSamples } from "./component-metrics";

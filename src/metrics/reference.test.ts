@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { pagePath } from "../base/reference-page";
+import { pagePath } from "../base/text/reference-page";
 import { allMetrics } from "./reference";
 
 test("the reference lists each metric once, and only etcd's as compatible", () => {

@@ -1,5 +1,5 @@
 /** Generates the manual's reference of all metrics. `npm run generate` runs this file. */
-import { code, generatedMark, pageOf, pagePath, prose, table } from "../base/reference-page";
+import { code, generatedMark, pageOf, pagePath, prose, table } from "../base/text/reference-page";
 import type { Declaration } from "./catalogue";
 import { componentMetrics } from "./component-metrics";
 import { createMetrics } from "./metrics";

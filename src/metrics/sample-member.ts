@@ -3,7 +3,7 @@ import { hexId } from "../base/ids";
 import type { ApplyObserver } from "../member/applier";
 import type { Member } from "../member/member";
 import { stallCauses } from "../member/stall-detector";
-import { freezeMemberId } from "../base/migration-freeze";
+import { freezeMemberId } from "../base/domain/migration-freeze";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { LogObserver } from "../storage/wal/types";
 import { etcdLevel, keelsonVersion } from "../base/version";

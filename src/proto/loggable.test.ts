@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, type DescMessage, type MessageInitShape } from "@bufbuild/protobuf";
-import { formatGoDuration } from "../base/duration";
+import { formatGoDuration } from "../base/text/duration";
 import {
   DeleteRangeRequestSchema,
   PutRequestSchema,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { AdminAccess, tokenOf } from "../transport/http/admin-access";
-import { Problem } from "../transport/http/problem";
+import { AdminAccess, tokenOf } from "../transport/http/access/admin-access";
+import { Problem } from "../api/http/problem";
 
 /** Returns the status with which a caller is refused, or 200 if it is accepted. */
 function statusOf(

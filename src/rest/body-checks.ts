@@ -2,8 +2,8 @@
 import type { TSchema } from "@sinclair/typebox";
 import { type TypeCheck, TypeCompiler } from "@sinclair/typebox/compiler";
 import type { ValueError } from "@sinclair/typebox/errors";
-import { kindOf, quotesFix } from "../transport/http/byte-fields";
-import { Problem } from "../transport/http/problem";
+import { kindOf, quotesFix } from "../api/http/byte-fields";
+import { Problem } from "../api/http/problem";
 
 /** Each schema is compiled at its first use. */
 const compiled = new Map<TSchema, TypeCheck<TSchema>>();

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { decompressed } from "./compressed-body";
-import type { Problem } from "../transport/http/problem";
+import type { Problem } from "../api/http/problem";
 
 const text = "a value that is said again and again. ".repeat(100);
 const packings = { gzip: gzipSync, deflate: deflateSync, br: brotliCompressSync };

@@ -5,8 +5,8 @@
 import { promisify } from "node:util";
 import { brotliDecompress, gunzip, inflate } from "node:zlib";
 import { Gate } from "../api/gate";
-import { countOf } from "../base/format";
-import { Problem } from "../transport/http/problem";
+import { countOf } from "../base/text/format";
+import { Problem } from "../api/http/problem";
 
 type Decompress = (bytes: Uint8Array, options: { readonly maxOutputLength: number }) => Promise<Uint8Array>;
 

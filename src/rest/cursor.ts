@@ -3,7 +3,7 @@
  * and a hash of the query.
  */
 import type { Revision } from "../base/ids";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 
 export interface Cursor {
   readonly revision: Revision;

@@ -4,17 +4,17 @@
  */
 import { createHash } from "node:crypto";
 import type { DescMethod } from "@bufbuild/protobuf";
-import type { Idempotency } from "../base/idempotency";
+import type { Idempotency } from "../base/domain/idempotency";
 import { Trace } from "../base/trace";
 import { type Caller, nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { basePath } from "../api/paths";
 import type { Operation, RestRequest } from "./operation";
 import { decompressed } from "./compressed-body";
-import { Problem } from "../transport/http/problem";
-import { parseJson } from "../transport/http/strict-json";
+import { Problem } from "../api/http/problem";
+import { parseJson } from "../api/http/strict-json";
 import type { PlainRequest } from "../transport/http/plain-request";
-import { percentDecode, queryParameters, rawTarget } from "../transport/http/raw-target";
+import { percentDecode, queryParameters, rawTarget } from "../api/http/raw-target";
 
 /**
  * Headers that change the effect of a write. A retry with the same Idempotency-Key must send the same values.

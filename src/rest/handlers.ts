@@ -4,19 +4,23 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { assert } from "../base/assert";
-import type { Denial } from "../transport/http/browser-access";
+import type { Denial } from "../transport/http/access/browser-access";
 import type { PathHandler } from "../transport/http/path-handler";
-import { smallAnswerBytesMax, tooManyWaiting, type WaitingAnswers } from "../transport/http/waiting-answers";
+import {
+  smallAnswerBytesMax,
+  tooManyWaiting,
+  type WaitingAnswers,
+} from "../transport/http/connection/waiting-answers";
 import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
-import { type AdminAccess, visitorOf } from "../transport/http/admin-access";
-import type { Answer } from "../transport/http/answer";
+import { type AdminAccess, visitorOf } from "../transport/http/access/admin-access";
+import type { Answer } from "../api/http/answer";
 import type { PlainRequest } from "../transport/http/plain-request";
 import { type BodyBudget, newBodyBudget, NodeRequest, send, tooLarge } from "../transport/http/node-request";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 import { basePath } from "../api/paths";
 import type { RateLimit } from "./rate-limit";
 import type { RestApi } from "./rest";
-import { rawTarget } from "../transport/http/raw-target";
+import { rawTarget } from "../api/http/raw-target";
 import type { LaneAnswer } from "../transport/http1/answer-bytes";
 
 const denialKinds = { 403: "forbidden", 421: "misdirected", 429: "too-many-requests" } as const;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { jsonFault } from "../transport/http/json-fault";
+import { jsonFault } from "../base/text/json-fault";
 
 describe("where a text stops being JSON", () => {
   test.each([

@@ -6,7 +6,7 @@ import { assert } from "../base/assert";
 import { keelsonVersion } from "../base/version";
 import { idempotencyKeyPattern } from "./exchange";
 import type { Content, HeaderDescription, Operation, Parameters } from "./operation";
-import { type ProblemKind, problemKinds } from "../transport/http/problem";
+import { type ProblemKind, problemKinds } from "../api/http/problem";
 import { base64FieldPattern, ProblemShape } from "./schemas";
 
 const tags = [

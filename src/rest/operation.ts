@@ -5,10 +5,10 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import type { DescMethod } from "@bufbuild/protobuf";
 import type { Rules } from "../api/methods";
-import type { Answer } from "../transport/http/answer";
+import type { Answer } from "../api/http/answer";
 import type { PlainCall } from "../api/plain-call";
 import type { Parameter } from "./parameters";
-import type { ProblemKind } from "../transport/http/problem";
+import type { ProblemKind } from "../api/http/problem";
 import type { ApiServices } from "../service/services";
 
 export type Parameters = Readonly<Record<string, Parameter<unknown>>>;

@@ -6,8 +6,8 @@ import { Type, type TSchema } from "@sinclair/typebox";
 import { utf8Text } from "../base/bytes";
 import { refuse } from "../base/errors";
 import { int64Max } from "../base/ids";
-import { Problem } from "../transport/http/problem";
-import { base64UrlDecode } from "../transport/http/raw-target";
+import { Problem } from "../api/http/problem";
+import { base64UrlDecode } from "../api/http/raw-target";
 import { base64UrlPattern } from "./schemas";
 
 export interface Parameter<Value> {

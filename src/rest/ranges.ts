@@ -1,8 +1,8 @@
 /** Reads a key range from a query or a body: the keys with a prefix, or from one key up to another. */
 import { emptyBytes, prefixRangeEnd } from "../base/bytes";
 import { base64Parameter, either, textParameter } from "./parameters";
-import { Problem } from "../transport/http/problem";
-import { optionalBytes } from "../transport/http/byte-fields";
+import { Problem } from "../api/http/problem";
+import { optionalBytes } from "../api/http/byte-fields";
 import { alternativeFields, bytesProperties } from "./schemas";
 
 /** A key range as in etcd's requests. A `rangeEnd` of one zero byte means no upper bound. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 import { RateLimit, requestsPerSecondDefault } from "./rate-limit";
 
 /** Sends requests. Returns how many are accepted, and the error of the first that is not. */

@@ -2,9 +2,9 @@
  * Limits each client's request rate with a token bucket. The bucket holds two seconds' worth of requests. A client
  * is one IPv4 address or one IPv6 /64 network. A refused client is told when it may try again.
  */
-import { plural } from "../base/format";
-import { isLoopbackClient } from "../base/loopback";
-import { Problem } from "../transport/http/problem";
+import { plural } from "../base/text/format";
+import { isLoopbackClient } from "../base/net/loopback";
+import { Problem } from "../api/http/problem";
 
 /** The default limit for clients on other machines. It is far above what a person's script needs. */
 export const requestsPerSecondDefault = 10_000;

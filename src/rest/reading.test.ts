@@ -1,8 +1,8 @@
 /** Tests how requests are read: paths, queries, entity tags and JSON bodies. */
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { matches, tagList } from "../transport/http/etag";
-import { parseJson } from "../transport/http/strict-json";
+import { matches, tagList } from "../api/http/etag";
+import { parseJson } from "../api/http/strict-json";
 import {
   base64UrlDecode,
   keyOfPath,
@@ -10,7 +10,7 @@ import {
   percentDecode,
   queryParameters,
   rawTarget,
-} from "../transport/http/raw-target";
+} from "../api/http/raw-target";
 
 const text = (bytes: Uint8Array | undefined): string | undefined =>
   bytes === undefined ? undefined : Buffer.from(bytes).toString("latin1");

@@ -4,23 +4,23 @@ import { InvariantError } from "../base/assert";
 import { refuse, StoreError } from "../base/errors";
 import { requestBytesMaxDefault } from "../base/limits";
 import type { Logger } from "../base/log";
-import { freezeMemberId, unfreezeAdvice } from "../base/migration-freeze";
+import { freezeMemberId, unfreezeAdvice } from "../base/domain/migration-freeze";
 import { type AlarmMember, AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "../api/admission";
 import type { HttpObserver } from "../api/observer";
 import { type Caller, nobody } from "../api/caller";
-import { type Answer, jsonBody, type StreamedBody } from "../transport/http/answer";
+import { type Answer, jsonBody, type StreamedBody } from "../api/http/answer";
 import { Exchange } from "./exchange";
 import type { PlainRequest } from "../transport/http/plain-request";
 import type { Operation } from "./operation";
 import { operations } from "./operations/all";
 import { Router } from "./router";
 import { basePath } from "../api/paths";
-import { Problem, problemDocument, problemHeaders, problemOf } from "../transport/http/problem";
-import { whileLoggedIn } from "../transport/http/while-logged-in";
+import { Problem, problemDocument, problemHeaders, problemOf } from "../api/http/problem";
+import { whileLoggedIn } from "../transport/http/access/while-logged-in";
 import type { ApiServices } from "../service/services";
 import type { Audit } from "../api/audit";
-import { deniesAccess, requestEvent } from "../transport/http/audit-event";
+import { deniesAccess, requestEvent } from "../transport/http/access/audit-event";
 
 /** The most requests that are handled at the same time, not counting streams. */
 const requestsMax = 4_096;

@@ -2,8 +2,8 @@
 import { type Context, Elysia, NotFoundError } from "elysia";
 import { basePath } from "../api/paths";
 import { assert } from "../base/assert";
-import { type Answer, jsonHeaders } from "../transport/http/answer";
-import { Problem } from "../transport/http/problem";
+import { type Answer, jsonHeaders } from "../api/http/answer";
+import { Problem } from "../api/http/problem";
 import { checkBody } from "./body-checks";
 import type { Exchange } from "./exchange";
 import { OpenApiDocument } from "./openapi";

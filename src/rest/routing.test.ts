@@ -4,10 +4,10 @@
  */
 import { expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import type { Idempotency } from "../base/idempotency";
+import type { Idempotency } from "../base/domain/idempotency";
 import { CapturingLogger } from "../base/test-support";
 import type { ApiServices } from "../service/services";
-import type { Answer } from "../transport/http/answer";
+import type { Answer } from "../api/http/answer";
 import { RestApi } from "./rest";
 
 const puts: { readonly key: string; readonly idempotency: Idempotency | undefined }[] = [];

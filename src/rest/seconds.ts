@@ -1,7 +1,7 @@
 /** Fields and parameters in which a plain number means seconds, and text may be a duration such as "5m". */
 import { Type } from "@sinclair/typebox";
-import { parseSeconds, secondsHint } from "../base/duration";
-import { Problem } from "../transport/http/problem";
+import { parseSeconds, secondsHint } from "../base/text/duration";
+import { Problem } from "../api/http/problem";
 import type { Parameter } from "./parameters";
 
 function secondsOf(text: string, min: number, max: number, invalid: (hint: string) => Problem): number {

@@ -2,12 +2,12 @@
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../api/call";
 import { utf8Text } from "../base/bytes";
-import { isExplicitPoint, pointHint } from "../base/history-point";
-import { parseInformalTimeMs, timeHint } from "../base/time";
+import { isExplicitPoint, pointHint } from "../base/domain/history-point";
+import { parseInformalTimeMs, timeHint } from "../base/text/time";
 import { asWindowName, type WindowName, windowNames } from "../service/status/activity/windows";
 import type { ApiServices } from "../service/services";
-import { parsePoint, resolveReadablePoint } from "../transport/http/history-point";
-import { Problem } from "../transport/http/problem";
+import { parsePoint, resolveReadablePoint } from "../service/browse/history-point";
+import { Problem } from "../api/http/problem";
 import { choice, type Parameter } from "./parameters";
 
 /** The plus sign of a zone offset is decoded as a space if the client did not escape it. */

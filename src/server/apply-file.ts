@@ -7,7 +7,7 @@ import type { Setup } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
 import type { SetupService } from "../service/setup/setup-service";
 import { StartupApply } from "../service/setup/startup";
-import { BootstrapError } from "../start/choose-bootstrap";
+import { BootstrapError } from "../bootstrap/choose-bootstrap";
 
 export class ApplyFile {
   /** The member that may serve clients. In managed mode, a process runs one member after another. */

@@ -3,7 +3,7 @@ import { refuse } from "../base/errors";
 import { Member } from "../member/member";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { confirmInSync } from "../service/status/in-sync";
-import type { HealthSource, Versions } from "../transport/http/health-source";
+import type { HealthSource, Versions } from "../transport/http/monitoring/health-source";
 import { etcdClusterVersion, etcdLevel } from "../base/version";
 
 /** The data for the health checks. Where etcd reads a key to check its health, Keelson reads the store's revision. */

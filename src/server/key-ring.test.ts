@@ -6,7 +6,7 @@ import { GrpcCode, StoreError } from "../base/errors";
 import type { Logger } from "../base/log";
 import { KmsClient } from "../client/kms-client";
 import type { ServerOptions } from "../config/server-options";
-import { exitReasonOf } from "../process/exit-reason";
+import { exitReasonOf } from "./process/exit-reason";
 import { systemDisk } from "../storage/disk";
 import { openKeyRing } from "./key-ring";
 

@@ -1,11 +1,11 @@
 /** Opens the key ring before a server touches its data, and waits for the master key if its source is unavailable. */
-import { EncryptionKeyError } from "../base/data-keys";
+import { EncryptionKeyError } from "../base/crypto/data-keys";
 import { messageOf } from "../base/errors";
 import { type Logger, OncePerMinute } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
-import { systemClock } from "../member/system";
+import { systemClock } from "../base/system";
 import type { Disk } from "../ports";
-import { hasOwnData } from "../start/previous-data";
+import { hasOwnData } from "../bootstrap/previous-data";
 import { KeyRing, type MasterKeys } from "../storage/encryption/key-ring";
 import { DecryptRefusedError, MasterKeyUnavailableError } from "../storage/encryption/master-key";
 import { openMasterKeys } from "../storage/encryption/open-ring";

@@ -7,13 +7,13 @@ import type { Logger } from "../base/log";
 import { reservedFor } from "../transport/connection-limit";
 import { type BoundPorts, bindPorts } from "../transport/listener";
 import { formatRemote, type RemoteEnd } from "../transport/remote-address";
-import { tokenOf } from "../transport/http/admin-access";
+import { tokenOf } from "../transport/http/access/admin-access";
 import { listenerTls } from "../transport/tls/security";
 import type { TlsAcceptorOptions } from "../transport/tls/tls-acceptor";
 import { ApplyFile } from "./apply-file";
 import type { ServerTls } from "./tls";
 import { messageOf } from "../base/errors";
-import { readSmallFile } from "../base/secret-file";
+import { readSmallFile } from "../base/files/secret-file";
 
 /** `remote` is the client's address and port. */
 type RejectionListener = (cause: "tls" | "connection-limit", remote: string) => void;

@@ -1,7 +1,7 @@
 /** Logs slow unary calls. The message and its fields are the same as in etcd, so that existing log searches work. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import { concatBytes, emptyBytes } from "../base/bytes";
-import { formatGoDuration } from "../base/duration";
+import { formatGoDuration } from "../base/text/duration";
 import type { LogFields, Logger } from "../base/log";
 import type { GrpcCode } from "../base/errors";
 import {

@@ -1,7 +1,7 @@
 /** Starts scheduled backups with their metrics. */
 import type { Logger } from "../base/log";
 import type { Member } from "../member/member";
-import { systemClock } from "../member/system";
+import { systemClock } from "../base/system";
 import { showBackups } from "../metrics/backups";
 import type { Metrics } from "../metrics/metrics";
 import type { ServerOptions } from "../config/server-options";

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { makeCertificate } from "../base/certificate";
+import { makeCertificate } from "../base/crypto/certificate";
 import { parseCommandLine } from "../config/parse";
 import { CapturingLogger } from "../base/test-support";
 import { createMetrics } from "../metrics/metrics";

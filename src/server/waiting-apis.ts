@@ -10,7 +10,7 @@ import { exportSamples } from "../metrics/component-metrics";
 import { collectProcess } from "../metrics/process";
 import { OutputBudget } from "../proto/http2/output";
 import { encodeGrpcMessage } from "../transport/grpc/metadata";
-import { problemDocument, problemHeaders, problemOf } from "../transport/http/problem";
+import { problemDocument, problemHeaders, problemOf } from "../api/http/problem";
 import { Http2Session } from "../transport/http2/session";
 import type { HttpServerLike } from "../transport/listener";
 import {

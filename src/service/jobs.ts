@@ -4,7 +4,7 @@
 import type { Call } from "../api/call";
 import { PlainCall } from "../api/plain-call";
 import { GrpcCode, messageOf, QuotaError, StoreError } from "../base/errors";
-import { SharedPool } from "../base/shared-pool";
+import { SharedPool } from "../base/domain/shared-pool";
 
 /** How many jobs may run at the same time. */
 const pool = new SharedPool("jobs", 4, 1_000);

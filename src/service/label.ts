@@ -1,7 +1,12 @@
 /** Reads and changes the name and color of the cluster. */
 import type { Call } from "../api/call";
 import { assert } from "../base/assert";
-import { type ClusterLabel, faultOfLabelName, type LabelColor, labelColors } from "../base/cluster-label";
+import {
+  type ClusterLabel,
+  faultOfLabelName,
+  type LabelColor,
+  labelColors,
+} from "../base/domain/cluster-label";
 import { refuse } from "../base/errors";
 import { hardeningLevel } from "../base/feature-level";
 import type { Member } from "../member/member";

@@ -1,6 +1,6 @@
 /** The name and color of the cluster, stored as one named record. */
 import { Type } from "@sinclair/typebox";
-import { type ClusterLabel, labelColors } from "../base/cluster-label";
+import { type ClusterLabel, labelColors } from "../base/domain/cluster-label";
 import { jsonCodec } from "./database/codecs";
 import { declareRecords } from "./database/kinds";
 import type { RecordReader } from "./database/named-records";

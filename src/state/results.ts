@@ -1,7 +1,7 @@
 /** The results of applying log entries. */
 import type { RefusalName } from "../base/errors";
 import type { LeaseId, MemberId, Revision } from "../base/ids";
-import type { QuotaBreach } from "../base/quota";
+import type { QuotaBreach } from "../base/domain/quota";
 import type { AlarmMember, TxnResponse } from "../proto/gen/etcd/rpc_pb";
 import type { AuthChange } from "../proto/gen/keelson/command_pb";
 import type { MoveBatch } from "../proto/gen/keelson/move_pb";

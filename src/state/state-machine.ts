@@ -17,7 +17,7 @@ import {
   UnknownLevelError,
   usersLevel,
 } from "../base/feature-level";
-import type { Idempotency } from "../base/idempotency";
+import type { Idempotency } from "../base/domain/idempotency";
 import type { LeaseId, LogIndex, MemberId, Revision, Term } from "../base/ids";
 import { applyCommitBytes } from "../base/limits";
 import type { AlarmMember, AlarmType, Member, RangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";

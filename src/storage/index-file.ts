@@ -6,10 +6,10 @@
  * Each checksum covers the rest of its block and the previous block's checksum. So if the end of the file is
  * overwritten, any old blocks that remain after it are invalid.
  */
-import { Place as Payload, positionOf } from "../base/cipher";
-import type { DataKey } from "../base/data-keys";
-import { openPlain, plainKeyId, sealPlain } from "../base/seal";
-import { decompress } from "../base/zstd";
+import { Place as Payload, positionOf } from "../base/crypto/cipher";
+import type { DataKey } from "../base/crypto/data-keys";
+import { openPlain, plainKeyId, sealPlain } from "../base/crypto/seal";
+import { decompress } from "../base/compression/zstd";
 import type { Disk, DiskFile } from "../ports";
 
 /**

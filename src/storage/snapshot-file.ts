@@ -6,8 +6,8 @@
 import { Database } from "bun:sqlite";
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { fromBinary } from "@bufbuild/protobuf";
-import { isAgeFile } from "../base/age/header";
-import { type DataKeys, noKeys } from "../base/data-keys";
+import { isAgeFile } from "../base/crypto/age/header";
+import { type DataKeys, noKeys } from "../base/crypto/data-keys";
 import { messageOf } from "../base/errors";
 import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
 import { authStateKind, roleKind, userKind } from "../state/auth/auth-table";

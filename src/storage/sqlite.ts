@@ -1,6 +1,6 @@
 /** The one place that opens the state database and decides its pragmas, format and schema. */
 import { Database } from "bun:sqlite";
-import { type DataKeys, noKeys } from "../base/data-keys";
+import { type DataKeys, noKeys } from "../base/crypto/data-keys";
 import { hardeningFormat } from "../base/feature-level";
 import { withKeys } from "../state/database/sealer";
 import first from "../state/database/migrations/0000_first.sql" with { type: "text" };

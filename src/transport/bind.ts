@@ -9,7 +9,7 @@ import {
   type ListenOptions,
   type Server,
 } from "node:net";
-import { socketPathOf } from "../base/socket-url";
+import { socketPathOf } from "../base/net/socket-url";
 import { messageOf } from "../base/errors";
 
 /** The error codes of a system without IPv6. */

@@ -1,6 +1,6 @@
 /** Detects an edit that turns valid JSON or YAML into something else. */
 import { utf8Text } from "../base/bytes";
-import { jsonFault, type JsonFault as SyntaxFault } from "../transport/http/json-fault";
+import { jsonFault, type JsonFault as SyntaxFault } from "../base/text/json-fault";
 import { parsedBytesMax } from "./field-diff";
 
 /** JSON is checked without building a tree, so it may be larger than YAML. */

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 
 import { utf8Text } from "../base/bytes";
-import { countOf, plural } from "../base/format";
+import { countOf, plural } from "../base/text/format";
 import { isJson, jsonLayout } from "./json-layout";
 import { messageOf } from "../base/errors";
 import { isKubernetes, type Manager, readObject } from "./kubernetes/object";

@@ -1,7 +1,7 @@
 /**
  * Formats JSON for reading. Only white space changes. Numbers, escapes and repeated names stay as written.
  */
-import { JsonTokens } from "../transport/http/json-tokens";
+import { JsonTokens } from "../base/text/json-tokens";
 
 export function isJson(text: string): boolean {
   try {

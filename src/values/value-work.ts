@@ -1,5 +1,5 @@
 /** Decoding and diffs for pages. Cheap work runs on the event loop, and everything else in a Worker. */
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 import type { BrokenSyntax } from "./broken-syntax";
 import { decode, type Decoded, type ViewName } from "./decoders";
 import { type Diff, diffOf } from "./line-diff";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { piecesOf } from "../base/format";
+import { piecesOf } from "../base/text/format";
 import { fieldText, plainLine, visible } from "./visible";
 
 test("large and small ways to show bytes agree", () => {

@@ -1,6 +1,6 @@
 /** Replaces invisible characters with visible codes, fast enough for large values. Also formats keys as one line. */
 import { utf8Text } from "../base/bytes";
-import { type Piece, piecesOf } from "../base/format";
+import { type Piece, piecesOf } from "../base/text/format";
 
 /** Matches control and invisible characters, except space, line feed and tab. */
 const unseen = /(?![ \n\t])[\p{Cc}\p{Cf}\p{Z}\p{Co}\p{Cn}\p{Default_Ignorable_Code_Point}]/gu;

@@ -1,7 +1,7 @@
 /** Calls functions in a Worker, one at a time and with a time limit. This file has both sides. */
 import { Gate } from "../api/gate";
 import { messageOf } from "../base/errors";
-import { Problem } from "../transport/http/problem";
+import { Problem } from "../api/http/problem";
 
 type Functions = Readonly<Record<string, (...parameters: never[]) => unknown>>;
 

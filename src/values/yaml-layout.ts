@@ -11,7 +11,7 @@ import {
   Parser,
   visit,
 } from "yaml";
-import type { JsonFault } from "../transport/http/json-fault";
+import type { JsonFault } from "../base/text/json-fault";
 import { nestingMax } from "./nesting";
 
 /** The parser needs up to a kilobyte of memory for each token. */

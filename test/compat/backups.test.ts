@@ -5,9 +5,9 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { Destinations } from "../../src/backup/destinations";
-import { BucketStore } from "../../src/backup/stores/bucket-store";
-import { probe, readWhole } from "../../src/backup/stores/checked";
-import type { S3Access } from "../../src/backup/stores/s3-access";
+import { BucketStore } from "../../src/destination/bucket-store";
+import { probe, readWhole } from "../../src/destination/checked";
+import type { S3Access } from "../../src/destination/s3-access";
 import {
   backupStatus,
   momentBetween,

@@ -4,8 +4,8 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { generateIdentity, readIdentityFile } from "../../src/base/age/keys";
-import { decryptBytes, encryptBytes } from "../../src/base/age/stream";
+import { generateIdentity, readIdentityFile } from "../../src/base/crypto/age/keys";
+import { decryptBytes, encryptBytes } from "../../src/base/crypto/age/stream";
 import { ageKeygenTool, ageTool } from "../tools/age";
 import {
   backupStatus,

@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { generateIdentity } from "../../src/base/age/keys";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { restoreMemberFolder } from "../../src/command/snapshot/restore-member-folder";
 import { makeSnapshot } from "../../src/command/snapshot/test-support";
 import type { EncryptionStatus } from "../../src/member/encryption/status";

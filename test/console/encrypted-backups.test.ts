@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { generateIdentity } from "../../src/base/age/keys";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { put, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir, startKeelson } from "../tools/server";

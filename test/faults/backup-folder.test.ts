@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { startFolderHelper } from "../../src/backup/stores/folder-helper";
-import type { FolderHelper } from "../../src/backup/stores/folder-port";
-import { FolderStore } from "../../src/backup/stores/folder-store";
-import { systemClock } from "../../src/member/system";
+import { startFolderHelper } from "../../src/destination/folder-helper";
+import type { FolderHelper } from "../../src/destination/folder-port";
+import { FolderStore } from "../../src/destination/folder-store";
+import { systemClock } from "../../src/base/system";
 import { emptyStartCheck } from "../../src/server/restore-from/empty-start";
 import { backupStatus, put, untilArchived, untilBackedUp, untilEachDestination } from "../tools/backups";
 import { keelsonCommand, scratchDir, startKeelson } from "../tools/server";

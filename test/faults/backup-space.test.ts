@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fetchSnapshot } from "../../src/backup/fetch";
 import { planRestore } from "../../src/backup/restore-plan";
-import { FolderStore } from "../../src/backup/stores/folder-store";
+import { FolderStore } from "../../src/destination/folder-store";
 import { TestCluster } from "../../src/backup/test-support";
 import { scratchDir } from "../tools/server";
 import { SmallDisk } from "./disks";

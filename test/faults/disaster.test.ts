@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { generateIdentity } from "../../src/base/age/keys";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { Permission_Type } from "../../src/proto/gen/etcd/auth_pb";
 import { KV, Lease, Maintenance, Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import type { ManagedJson } from "../../src/rest/operations/managed";

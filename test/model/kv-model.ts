@@ -5,7 +5,7 @@
  */
 import { toBinaryString } from "../../src/base/bytes";
 import type { RefusalName } from "../../src/base/errors";
-import type { QuotaBreach } from "../../src/base/quota";
+import type { QuotaBreach } from "../../src/base/domain/quota";
 import {
   type Compare,
   type PutRequest,

@@ -1,6 +1,6 @@
 /** An obvious model of prefix quotas: it counts all keys before and after each write. */
 import { accountingLevel, hardeningLevel } from "../../src/base/feature-level";
-import type { QuotaBreach, QuotaLimits } from "../../src/base/quota";
+import type { QuotaBreach, QuotaLimits } from "../../src/base/domain/quota";
 import type { Command, RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import type { KvModel } from "./kv-model";
 import type { SafeguardsModel } from "./safeguards-model";

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Runner } from "../../src/backup/runner";
-import { generateIdentity } from "../../src/base/age/keys";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { refuse } from "../../src/base/errors";
 import { TestCa } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";

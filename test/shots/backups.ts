@@ -1,7 +1,7 @@
 /** The pages of scheduled backups, with one destination that works and one that fails. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { generateIdentity } from "../../src/base/age/keys";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { backupStatus, put, setSchedule, untilArchived, untilEachDestination } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir, startKeelson } from "../tools/server";

@@ -1,6 +1,6 @@
 /** The backup folder that all members share, with the helper processes through which the real `FolderStore` uses it. */
-import { BackupError } from "../../src/backup/backup-error";
-import type { FolderHelper } from "../../src/backup/stores/folder-port";
+import { BackupError } from "../../src/destination/backup-error";
+import type { FolderHelper } from "../../src/destination/folder-port";
 import type { Rng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 

@@ -1,5 +1,5 @@
 /** The port `compress` under virtual time. */
-import { type Compress, compressionLevel } from "../../src/base/zstd";
+import { type Compress, compressionLevel } from "../../src/base/compression/zstd";
 import type { Clock } from "../../src/ports";
 
 /** Longer input takes longer, so compressions may end in another order than they began. */

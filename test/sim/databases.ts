@@ -13,7 +13,7 @@ import { databaseName } from "../../src/member/snapshots/generations";
 import type { DatabaseJobs, Ports, SnapshotFile } from "../../src/ports";
 import type { Rng } from "../../src/base/rng";
 import { readRowBatch, readTableTotals } from "../../src/state/database/row-reader";
-import { type DataKeys, EncryptionKeyError } from "../../src/base/data-keys";
+import { type DataKeys, EncryptionKeyError } from "../../src/base/crypto/data-keys";
 import { Journal } from "../../src/state/database/position";
 import { keysOf, neededKeysOf, withKeys } from "../../src/state/database/sealer";
 import { BadSnapshot } from "../../src/storage/bad-snapshot";

@@ -4,10 +4,10 @@
  */
 import { Database } from "bun:sqlite";
 import { createCipheriv } from "node:crypto";
-import { type FillRandom, Nonces } from "../../src/base/cipher";
-import { DataKey, DataKeys } from "../../src/base/data-keys";
+import { type FillRandom, Nonces } from "../../src/base/crypto/cipher";
+import { DataKey, DataKeys } from "../../src/base/crypto/data-keys";
 import type { SeededRng } from "../../src/base/rng";
-import { firstKeyId, plainKeyId } from "../../src/base/seal";
+import { firstKeyId, plainKeyId } from "../../src/base/crypto/seal";
 import type { Member, MemberOptions } from "../../src/member/member";
 import type { Disk } from "../../src/ports";
 import { keysOf, neededKeysOf, withKeys } from "../../src/state/database/sealer";

@@ -566,7 +566,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ backups }) => backups,
     patches: [
       {
-        file: "src/backup/stores/folder-store.ts",
+        file: "src/destination/folder-store.ts",
         find: "await Promise.race([operation(session.helper), timeout.promise]);",
         replace: "await (cancel(), operation(session.helper));",
       },
@@ -767,18 +767,18 @@ export const plantedBugs: readonly PlantedBug[] = [
     managed: true,
     patches: [
       {
-        file: "src/start/managed/forming.ts",
+        file: "src/bootstrap/managed/forming.ts",
         find: "if (incomplete !== undefined) return incomplete;",
         replace: "",
       },
       {
-        file: "src/start/managed/forming.ts",
+        file: "src/bootstrap/managed/forming.ts",
         find: "if (peers.length !== size) {",
         replace: "if (peers.length <= size / 2) {",
       },
       // The smaller clusters that this forms must not be what fails the run.
       {
-        file: "src/start/managed/node.ts",
+        file: "src/bootstrap/managed/node.ts",
         find: "size: founded.founders.length,",
         replace: "size,",
       },
@@ -800,7 +800,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     managed: true,
     patches: [
       {
-        file: "src/start/managed/joining.ts",
+        file: "src/bootstrap/managed/joining.ts",
         find: "this.#replaces = answer.id;",
         replace: "this.#memberId = this.#replaces = answer.id;",
       },
@@ -831,7 +831,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: encrypts,
     patches: [
       {
-        file: "src/base/cipher.ts",
+        file: "src/base/crypto/cipher.ts",
         find: "this.fillRandom(new Uint8Array(pool.buffer));",
         replace: "pool.forEach((_, at) => (pool[at] = pool.at(-1)! + at + 1));",
       },
@@ -889,7 +889,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 162,
     managed: true,
     patches: [
-      { file: "src/start/managed/supervision.ts", find: " || !isVoter", replace: "" },
+      { file: "src/bootstrap/managed/supervision.ts", find: " || !isVoter", replace: "" },
       {
         file: "src/member/managed/controller.ts",
         find: "votersOf(this.#facts()).find(",

@@ -4,11 +4,11 @@
  */
 import { Database } from "bun:sqlite";
 import { create } from "@bufbuild/protobuf";
-import { BackupError } from "../../src/backup/backup-error";
+import { BackupError } from "../../src/destination/backup-error";
 import { Catalog, type Contents } from "../../src/backup/catalog";
 import { replayOnto } from "../../src/backup/replay";
 import { planRestore, type RestorePoint, spansOf } from "../../src/backup/restore-plan";
-import type { Store } from "../../src/backup/stores/store";
+import type { Store } from "../../src/destination/store";
 import type { Revision } from "../../src/base/ids";
 import { RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Rng } from "../../src/base/rng";

@@ -1,6 +1,6 @@
 /** A Unix socket that receives datagrams, like the one that systemd has for its services. */
 import { constants } from "node:fs";
-import { unixAddress } from "../../src/process/datagram";
+import { unixAddress } from "../../src/server/process/datagram";
 import { openLibrary } from "../../src/storage/libc";
 
 const calls = {

@@ -1,6 +1,6 @@
 /** Detects the format of an import file from its content. The file name is used only if the content is ambiguous. */
-import { JsonTokens, type JsonToken } from "../../transport/http/json-tokens";
-import { Problem } from "../../transport/http/problem";
+import { JsonTokens, type JsonToken } from "../../base/text/json-tokens";
+import { Problem } from "../../api/http/problem";
 import { envAssignment } from "./env-file";
 import { keyLike } from "./etcdctl-text";
 import { linesOf } from "./file-text";

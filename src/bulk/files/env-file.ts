@@ -1,5 +1,5 @@
 /** Reads .env files. Programs disagree about escapes, comments and variables, so each of these causes a warning. */
-import { hasTypographicQuotes } from "../../base/typographic-quotes";
+import { hasTypographicQuotes } from "../../base/text/typographic-quotes";
 import { countNewlines } from "./file-text";
 import { badLine, commonWarnings, type FoundKeys } from "./found-keys";
 

@@ -2,7 +2,7 @@
  * Reads the plain output of `etcdctl get`: a line with a key, then a line with its value. A multi-line value would be
  * misread as further keys. So if the format was auto-detected, plausibility checks reject almost all such files.
  */
-import type { Problem } from "../../transport/http/problem";
+import type { Problem } from "../../api/http/problem";
 import { type FileText, linesOf } from "./file-text";
 import { badLine, type FoundKeys, type ImportedKey } from "./found-keys";
 

@@ -1,8 +1,8 @@
 /** Writes keys and values as a file that the import reads back unchanged. */
 import { pacer } from "../../api/pacer";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import { type Answer, jsonText } from "../../transport/http/answer";
-import { keyValueJson } from "../../transport/http/key-json";
+import { type Answer, jsonText } from "../../api/http/answer";
+import { keyValueJson } from "../../api/http/key-json";
 import { type ExportFormat, yamlEnd, yamlStart } from "./formats";
 
 const pieceCharacters = 64 * 1024;

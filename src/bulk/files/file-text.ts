@@ -1,7 +1,7 @@
 /** Decodes an import file in any encoding, and normalizes its line endings. */
 import { isUtf8 } from "node:buffer";
 import { toBinaryString } from "../../base/bytes";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
 import { badLine, type FoundKeys } from "./found-keys";
 

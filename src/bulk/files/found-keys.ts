@@ -1,7 +1,7 @@
 /** Collects the keys and warnings of an import file, and enforces the limits that all formats share. */
 import { toBinaryString } from "../../base/bytes";
-import { countOf } from "../../base/format";
-import { Problem } from "../../transport/http/problem";
+import { countOf } from "../../base/text/format";
+import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
 import { importKeysMax } from "./formats";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { byteField } from "../../transport/http/byte-fields";
+import { byteField } from "../../api/http/byte-fields";
 import { formatChoices, type ReadOptions, supportedFormats } from "./formats";
 import type { ImportedKey } from "./found-keys";
 import { readImport } from "./import-file";

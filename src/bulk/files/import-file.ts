@@ -1,5 +1,5 @@
 /** Parses an import file in any format. Parsing blocks, so the server does it in a Worker (`uploaded-keys.ts`). */
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { detectFormat, isJsonMap } from "./detect-format";
 import { readEnv } from "./env-file";
 import { readEtcdctlText } from "./etcdctl-text";

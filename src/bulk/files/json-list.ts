@@ -2,11 +2,11 @@
  * Reads JSON with one object per key: exports of Keelson and Consul, and the output of etcdctl, the REST API and the
  * /v3 gateway. The objects may be in an array, in a wrapping object, or one after another.
  */
-import { countOf, plural } from "../../base/format";
-import { optionalBytes, requiredKey } from "../../transport/http/byte-fields";
-import { Problem } from "../../transport/http/problem";
-import { base64UrlDecode } from "../../transport/http/raw-target";
-import { BadJson, readJson } from "../../transport/http/strict-json";
+import { countOf, plural } from "../../base/text/format";
+import { optionalBytes, requiredKey } from "../../api/http/byte-fields";
+import { Problem } from "../../api/http/problem";
+import { base64UrlDecode } from "../../api/http/raw-target";
+import { BadJson, readJson } from "../../api/http/strict-json";
 import { isRecord } from "../../values/field-diff";
 import { formatTitles } from "./formats";
 import { badLine, type FoundKeys, type ImportedKey } from "./found-keys";

@@ -1,6 +1,6 @@
 /** Reads a JSON object that maps keys to values. It works on tokens, so numbers stay as written: 1.10 is "1.10". */
-import { jsonFault } from "../../transport/http/json-fault";
-import { JsonTokens } from "../../transport/http/json-tokens";
+import { jsonFault } from "../../base/text/json-fault";
+import { JsonTokens } from "../../base/text/json-tokens";
 import { nestingMax } from "../../values/nesting";
 import { badLine, commonWarnings, type FoundKeys, joinedKey, unexpectedList, utf8Of } from "./found-keys";
 

@@ -3,7 +3,7 @@
  * values, a list, or an object that contains a list (such as an export).
  * Invalid JSON is also returned as a piece, so that the caller's parser reports the error.
  */
-import { type JsonToken, JsonTokens } from "../../transport/http/json-tokens";
+import { type JsonToken, JsonTokens } from "../../base/text/json-tokens";
 
 interface Piece {
   /**

@@ -15,9 +15,9 @@ import {
   type YAMLMap,
 } from "yaml";
 import { emptyBytes, toBinaryString } from "../../base/bytes";
-import { countOf } from "../../base/format";
-import { hasTypographicQuotes } from "../../base/typographic-quotes";
-import { tagProblem, unknownAliasText, yamlErrorText } from "../../base/yaml-errors";
+import { countOf } from "../../base/text/format";
+import { hasTypographicQuotes } from "../../base/text/typographic-quotes";
+import { tagProblem, unknownAliasText, yamlErrorText } from "../../base/text/yaml-errors";
 import { nestingMax } from "../../values/nesting";
 import { linesOf } from "./file-text";
 import { badLine, commonWarnings, type FoundKeys, joinedKey, unexpectedList, utf8Of } from "./found-keys";

@@ -1,6 +1,6 @@
 /** Matches a host against the subject alternative names of a certificate. As in Go, the common name is ignored. */
 import { isIP } from "node:net";
-import { addressBytes } from "../../base/certificate";
+import { addressBytes } from "../../base/crypto/certificate";
 import type { Certificate } from "./parse";
 
 /** Formats the 4 or 16 bytes of an IP address. An IPv4-mapped address is shown as IPv4. */

@@ -5,7 +5,7 @@
  * either way, and the real certificate is verified as usual.
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
-import { signCertificate } from "../../base/certificate";
+import { signCertificate } from "../../base/crypto/certificate";
 import { type Certificate, keyUsageBit } from "./parse";
 
 export const keyUsageFix = "reissue it with keyUsage=digitalSignature,keyEncipherment";

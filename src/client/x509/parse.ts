@@ -1,7 +1,7 @@
 /** Extracts the fields of an X.509 certificate (RFC 5280) that verification needs. Rejects what Go's parser rejects. */
 import { createHash, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { derChildren, derTag, objectId, readDer } from "../../base/der";
+import { derChildren, derTag, objectId, readDer } from "../../base/crypto/der";
 import { attributeText, hasPrefixMask, isDomainConstraint, isEmailAddress, isUri } from "./syntax";
 
 /** Subject alternative names, or one half of a CA's name constraints. */

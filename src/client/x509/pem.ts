@@ -1,9 +1,9 @@
 /** Reads certificates and private keys from PEM files. */
 import { createPrivateKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { pem } from "../../base/certificate";
+import { pem } from "../../base/crypto/certificate";
 import { messageOf } from "../../base/errors";
-import { readSavedText } from "../../base/saved-text";
+import { readSavedText } from "../../base/files/saved-text";
 import { type Certificate, parseCertificate } from "./parse";
 
 export interface PemBlock {

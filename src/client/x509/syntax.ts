@@ -1,7 +1,7 @@
 /** The syntax of the names in a certificate, as far as Go's parser checks it. */
 import { isIP } from "node:net";
 import { utf8Text } from "../../base/bytes";
-import { derTag } from "../../base/der";
+import { derTag } from "../../base/crypto/der";
 
 const matching = (pattern: RegExp) => (bytes: Buffer) => pattern.exec(bytes.toString("latin1"))?.[0];
 

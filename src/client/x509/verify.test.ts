@@ -1,5 +1,9 @@
 import { expect, test } from "bun:test";
-import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../base/certificate";
+import {
+  type CertificatePair,
+  type CertificateRequest,
+  makeCertificate,
+} from "../../base/crypto/certificate";
 import { parseCertificate } from "./parse";
 import { certificateBlocks } from "./pem";
 import { TrustStore } from "./trust-store";

@@ -1,5 +1,5 @@
 /** The command `keelson apply`: its flags and output. */
-import { printableJson } from "../../base/printable-json";
+import { printableJson } from "../../base/text/printable-json";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { ApplyJson } from "../../rest/operations/apply";

@@ -1,7 +1,7 @@
 /** The command `keelson audit`, which shows the recent audit log entries of all members. */
-import { plural } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
-import { formatTime } from "../../base/time";
+import { plural } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
+import { formatTime } from "../../base/text/time";
 import { BadUsage } from "../../config/bad-usage";
 import { oneOf } from "../../config/flag-types";
 import type { AuditPageJson } from "../../rest/operations/access/audit";

@@ -1,8 +1,8 @@
 /** The command `keelson backup`, for the scheduled backups of a running cluster. */
 import type { ListingJson } from "../../backup/json";
 import type { Verification } from "../../backup/verify";
-import { countOf } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
+import { countOf } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
 import type { JobJson } from "../../rest/operations/maintenance";
 import type { Activity } from "../../service/backups/leader-calls";
 import { type Command, command } from "../framework/command-line";

@@ -1,6 +1,6 @@
 /** Sends the keys of `--identity` to the member that decrypts a backup. */
-import { identityText } from "../../base/age/keys";
-import { isLoopbackHost } from "../../base/loopback";
+import { identityText } from "../../base/crypto/age/keys";
+import { isLoopbackHost } from "../../base/net/loopback";
 import type { Remote } from "../inspect/remote";
 import { identitiesOf, type IdentityFlags } from "../snapshot/age-files";
 

@@ -1,8 +1,8 @@
 /** Prints the contents of a backup destination, for `keelson backup list` and `keelson snapshot list`. */
 import type { ListingJson } from "../../backup/json";
-import { countOf } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
-import { formatTime } from "../../base/time";
+import { countOf } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
+import { formatTime } from "../../base/text/time";
 import { printLines, printPainted } from "../framework/output";
 import { screenFor, table } from "../framework/screen";
 import { bytes, safe } from "../inspect/screen";

@@ -1,6 +1,6 @@
 /** `keelson backup schedule`: shows, sets and removes the backup schedule of a running cluster. */
-import { BadSchedule, checkSchedule, keepDefault, scheduleTexts } from "../../backup/schedule";
-import { printableJson } from "../../base/printable-json";
+import { BadSchedule, checkSchedule, keepDefault, scheduleTexts } from "../../config/backups/schedule";
+import { printableJson } from "../../base/text/printable-json";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { BackupScheduleJson } from "../../rest/operations/backups";

@@ -1,7 +1,7 @@
 /** `keelson backup status`: reports whether every destination has a recent backup that can be restored. */
 import { backupStateOf } from "../../backup/backup-state";
-import { countOf } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
+import { countOf } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
 import { boolean } from "../../config/flag-types";
 import type { BackupStatusJson } from "../../rest/operations/backups";
 import { command } from "../framework/command-line";

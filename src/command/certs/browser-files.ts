@@ -1,8 +1,8 @@
 /** Writes a client's certificate and key as `NAME.p12` for browsers. Its password is in `NAME.p12.password`. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { BadText } from "../../base/saved-text";
-import { onlySecretOf, readSmallFile } from "../../base/secret-file";
+import { BadText } from "../../base/files/saved-text";
+import { onlySecretOf, readSmallFile } from "../../base/files/secret-file";
 import { BadFolder, keyMode, type Output, readCertificate, readKeyOf, write } from "./files";
 import { writePkcs12 } from "./pkcs12";
 

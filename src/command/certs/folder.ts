@@ -11,7 +11,7 @@ import {
   clientOnlyComment,
   makeCertificate,
   signCertificate,
-} from "../../base/certificate";
+} from "../../base/crypto/certificate";
 import { parseCertificate } from "../../client/x509/parse";
 import { BadFolder, keyMode, type Output, readCertificate, readKeyOf, write } from "./files";
 import { caName, type MemberHosts, parseHost, peerCaName } from "./owners";

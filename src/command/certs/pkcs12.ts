@@ -10,7 +10,7 @@ import {
   randomBytes,
   type X509Certificate,
 } from "node:crypto";
-import { der, derTag, objectId } from "../../base/der";
+import { der, derTag, objectId } from "../../base/crypto/der";
 
 const iterations = 2_048;
 const saltBytes = 8;

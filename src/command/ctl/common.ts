@@ -1,6 +1,6 @@
 /** What etcdctl and etcdutl have in common: conventions, flag types and three commands. */
-import { parseGoInteger } from "../../base/go-integer";
-import { parseHistoryPoint, pointHint } from "../../base/history-point";
+import { parseGoInteger } from "../../base/text/go-integer";
+import { parseHistoryPoint, pointHint } from "../../base/domain/history-point";
 import { etcdLevel } from "../../base/version";
 import { BadValue, custom, type FlagType, text } from "../../config/flag-types";
 import type { Command, CommandLine, Conventions } from "../framework/command-line";

@@ -1,5 +1,5 @@
 /** The ctl commands `copy` and `rename`. They read and write page by page, so a prefix may have any size. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { pagesOf } from "../../client/pages";
 import { inBatches, singleWrites, Tally, type Write } from "../../service/kv/batches";
 import { bytesOf } from "../framework/byte-text";

@@ -1,5 +1,5 @@
 /** `del --find` and `del --dry-run`: lists the keys first, and deletes only those that have not changed since. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { pagesOf } from "../../client/pages";
 import { Tally, type Write } from "../../service/kv/batches";
 import { withProgress } from "../framework/progress";

@@ -1,6 +1,6 @@
 /** The ctl commands that call each endpoint separately: `endpoint health`, `status`, `hashkv`, and `defrag`. */
 import { type GrpcClient, wasRefused } from "../../client/grpc-client";
-import { formatGoDuration } from "../../base/duration";
+import { formatGoDuration } from "../../base/text/duration";
 import { hexId } from "../../base/ids";
 import type { StatusResponse } from "../../proto/gen/etcd/rpc_pb";
 import { complain, paint } from "../framework/output";

@@ -1,5 +1,5 @@
 /** Resolves a time or a moment's name to a revision. That requires Keelson's REST API; etcd has only revisions. */
-import { parseHistoryPoint, pointHint } from "../../base/history-point";
+import { parseHistoryPoint, pointHint } from "../../base/domain/history-point";
 import type { RevisionJson } from "../../rest/operations/revision";
 import { Failure } from "../framework/failure";
 import { complain } from "../framework/output";

@@ -1,5 +1,5 @@
 /** `lease list --detail` and `lock --list`. Both use Keelson's REST API, which lists only what the user may read. */
-import { countOf, secondsText } from "../../base/format";
+import { countOf, secondsText } from "../../base/text/format";
 import type { LeaseJson } from "../../rest/operations/leases";
 import type { LockListJson } from "../../rest/operations/lock-list";
 import { complain } from "../framework/output";

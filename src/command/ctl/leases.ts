@@ -1,6 +1,6 @@
 /** The `lease` subcommands. Their JSON output follows the structs of etcd's Go client, not the protobuf messages. */
 import { keepLease, renewLease } from "../../client/lease-keeper";
-import { parseSeconds } from "../../base/duration";
+import { parseSeconds } from "../../base/text/duration";
 import { refusals, StoreError } from "../../base/errors";
 import type { LeaseGrantResponse, LeaseKeepAliveResponse } from "../../proto/gen/etcd/rpc_pb";
 import { textOf } from "../framework/byte-text";

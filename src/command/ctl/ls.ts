@@ -1,6 +1,6 @@
 /** `ls`: lists one level of keys, or searches and sorts all keys under a prefix. It also works against etcd. */
 import { prefixRangeEnd } from "../../base/bytes";
-import { bytesOf as sizeOf, countOf, written } from "../../base/format";
+import { bytesOf as sizeOf, countOf, written } from "../../base/text/format";
 import { kubernetesPart } from "../../bulk/store";
 import { pagesOf } from "../../client/pages";
 import { shortValue } from "../../values/short-value";

@@ -1,7 +1,7 @@
 /** The commands under `member`, and `move-leader`. */
 import { refuse, StoreError } from "../../base/errors";
 import { hex16, hexId } from "../../base/ids";
-import { idIn, membersCalled } from "../../base/member-names";
+import { idIn, membersCalled } from "../../base/domain/member-names";
 import type { Member, MemberListResponse, ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
 import { badArguments } from "./failure";
 import { listOrNull } from "./go-json";

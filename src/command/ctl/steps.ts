@@ -1,6 +1,6 @@
 /** Previews, confirms and applies the writes of the commands that change many keys. */
 import { refusals, StoreError } from "../../base/errors";
-import { countOf, plural } from "../../base/format";
+import { countOf, plural } from "../../base/text/format";
 import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { protectedAmong, type Tally, withinRate, type Write, writeAll } from "../../service/kv/batches";
 import { confirmationOf, confirmedBy } from "../../state/safeguards/protected-prefixes";

@@ -1,5 +1,5 @@
 /** `restore --prefix` and `restore --rev A..B`: undoes the changes between two points in history. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import { inBatches, Tally, withinRate, type Write } from "../../service/kv/batches";
 import { revertOf } from "../../service/restore/revert";

@@ -1,7 +1,7 @@
 /** Prints the difference between two values, line by line. */
 import { structuredPatch } from "diff";
 import { utf8Text } from "../../base/bytes";
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { isTerminal, paint } from "../framework/output";
 import { yamlOf } from "./kubernetes";
 import type { Session } from "./session";

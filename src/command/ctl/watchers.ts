@@ -1,5 +1,5 @@
 /** `watch --list`: the clients that a change of a key would notify. */
-import { countOf, plural } from "../../base/format";
+import { countOf, plural } from "../../base/text/format";
 import type { WatchersJson } from "../../rest/operations/watchers";
 import { bytesOf } from "../framework/byte-text";
 import { complain } from "../framework/output";

@@ -1,8 +1,8 @@
 /** `keelson export`: downloads keys and values to a file or to standard output. */
 import { statSync } from "node:fs";
 import { messageOf } from "../../base/errors";
-import { bytesOf, countOf, plural, written } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
+import { bytesOf, countOf, plural, written } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
 import { exportFormats, importFileBytesMax, importKeysMax } from "../../bulk/files/formats";
 import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";

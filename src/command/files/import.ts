@@ -2,8 +2,8 @@
 import { createReadStream } from "node:fs";
 import { basename } from "node:path";
 import { messageOf } from "../../base/errors";
-import { bytesOf, countOf, plural, written } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
+import { bytesOf, countOf, plural, written } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
 import { formatChoices, formatTitles, importFileBytesMax } from "../../bulk/files/formats";
 import type { WriteJobResult } from "../../bulk/write-job";
 import { BadUsage } from "../../config/bad-usage";

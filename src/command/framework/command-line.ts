@@ -1,5 +1,5 @@
 /** Declares commands, and parses a command line against such a declaration. */
-import { parseDurationMs } from "../../base/duration";
+import { parseDurationMs } from "../../base/text/duration";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, boolean } from "../../config/flag-types";
 import { nearestName } from "../../config/nearest";

@@ -1,6 +1,6 @@
 /** Declares the flags of commands. The types of their values are shared with the server (`config/flag-types.ts`). */
-import { durationHint, parseDurationMs } from "../../base/duration";
-import { spanOf, written } from "../../base/format";
+import { durationHint, parseDurationMs } from "../../base/text/duration";
+import { spanOf, written } from "../../base/text/format";
 import { BadValue, custom, type FlagType } from "../../config/flag-types";
 
 /** The source of shell completions: names from the cluster, file names, or a fixed list. */

@@ -1,6 +1,6 @@
 /** Reads and writes strings, numbers and sizes as Go does, because scripts around etcdctl expect those forms. */
 import { bytesOf, hexEscaped, strayText, textOf } from "./byte-text";
-import { parseGoInteger } from "../../base/go-integer";
+import { parseGoInteger } from "../../base/text/go-integer";
 
 const escapeLetters = 'abfnrtv"\\';
 const escapedCharacters = '\x07\b\f\n\r\t\v"\\';

@@ -1,5 +1,5 @@
 /** Shows the progress of slow work on standard error. */
-import { bytesOf, countOf, spanOf, written } from "../../base/format";
+import { bytesOf, countOf, spanOf, written } from "../../base/text/format";
 import { complain, isTerminal, outputStream } from "./output";
 
 /** Work that ends sooner shows no bar. */

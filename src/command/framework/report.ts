@@ -1,5 +1,5 @@
 /** The flags and output of a command that works for a while, and then reports a list of facts as text or JSON. */
-import { bytesOf, written } from "../../base/format";
+import { bytesOf, written } from "../../base/text/format";
 import { boolean, oneOf } from "../../config/flag-types";
 import { flag } from "./flag";
 import { isTerminal, printLines } from "./output";

@@ -1,5 +1,5 @@
 /** `keelson status --member NAME`: the figures, settings and recent log lines of one member. */
-import { formatTime } from "../../base/time";
+import { formatTime } from "../../base/text/time";
 import type { MemberDetailsJson } from "../../rest/operations/member";
 import { hanging, type Screen, table } from "../framework/screen";
 import { nameOf, roleText, stateText } from "./members";

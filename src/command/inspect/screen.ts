@@ -8,7 +8,7 @@ import {
   plural,
   spanOf,
   written,
-} from "../../base/format";
+} from "../../base/text/format";
 
 const escapes: Readonly<Record<string, string>> = { "U+0009": "\\t", "U+000A": "\\n", "U+000D": "\\r" };
 

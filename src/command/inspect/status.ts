@@ -1,7 +1,7 @@
 /** The command `keelson status`. It shows the cluster's health, its members, alarms and the last backup. */
-import { printableJson } from "../../base/printable-json";
-import { isFreezeAlarm } from "../../base/migration-freeze";
-import { formatTime } from "../../base/time";
+import { printableJson } from "../../base/text/printable-json";
+import { isFreezeAlarm } from "../../base/domain/migration-freeze";
+import { formatTime } from "../../base/text/time";
 import type { MemberDetailsJson } from "../../rest/operations/member";
 import type { OverviewJson } from "../../rest/operations/overview";
 import {

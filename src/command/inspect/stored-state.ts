@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type DataKeys, noKeys } from "../../base/data-keys";
+import { type DataKeys, noKeys } from "../../base/crypto/data-keys";
 import { databasePathOf } from "../../member/snapshots/generations";
 import { openStateDatabase } from "../../storage/sqlite";
 

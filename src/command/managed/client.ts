@@ -1,5 +1,5 @@
 /** Calls the REST operations of managed mode, at whichever member answers. */
-import { isLoopbackUrl } from "../../base/loopback";
+import { isLoopbackUrl } from "../../base/net/loopback";
 import { type RestResponse, RestUnreachable } from "../../client/rest-client";
 import { isSecure } from "../../client/server-address";
 import type { ManagedJson } from "../../rest/operations/managed";

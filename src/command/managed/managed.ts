@@ -1,6 +1,6 @@
 /** The command `keelson managed`, which shows, pauses and resumes the automatic steps of a managed cluster. */
-import { printableJson } from "../../base/printable-json";
-import { formatTime } from "../../base/time";
+import { printableJson } from "../../base/text/printable-json";
+import { formatTime } from "../../base/text/time";
 import type { ManagedJson } from "../../rest/operations/managed";
 import { type Command, command } from "../framework/command-line";
 import { printLines, printPainted } from "../framework/output";

@@ -1,7 +1,7 @@
 /** The command `keelson scale`, which sets the intended size of a managed cluster. */
 import { messageOf } from "../../base/errors";
-import { plural } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
+import { plural } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
 import { inPlace } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import { clusterSizeMax } from "../../member/managed/protocol";

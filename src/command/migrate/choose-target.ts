@@ -1,7 +1,7 @@
 /** Selects how to write to the migration target. Refuses a target whose own data would be lost. */
 import { randomInt } from "node:crypto";
 import { wasRefused } from "../../client/grpc-client";
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { hexId } from "../../base/ids";
 import { EtcdTarget, markOf } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";

@@ -1,6 +1,6 @@
 /** `keelson migrate --from-data-dir`: makes the data directory of a new member from that of a stopped etcd. */
 import { existsSync, readdirSync, realpathSync } from "node:fs";
-import { hasDatabase } from "../../start/previous-data";
+import { hasDatabase } from "../../bootstrap/previous-data";
 import { systemDisk } from "../../storage/disk";
 import { EtcdDirectory, newestOf } from "../../storage/etcd-files/directory";
 import { isFenced } from "../../storage/etcd-files/fence";

@@ -6,7 +6,7 @@ import { newestLevel, UnknownLevelError } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import { logTailBytesMax } from "../../base/limits";
 import { entriesBetween } from "../../member/data-directory";
-import type { MemberPlaces } from "../../start/first-state";
+import type { MemberPlaces } from "../../bootstrap/first-state";
 import { decodeCommand } from "../../member/requests/command-codec";
 import { openGeneration } from "../../member/snapshots/generations";
 import type { Disk } from "../../ports";

@@ -2,7 +2,7 @@
  * During a migration, clients renew their leases only on the source cluster. So this module grants the same leases on
  * the target cluster, and keeps them alive there.
  */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import type { LeaseId } from "../../base/ids";
 import type { LeaseTtls } from "./source";

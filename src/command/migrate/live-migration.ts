@@ -2,7 +2,7 @@
 import { wasRefused } from "../../client/grpc-client";
 import { isSecure } from "../../client/server-address";
 import { messageOf } from "../../base/errors";
-import { countOf } from "../../base/format";
+import { countOf } from "../../base/text/format";
 import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
 import type { Progress } from "../../storage/snapshot-file";

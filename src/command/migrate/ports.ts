@@ -1,6 +1,6 @@
 /** How a live migration reaches time and the two clusters. The simulator replaces both. */
 import { type ClientOptions, GrpcClient } from "../../client/grpc-client";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import type { Clock } from "../../ports";
 
 export interface StoreClient extends Pick<GrpcClient, "options" | "call" | "stream" | "close"> {

@@ -1,7 +1,7 @@
 /** What a migration reads from the source cluster besides keys: snapshots, users and the TTLs of leases. */
 import { closeSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type DataKeys, throwawayKeys } from "../../base/data-keys";
+import { type DataKeys, throwawayKeys } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";

@@ -9,7 +9,7 @@ import {
 } from "../../client/grpc-client";
 import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
-import { freezeMemberId } from "../../base/migration-freeze";
+import { freezeMemberId } from "../../base/domain/migration-freeze";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import {
   AlarmRequest_AlarmAction as AlarmAction,

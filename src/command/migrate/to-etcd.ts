@@ -2,8 +2,8 @@
 import { existsSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { hex16, hexId } from "../../base/ids";
-import type { MasterKeySources } from "../../base/master-key-source";
-import { handOver, type MemberPlaces } from "../../start/first-state";
+import type { MasterKeySources } from "../../base/crypto/master-key-source";
+import { handOver, type MemberPlaces } from "../../bootstrap/first-state";
 import {
   datedName,
   finishReplacement,
@@ -11,7 +11,7 @@ import {
   moveDataAside,
   moveInto,
   unfinishedReplacement,
-} from "../../start/previous-data";
+} from "../../bootstrap/previous-data";
 import { databaseName } from "../../member/snapshots/generations";
 import type { Disk } from "../../ports";
 import { openKeyRingWith } from "../../storage/encryption/open-ring";

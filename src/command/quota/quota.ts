@@ -1,8 +1,8 @@
 /** The command `keelson quota`, which sets, lists and removes the quotas of prefixes and users. */
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
-import { printableJson } from "../../base/printable-json";
-import { limitText, type QuotaTarget, targetText } from "../../base/quota";
-import { wildcardWarning } from "../../base/wildcard";
+import { printableJson } from "../../base/text/printable-json";
+import { limitText, type QuotaTarget, targetText } from "../../base/domain/quota";
+import { wildcardWarning } from "../../base/text/wildcard";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { QuotaJson, QuotasJson } from "../../rest/operations/quotas";

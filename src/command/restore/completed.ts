@@ -1,5 +1,5 @@
 /** `keelson restore --list` and `--confirm`, for completed restores of the whole store. */
-import { printableJson } from "../../base/printable-json";
+import { printableJson } from "../../base/text/printable-json";
 import type { RestoreJson } from "../../rest/operations/restore";
 import { shownTime } from "../backup/listing";
 import { confirm, type confirmFlags } from "../framework/confirm";

@@ -1,6 +1,6 @@
 /** Compares an opened preview with the store, and describes what a restore would change. */
-import { countOf, plural } from "../../base/format";
-import { argumentOf } from "../../base/shell-words";
+import { countOf, plural } from "../../base/text/format";
+import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { plainScreen, table } from "../framework/screen";

@@ -1,7 +1,7 @@
 /** The command `keelson restore`, which restores a running cluster through a preview on one of its members. */
 import { constants } from "node:os";
-import { plural } from "../../base/format";
-import { printableJson } from "../../base/printable-json";
+import { plural } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
 import { RestUnreachable } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";

@@ -2,8 +2,8 @@
 import { accessSync, constants, statSync } from "node:fs";
 import { basename } from "node:path";
 import { messageOf } from "../../base/errors";
-import { parseHistoryPoint } from "../../base/history-point";
-import { timeHint } from "../../base/time";
+import { parseHistoryPoint } from "../../base/domain/history-point";
+import { timeHint } from "../../base/text/time";
 import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, boolean, custom } from "../../config/flag-types";

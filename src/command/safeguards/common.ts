@@ -1,7 +1,7 @@
 /** The flags and output that the commands in this folder share. */
-import { printableJson } from "../../base/printable-json";
-import { formatTime } from "../../base/time";
-import { wildcardWarning } from "../../base/wildcard";
+import { printableJson } from "../../base/text/printable-json";
+import { formatTime } from "../../base/text/time";
+import { wildcardWarning } from "../../base/text/wildcard";
 import { bytesOf } from "../framework/byte-text";
 import { inGroup } from "../framework/flag";
 import { printLines, printPainted } from "../framework/output";

@@ -1,5 +1,5 @@
 /** `keelson moment restore NAME`, which runs `keelson restore --to NAME` with the flags that apply to a moment. */
-import { faultOfName } from "../../base/history-point";
+import { faultOfName } from "../../base/domain/history-point";
 import { BadUsage } from "../../config/bad-usage";
 import { command, CommandLine } from "../framework/command-line";
 import { confirmFlags } from "../framework/confirm";

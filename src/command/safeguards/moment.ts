@@ -1,6 +1,6 @@
 /** The command `keelson moment`, which manages named revisions that stay readable after compaction. */
-import { faultOfName } from "../../base/history-point";
-import { expiryHint, parseExpiryMs } from "../../base/time";
+import { faultOfName } from "../../base/domain/history-point";
+import { expiryHint, parseExpiryMs } from "../../base/text/time";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, custom } from "../../config/flag-types";
 import type { MomentJson, MomentKeysJson, MomentsJson } from "../../rest/operations/moments";

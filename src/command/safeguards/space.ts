@@ -1,5 +1,5 @@
 /** The command `keelson space`, which shows what uses the space in a member's database, and compacts the history. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { BadUsage, inPlace } from "../../config/bad-usage";
 import type { JobJson } from "../../rest/operations/maintenance";
 import type { CompactionPreviewJson, SpaceJson } from "../../rest/operations/space";

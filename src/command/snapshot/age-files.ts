@@ -2,11 +2,16 @@
 import { closeSync, openSync, readSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { AgeError } from "../../base/age/age-error";
-import { isAgeFile, magicBytes } from "../../base/age/header";
-import { type Identity, parseRecipients, readIdentityFile, readRecipientsFile } from "../../base/age/keys";
-import { decrypt } from "../../base/age/stream";
-import { type DataKeys, throwawayKeys } from "../../base/data-keys";
+import { AgeError } from "../../base/crypto/age/age-error";
+import { isAgeFile, magicBytes } from "../../base/crypto/age/header";
+import {
+  type Identity,
+  parseRecipients,
+  readIdentityFile,
+  readRecipientsFile,
+} from "../../base/crypto/age/keys";
+import { decrypt } from "../../base/crypto/age/stream";
+import { type DataKeys, throwawayKeys } from "../../base/crypto/data-keys";
 import { hex16 } from "../../base/ids";
 import { BadUsage } from "../../config/bad-usage";
 import { encodePieces } from "../../storage/encryption/sealed-file";

@@ -1,18 +1,18 @@
 /** The subcommands of `keelson snapshot` that read scheduled backups from a folder or a bucket. */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { BackupError } from "../../backup/backup-error";
-import { fromWorkingDirectory, isUrl } from "../../backup/destination";
+import { BackupError } from "../../destination/backup-error";
+import { fromWorkingDirectory, isUrl } from "../../destination/destination";
 import { Destinations } from "../../backup/destinations";
 import { hasEncryptedFiles, withIdentities } from "../../backup/encryption";
 import { restoreWithFallback } from "../../backup/fallback";
 import { fetchSnapshot } from "../../backup/fetch";
 import { listingJson, timeText } from "../../backup/json";
-import { parsePointInTime, parseRevision } from "../../backup/point-text";
+import { parsePointInTime, parseRevision } from "../../config/backups/point-text";
 import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
-import { noKeys, throwawayKeys } from "../../base/data-keys";
-import { formatTime, parseTimeMs } from "../../base/time";
+import { noKeys, throwawayKeys } from "../../base/crypto/data-keys";
+import { formatTime, parseTimeMs } from "../../base/text/time";
 import { BadValue, custom, type FlagType } from "../../config/flag-types";
 import { clusterFlags } from "../backup/common";
 import { printListing } from "../backup/listing";

@@ -1,6 +1,6 @@
 /** etcd does not compress, so a store that fits Keelson's quota may exceed the same quota there. */
 import { quotaBytesDefault } from "../../base/limits";
-import { bytesOf, written } from "../../base/format";
+import { bytesOf, written } from "../../base/text/format";
 
 const gibibyte = 1024 ** 3;
 /** etcd needs space for the history between two compactions too. */

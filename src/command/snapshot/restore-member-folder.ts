@@ -4,7 +4,7 @@
  */
 import { renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { handOver, rebase, saysFull } from "../../start/first-state";
+import { handOver, rebase, saysFull } from "../../bootstrap/first-state";
 import { foundingTerm } from "../../member/membership/bootstrap";
 import { databaseName, unfinishedName } from "../../member/snapshots/generations";
 import { systemDisk } from "../../storage/disk";

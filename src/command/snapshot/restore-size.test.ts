@@ -9,7 +9,7 @@ import { TestCluster } from "../../backup/test-support";
 import { hardeningFormat, hardeningLevel } from "../../base/feature-level";
 import { databasePathOf } from "../../member/snapshots/generations";
 import { MoveBatchSchema } from "../../proto/gen/keelson/move_pb";
-import { takeOver } from "../../start/take-over";
+import { takeOver } from "../../bootstrap/take-over";
 import { Journal } from "../../state/database/position";
 import { unencryptedRowSum } from "../../state/database/unencrypted-sum";
 import { StateMachine } from "../../state/state-machine";

@@ -1,17 +1,17 @@
 /** `keelson snapshot restore`: creates a data directory from a snapshot, for a member of a new cluster. */
 import { existsSync, lstatSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join, relative } from "node:path";
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 import { hex16 } from "../../base/ids";
-import type { MasterKeySources } from "../../base/master-key-source";
+import type { MasterKeySources } from "../../base/crypto/master-key-source";
 import {
   createMember,
   type FirstState,
   handOver,
   hasUnfinishedLog,
   type MemberPlaces,
-} from "../../start/first-state";
-import { hasDatabase } from "../../start/previous-data";
+} from "../../bootstrap/first-state";
+import { hasDatabase } from "../../bootstrap/previous-data";
 import { foundCluster, type InitialMember } from "../../member/membership/bootstrap";
 import { unfinishedName } from "../../member/snapshots/generations";
 import { systemDisk } from "../../storage/disk";

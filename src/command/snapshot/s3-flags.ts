@@ -1,5 +1,5 @@
 /** The flags with which the snapshot commands access S3. They have the same names and variables as the server's. */
-import type { S3Settings } from "../../backup/options";
+import type { S3Settings } from "../../destination/options";
 import { BadUsage, inPlace } from "../../config/bad-usage";
 import { boolean, oneOf } from "../../config/flag-types";
 import { file, flag, textAs, type ValuesOf } from "../framework/flag";

@@ -11,7 +11,7 @@ import {
   type Progress,
   type SnapshotFacts,
 } from "../../storage/snapshot-file";
-import { encrypt } from "../../base/age/stream";
+import { encrypt } from "../../base/crypto/age/stream";
 import { messageOf } from "../../base/errors";
 import { PartialFile } from "./partial-file";
 

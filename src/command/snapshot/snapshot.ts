@@ -1,7 +1,7 @@
 /** The command `keelson snapshot` and its subcommands. */
 import { statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 import { BadUsage, inPlace } from "../../config/bad-usage";
 import { parseClientEndpoints } from "../../config/client-endpoints";
 import { ClientTlsSettings } from "../../config/client-tls";

@@ -1,5 +1,5 @@
 /** The subcommands of `keelson snapshot` for the snapshots that members store in their data directories. */
-import { printableJson } from "../../base/printable-json";
+import { printableJson } from "../../base/text/printable-json";
 import type { JobJson, SnapshotJson } from "../../rest/operations/maintenance";
 import { isSnapshotName, type SnapshotVerdict } from "../../service/snapshots/snapshot-info";
 import { BadUsage } from "../../config/bad-usage";

@@ -17,7 +17,7 @@ import { etcdClusterVersion } from "../../base/version";
 import { humanBytes } from "../framework/go-text";
 import { fieldLines, type Printer } from "../ctl/printer";
 import { withProgress } from "../framework/progress";
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 
 const hashSliceRows = 10_000;
 

@@ -13,7 +13,15 @@ import { factsOf } from "../../service/status/activity/error-causes";
 import { stageNames } from "../../base/trace";
 import type { Child, Html } from "../html";
 import { address } from "../query";
-import { bytesOf, countOf, type Measured, millisecondsOf, plural, spanOf, written } from "../../base/format";
+import {
+  bytesOf,
+  countOf,
+  type Measured,
+  millisecondsOf,
+  plural,
+  spanOf,
+  written,
+} from "../../base/text/format";
 import { nameOf, plainText } from "../words";
 import { formats } from "./plot";
 import { State } from "./state";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Shows values and differences between them, with all invisible characters made visible. */
 import type { Child, Html } from "../html";
-import { countOf, plural } from "../../base/format";
+import { countOf, plural } from "../../base/text/format";
 import type { Diff, DiffLine } from "../../values/line-diff";
 import { visible } from "../../values/visible";
 import { tokensOf } from "../values/syntax";

@@ -13,7 +13,7 @@ import {
   stateOf,
 } from "../../service/status/member-state";
 import type { Html } from "../html";
-import { millisecondsOf, plural, written } from "../../base/format";
+import { millisecondsOf, plural, written } from "../../base/text/format";
 import { nameOf, shortName } from "../words";
 
 const laneHeight = 52;

@@ -6,7 +6,7 @@
 import { marks as markBits } from "../../service/status/series";
 import type { Child, Html } from "../html";
 import { clockOf, type PlotSpan } from "../plot-span";
-import { bytesOf, type Measured, millisecondsOf, written } from "../../base/format";
+import { bytesOf, type Measured, millisecondsOf, written } from "../../base/text/format";
 import { shortName } from "../words";
 import { Disclosure } from "./boxes";
 import { type Column, Table } from "./table";

@@ -1,9 +1,9 @@
 /** @jsxImportSource #console */
 /** Components that display numbers, times, ids, keys and shell commands. */
-import { shellQuoted } from "../../base/shell-words";
+import { shellQuoted } from "../../base/text/shell-words";
 import type { Child, Html } from "../html";
-import { type Measured, piecesOf, shortened, spanOf, written } from "../../base/format";
-import { formatTime } from "../../base/time";
+import { type Measured, piecesOf, shortened, spanOf, written } from "../../base/text/format";
+import { formatTime } from "../../base/text/time";
 import { Button } from "./button";
 
 /** A number with its unit. The unit is greyed out. */

@@ -2,7 +2,7 @@
 /** The clients that watch a key. */
 import type { FoundWatchers } from "../../service/watch/watchers";
 import type { Html } from "../html";
-import { countOf, plural } from "../../base/format";
+import { countOf, plural } from "../../base/text/format";
 import { plainText } from "../words";
 import { Table } from "./table";
 

@@ -3,7 +3,7 @@
  * strict content security policy. It uses the style sheet, fonts and logo of the console.
  */
 import { assetPaths } from "../assets";
-import type { Answer } from "../../transport/http/answer";
+import type { Answer } from "../../api/http/answer";
 import page from "./explorer.html" with { type: "text" };
 import script from "./explorer.client.js" with { type: "text" };
 import style from "./explorer.css" with { type: "text" };

@@ -3,9 +3,9 @@
  * below /ui, so the calls go to /ui/api/v1.
  */
 import type { Caller } from "../../api/caller";
-import { type Answer, jsonHeaders } from "../../transport/http/answer";
+import { type Answer, jsonHeaders } from "../../api/http/answer";
 import type { PlainRequest } from "../../transport/http/plain-request";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { securityHeaders } from "../headers";
 import { isFormOf, type Session } from "../session";
 

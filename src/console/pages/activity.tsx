@@ -12,7 +12,7 @@ import type { Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { rangeNames, ranges } from "../plot-span";
 import { address, type Query } from "../query";
-import { bytesOf, plural, spanOf, written } from "../../base/format";
+import { bytesOf, plural, spanOf, written } from "../../base/text/format";
 import { findMember, nameOf, plainText, shortName } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The help pages: the manual, the keyboard shortcuts, and a link to the API explorer. */
-import type { Answer } from "../../transport/http/answer";
-import { Problem } from "../../transport/http/problem";
+import type { Answer } from "../../api/http/answer";
+import { Problem } from "../../api/http/problem";
 import { Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { slugOf } from "../components/markdown";

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The form field for an age identity. It has no `value`, so a private key is never sent back to the browser. */
-import type { Identity } from "../../base/age/keys";
+import type { Identity } from "../../base/crypto/age/keys";
 import { identitiesOf } from "../../service/restore/identities";
 import { Field, TextInput } from "../components/form";
 import type { Html } from "../html";

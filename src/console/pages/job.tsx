@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The page of a long-running job: its progress, its result, and a button to cancel it. */
 import type { JobView } from "../../service/jobs";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { NoticeBox } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
@@ -11,8 +11,8 @@ import { Amount, Commands, Fact, Facts, Meter } from "../components/values";
 import type { Html } from "../html";
 import { type Section, sectionHref, sections } from "../navigation";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
-import { countOf, millisecondsOf } from "../../base/format";
-import { formatTime } from "../../base/time";
+import { countOf, millisecondsOf } from "../../base/text/format";
+import { formatTime } from "../../base/text/time";
 import { keelson } from "./keys/commands";
 import { checkJobAccess } from "../../bulk/write-job";
 

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The form for the name and color of the cluster. */
-import { faultOfLabelName, labelColors } from "../../base/cluster-label";
-import { Problem } from "../../transport/http/problem";
+import { faultOfLabelName, labelColors } from "../../base/domain/cluster-label";
+import { Problem } from "../../api/http/problem";
 import { Button } from "../components/button";
 import { Form } from "../components/form";
 import { commandAction, FormCommand } from "../components/form-command";

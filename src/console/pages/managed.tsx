@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The section about managed mode on the Members page: intended size, what is waiting, and the recent steps. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { type ManagedState, type Step, waitText } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { NoticeBox, Section } from "../components/boxes";

@@ -1,5 +1,5 @@
 /** The commands that do the same as the pages about members. */
-import { idIn } from "../../base/member-names";
+import { idIn } from "../../base/domain/member-names";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { type Command, shellQuoted } from "../components/values";
 import { isSilent } from "../words";

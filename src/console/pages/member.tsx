@@ -4,7 +4,7 @@ import type { ClusterView, MemberView } from "../../service/status/cluster-statu
 import type { MemberStatus } from "../../service/status/member-status";
 import type { Setting } from "../../service/status/settings";
 import { comparableSettings } from "../../service/status/settings";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { Disclosure, Empty, NoticeBox, Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { EncryptionState } from "../components/encryption";
@@ -15,12 +15,12 @@ import { Amount, Commands, Fact, Facts, Mono, shellQuoted, Time } from "../compo
 import type { Child, Html } from "../html";
 import { memberFlags, type Model, modelOf } from "../member-flags";
 import type { Page, StoreAccess } from "../page";
-import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../../base/format";
+import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../../base/text/format";
 import { followerOf, isFresh, lagWarningMs } from "../../service/status/member-state";
 import { findMember, isSilent, lagOf, listenUrls, nameOf, plainText, roleText } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";
-import { formatTime } from "../../base/time";
+import { formatTime } from "../../base/text/time";
 import { isManaged } from "./managed";
 import { Feed, MemberStateWords, tripTo } from "./members";
 import type { LogLine } from "../../service/status/recent-log";

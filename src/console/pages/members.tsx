@@ -12,7 +12,7 @@ import { type Column, Table } from "../components/table";
 import { Amount, Commands, Meter } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page } from "../page";
-import { bytesOf, millisecondsOf, plural } from "../../base/format";
+import { bytesOf, millisecondsOf, plural } from "../../base/text/format";
 import { freeName, isSilent, lagOf, nameOf, releaseOf, roleText, shortName, silence } from "../words";
 import { JoinCommands } from "../components/join";
 import { curl, keelson } from "./keys/commands";

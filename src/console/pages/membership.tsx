@@ -8,7 +8,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { hex16 } from "../../base/ids";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { NoticeBox, Panel, Section } from "../components/boxes";
 import { Button } from "../components/button";
 import { Confirmed } from "../components/confirmed";
@@ -17,7 +17,7 @@ import { QuorumChange } from "../components/quorum";
 import { type Command, shellQuoted } from "../components/values";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../page";
 import { address } from "../query";
-import { countOf, plural } from "../../base/format";
+import { countOf, plural } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
 import { freeName, nameOf } from "../words";
 import { memberOf } from "./member";

@@ -12,7 +12,7 @@ import type { Page } from "../page";
 import { curl, keelson } from "./keys/commands";
 import { rangeNames, ranges, spanIn } from "../plot-span";
 import { address } from "../query";
-import { spanOf, written } from "../../base/format";
+import { spanOf, written } from "../../base/text/format";
 
 export const metrics: Page = {
   path: "/metrics",

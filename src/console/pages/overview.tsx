@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
-import { isFreezeAlarm } from "../../base/migration-freeze";
+import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Posture } from "../../service/status/member-status";
 import { Empty, NoticeBox, Section } from "../components/boxes";
@@ -14,7 +14,7 @@ import type { Column } from "../components/table";
 import { Amount, Commands, Fact, Facts, Meter, Mono, Time } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
-import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../../base/format";
+import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
 import { clientUrlOf, nameOf, nameOfId, plainText, releaseOf } from "../words";
 import { FullIn } from "./space/forecast";

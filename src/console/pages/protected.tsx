@@ -2,7 +2,7 @@
 /** Protected prefixes: their list, and the forms that add and remove one. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../base/bytes";
 import { isRefusal } from "../../base/errors";
-import { wildcardWarning } from "../../base/wildcard";
+import { wildcardWarning } from "../../base/text/wildcard";
 import { confirmationOf } from "../../service/safeguards/protection";
 import { Empty, Section } from "../components/boxes";
 import { Button } from "../components/button";
@@ -11,7 +11,7 @@ import { Table } from "../components/table";
 import { Bytes, type Command, Commands, Mono } from "../components/values";
 import type { Action, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
-import { countOf } from "../../base/format";
+import { countOf } from "../../base/text/format";
 import { plainLine } from "../../values/visible";
 import { curl, keelson, keelsonWith } from "./keys/commands";
 import { base64Url, formBytes, parameter } from "./keys/list-url";

@@ -6,7 +6,7 @@
 import { create } from "@bufbuild/protobuf";
 import { MemberListRequestSchema, MemberRemoveRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { NoticeBox } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
@@ -19,7 +19,7 @@ import { Commands } from "../components/values";
 import type { Html } from "../html";
 import type { Action, Page, PageContent, PageRequest } from "../page";
 import { address, type Query } from "../query";
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
 import { lagOf, nameOf, plainText } from "../words";
 import { isManaged, Waiting } from "./managed";

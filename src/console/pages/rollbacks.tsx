@@ -4,9 +4,9 @@
  * banner on the key's page, and the "keep" and "roll back" actions.
  */
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
-import { secondsText } from "../../base/format";
+import { secondsText } from "../../base/text/format";
 import { refuse } from "../../base/errors";
-import { formatTime } from "../../base/time";
+import { formatTime } from "../../base/text/time";
 import type { Rollback } from "../../service/safeguards/rollbacks";
 import { Empty, NoticeBox } from "../components/boxes";
 import { Button } from "../components/button";

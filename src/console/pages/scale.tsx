@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Pages that scale, pause and resume a managed cluster. Each first shows its effect. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { clusterSizeMax, type ManagedState, type ScalePlan } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { type Preview, quorumView } from "../../service/status/overview";

@@ -5,7 +5,7 @@ import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
 import { Commands } from "../components/values";
 import type { Action, Page } from "../page";
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 
 export const script: Page = {
   path: "/script",

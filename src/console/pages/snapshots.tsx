@@ -1,8 +1,8 @@
 /** @jsxImportSource #console */
 /** Pages to take, download, check and delete snapshots on any member. They also show the restore command. */
 import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
-import type { Answer } from "../../transport/http/answer";
-import { Problem } from "../../transport/http/problem";
+import type { Answer } from "../../api/http/answer";
+import { Problem } from "../../api/http/problem";
 import { encryptedSnapshotFile, snapshotFile } from "../../transport/http/snapshot-file";
 import { Empty, NoticeBox, Section } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
@@ -13,8 +13,8 @@ import { Amount, Commands, Fact, Facts, Mono, Time } from "../components/values"
 import type { Html } from "../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
-import { bytesOf, plural } from "../../base/format";
-import { formatTime } from "../../base/time";
+import { bytesOf, plural } from "../../base/text/format";
+import { formatTime } from "../../base/text/time";
 import { plainText } from "../words";
 import { JobFacts, titleOfJob } from "./job";
 import { curl, keelson } from "./keys/commands";

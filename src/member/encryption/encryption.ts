@@ -4,7 +4,7 @@
  * each step works out what remains from the files, the key ring and the database's key table.
  */
 import { join } from "node:path";
-import type { DataKey } from "../../base/data-keys";
+import type { DataKey } from "../../base/crypto/data-keys";
 import { messageOf, refuse } from "../../base/errors";
 import type { Raft } from "../../consensus/raft";
 import type { Ports } from "../../ports";

@@ -3,8 +3,8 @@
  * the active data key, or unencrypted if there is none.
  */
 import { dirname, join } from "node:path";
-import type { DataKeys } from "../../base/data-keys";
-import { bytesOf, written } from "../../base/format";
+import type { DataKeys } from "../../base/crypto/data-keys";
+import { bytesOf, written } from "../../base/text/format";
 import { diskReserveBytes } from "../../base/limits";
 import type { Ports } from "../../ports";
 import { isInWantedForm } from "../../state/database/sealer";

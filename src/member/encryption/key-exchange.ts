@@ -3,8 +3,8 @@
  * data keys that the file needs. The keys are sent over the peer connection, which already carries the unencrypted log.
  */
 import { emptyBytes } from "../../base/bytes";
-import { keyBytes } from "../../base/cipher";
-import { type DataKeys, fingerprintOf } from "../../base/data-keys";
+import { keyBytes } from "../../base/crypto/cipher";
+import { type DataKeys, fingerprintOf } from "../../base/crypto/data-keys";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 
 const namePrefix = "data-key-";

@@ -2,7 +2,7 @@
  * Keeps a saved key index beside the database. The index is a cache: nothing waits for it, and after any error it is
  * deleted and written again later.
  */
-import type { DataKey } from "../../base/data-keys";
+import type { DataKey } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
 import type { LogIndex } from "../../base/ids";
 import type { CancelTimer, Ports } from "../../ports";

@@ -1,6 +1,6 @@
 /** Decides whether a member may begin to join: in place of its old id (a repair), or in a free place. */
-import { formatDurationMs } from "../../base/duration";
-import { shortened } from "../../base/format";
+import { formatDurationMs } from "../../base/text/duration";
+import { shortened } from "../../base/text/format";
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { Join, ManagedRecord } from "../../state/managed-record";

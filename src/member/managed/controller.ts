@@ -4,7 +4,7 @@
  */
 import { refuse, refuseApplied, StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { type ClusterId, hexId, type LogIndex, type MemberId, type Term } from "../../base/ids";
 import { etcdClusterVersion } from "../../base/version";
 import type { Command } from "../../proto/gen/keelson/command_pb";

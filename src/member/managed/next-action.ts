@@ -2,7 +2,7 @@
  * Decides the leader's next step from the record and the member list. Nothing else is remembered between steps, so a
  * new leader continues where the previous one stopped.
  */
-import { formatDurationMs } from "../../base/duration";
+import { formatDurationMs } from "../../base/text/duration";
 import { hexId, type MemberId } from "../../base/ids";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
 import type { MembershipChange } from "../membership/membership-rules";

@@ -1,5 +1,5 @@
 /** Decides whether a disk can hold a fresh copy of the data beside the old one. */
-import { bytesOf, written } from "../../base/format";
+import { bytesOf, written } from "../../base/text/format";
 import { diskReserveBytes } from "../../base/limits";
 import type { DurableLog } from "../../storage/wal/types";
 import { printable } from "./admission";

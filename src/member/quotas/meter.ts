@@ -1,6 +1,6 @@
 /** What one member measures and counts for one quota. */
 import type { LeaseId } from "../../base/ids";
-import type { LimitName, QuotaLimits } from "../../base/quota";
+import type { LimitName, QuotaLimits } from "../../base/domain/quota";
 import type { Quota } from "../../state/quotas/quota-table";
 import { TokenBucket } from "./token-bucket";
 

@@ -1,6 +1,6 @@
 /** Keeps one meter for each replicated quota. A meter keeps its counts when a snapshot replaces the state. */
 import type { LeaseId } from "../../base/ids";
-import type { QuotaTarget } from "../../base/quota";
+import type { QuotaTarget } from "../../base/domain/quota";
 import { type PrefixNode, PrefixTable } from "../../state/quotas/prefix-table";
 import { recordNameOf } from "../../state/quotas/quota-records";
 import type { QuotaReader } from "../../state/quotas/quota-table";

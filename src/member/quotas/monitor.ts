@@ -1,5 +1,11 @@
 /** Measures how close each quota is to its limits, and warns in the log and the event list. Idle without quotas. */
-import { type LimitName, limitNames, limitText, quotaWarningRatio, targetText } from "../../base/quota";
+import {
+  type LimitName,
+  limitNames,
+  limitText,
+  quotaWarningRatio,
+  targetText,
+} from "../../base/domain/quota";
 import type { CancelTimer, Clock } from "../../ports";
 import type { MemberEvents } from "../options";
 import type { Meter } from "./meter";

@@ -1,7 +1,7 @@
 /** Wraps each operation in a `Command` for the Raft log. The command records who proposed it and when. */
 import { emptyBytes } from "../../base/bytes";
 import { hardeningLevel } from "../../base/feature-level";
-import type { Idempotency } from "../../base/idempotency";
+import type { Idempotency } from "../../base/domain/idempotency";
 import type { MemberId } from "../../base/ids";
 import type { Identity } from "../../state/auth/auth-table";
 import type { Trace } from "../../base/trace";

@@ -4,7 +4,7 @@
  */
 import { QuotaError, refuse, type RefusalName, refusals, StoreError } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
-import type { QuotaBreach } from "../../base/quota";
+import type { QuotaBreach } from "../../base/domain/quota";
 import type { MemberMessage } from "./peer-message";
 import type { CancelTimer, Clock } from "../../ports";
 import { DuplicateFilter } from "./duplicate-filter";

@@ -1,6 +1,6 @@
 /** Leads a restore through its steps, on the member that has the snapshot. `README.md` describes the steps. */
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
-import { bytesOf, written } from "../../base/format";
+import { bytesOf, written } from "../../base/text/format";
 import { hardeningLevel } from "../../base/feature-level";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";

@@ -5,7 +5,7 @@
  */
 import { join } from "node:path";
 import { emptyBytes } from "../../base/bytes";
-import { bytesOf, written } from "../../base/format";
+import { bytesOf, written } from "../../base/text/format";
 import type { MemberId } from "../../base/ids";
 import { diskReserveBytes, snapshotPieceBytes } from "../../base/limits";
 import type { Ports } from "../../ports";

@@ -3,7 +3,7 @@
  * pace.
  */
 import { snapshotPieceBytes } from "../../base/limits";
-import { decompress } from "../../base/zstd";
+import { decompress } from "../../base/compression/zstd";
 import type { Clock, DiskFile } from "../../ports";
 import { compressedName, dataName, type SnapshotManifest } from "./manifest";
 

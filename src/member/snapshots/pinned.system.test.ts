@@ -9,7 +9,7 @@ import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { beginSnapshot } from "../../storage/jobs/pinned-snapshot";
 import { openStateDatabase } from "../../storage/sqlite";
-import { systemClock } from "../system";
+import { systemClock } from "../../base/system";
 import { PinnedSnapshots } from "./pinned";
 
 test("a file that fills its disk or meets damage is removed", async () => {

@@ -8,7 +8,7 @@ import { apply, compact, hashOf, put, remove } from "../../state/test-support";
 import { beginSnapshot } from "../../storage/jobs/pinned-snapshot";
 import { snapshotToDatabase } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
-import { systemClock } from "../system";
+import { systemClock } from "../../base/system";
 import { PinnedSnapshots } from "./pinned";
 
 let directory: string;

@@ -8,7 +8,7 @@
 import type { Database } from "bun:sqlite";
 import type { SnapshotPosition } from "../../consensus/types";
 import { messageOf } from "../../base/errors";
-import { bytesOf, written } from "../../base/format";
+import { bytesOf, written } from "../../base/text/format";
 import { hexId, type LogIndex, type MemberId } from "../../base/ids";
 import { diskReserveBytes, snapshotPieceBytes, snapshotSilenceMs } from "../../base/limits";
 import type { LoadingState } from "../../state/database/generation";

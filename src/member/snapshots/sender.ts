@@ -14,7 +14,7 @@ import {
   snapshotRetryMsMax,
   snapshotSilenceMs,
 } from "../../base/limits";
-import type { Compress } from "../../base/zstd";
+import type { Compress } from "../../base/compression/zstd";
 import type { Clock, DatabaseImage, Disk } from "../../ports";
 import { CatchUps } from "./catch-ups";
 import { compressedName, configurationIn, dataName, encodeManifest, manifestName } from "./manifest";

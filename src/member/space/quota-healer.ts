@@ -3,7 +3,7 @@
  * itself, because quotas and file sizes differ between members.
  */
 import { create } from "@bufbuild/protobuf";
-import { formatDurationMs } from "../../base/duration";
+import { formatDurationMs } from "../../base/text/duration";
 import { isRefusal, messageOf } from "../../base/errors";
 import { hexId, type LogIndex, type MemberId, noMember, type Revision } from "../../base/ids";
 import {

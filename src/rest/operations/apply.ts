@@ -1,11 +1,11 @@
 /** The operation behind `keelson apply`. */
 import { type Static, Type } from "@sinclair/typebox";
-import { BadSchedule } from "../../backup/schedule";
+import { BadSchedule } from "../../config/backups/schedule";
 import { BadSetup, Field, jsonSource } from "../../service/setup/field";
 import { ChangeShape, ObjectShape } from "../../service/setup/section";
 import { readSetup, SetupShape } from "../../service/setup/setup";
-import { json } from "../../transport/http/answer";
-import { Problem } from "../../transport/http/problem";
+import { json } from "../../api/http/answer";
+import { Problem } from "../../api/http/problem";
 import { operation } from "../operation";
 import { named } from "../schemas";
 

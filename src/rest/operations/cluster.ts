@@ -19,7 +19,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import type { PlannedChange } from "../../service/status/overview";
 import { keelsonVersion } from "../../base/version";
-import { type Answer, json } from "../../transport/http/answer";
+import { type Answer, json } from "../../api/http/answer";
 import { hex16 } from "../../base/ids";
 import { operation, type Operation } from "../operation";
 import { choice, flag } from "../parameters";

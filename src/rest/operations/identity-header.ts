@@ -1,5 +1,5 @@
 /** The request header with age identities. A query parameter would end up in logs. */
-import type { Identity } from "../../base/age/keys";
+import type { Identity } from "../../base/crypto/age/keys";
 import { identitiesOf } from "../../service/restore/identities";
 import type { RestRequest } from "../operation";
 

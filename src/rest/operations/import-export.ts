@@ -4,7 +4,7 @@ import { rulesOf } from "../../api/methods";
 import { basePath } from "../../api/paths";
 import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { SharedPool } from "../../base/shared-pool";
+import { SharedPool } from "../../base/domain/shared-pool";
 import { exportAnswer } from "../../bulk/files/export-file";
 import {
   exportFormats,
@@ -20,10 +20,10 @@ import { keysOf } from "../../bulk/stream";
 import { startWriteJob } from "../../bulk/write-job";
 import type { WritePlan } from "../../bulk/write-plan";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
-import { type Answer, json } from "../../transport/http/answer";
-import { byteField } from "../../transport/http/byte-fields";
+import { type Answer, json } from "../../api/http/answer";
+import { byteField } from "../../api/http/byte-fields";
 import { listSlots } from "../../transport/http/list-slots";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
 import { operation, type Operation, rawOperation, type Read, type RestRequest } from "../operation";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";

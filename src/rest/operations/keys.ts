@@ -2,7 +2,7 @@
 import { rulesOf } from "../../api/methods";
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
-import { countOf } from "../../base/format";
+import { countOf } from "../../base/text/format";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import {
   DeleteRangeRequestSchema,
@@ -18,14 +18,14 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
 import type { KeyParts } from "../../service/kv/kv";
-import { type Answer, type BodyWriter, json, jsonHeaders, jsonText } from "../../transport/http/answer";
+import { type Answer, type BodyWriter, json, jsonHeaders, jsonText } from "../../api/http/answer";
 import type { PlainCall } from "../../api/plain-call";
 import { type Cursor, decodeCursor, encodeCursor } from "../cursor";
-import { keyValueJson, metadataJson } from "../../transport/http/key-json";
+import { keyValueJson, metadataJson } from "../../api/http/key-json";
 import { operation, type Operation, type Read, type RestRequest } from "../operation";
 import { confirmHeader } from "./protection";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { listSlots } from "../../transport/http/list-slots";
 import { pacer } from "../../api/pacer";
 import { PullStream } from "../../api/pull-stream";

@@ -14,9 +14,9 @@ import {
   type TxnResponse,
 } from "../../proto/gen/etcd/rpc_pb";
 import type { KeyParts } from "../../service/kv/kv";
-import { type TagList, tagList } from "../../transport/http/etag";
-import { keyHeaders, metadataJson } from "../../transport/http/key-json";
-import { Problem } from "../../transport/http/problem";
+import { type TagList, tagList } from "../../api/http/etag";
+import { keyHeaders, metadataJson } from "../../api/http/key-json";
+import { Problem } from "../../api/http/problem";
 
 export interface Conditions {
   readonly ifMatch: TagList | undefined;

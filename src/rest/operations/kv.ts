@@ -16,18 +16,18 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
 import { basePath } from "../../api/paths";
-import { type Answer, json, jsonBody, jsonHeaders } from "../../transport/http/answer";
-import { entityTag, matches } from "../../transport/http/etag";
-import { keyHeaders, keyValueJson } from "../../transport/http/key-json";
+import { type Answer, json, jsonBody, jsonHeaders } from "../../api/http/answer";
+import { entityTag, matches } from "../../api/http/etag";
+import { keyHeaders, keyValueJson } from "../../api/http/key-json";
 import { operation, type Operation, rawOperation, type RestRequest, type TailParameter } from "../operation";
 import { decimal, flag, idOf } from "../parameters";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { base64UrlPattern, Decimal, HexId, named, PreviousKey } from "../schemas";
 import { type Conditions, conditionsOf, guarded, outcomeOf, preconditionFailed } from "./kv-conditions";
 import { secondsParameter } from "../seconds";
 import type { ApiServices } from "../../service/services";
 import { revisionOf, readPointParameter, timeText } from "../times";
-import { keyOfPath, keyOfPath64 } from "../../transport/http/raw-target";
+import { keyOfPath, keyOfPath64 } from "../../api/http/raw-target";
 
 const plainKey: TailParameter = {
   name: "key",

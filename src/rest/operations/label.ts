@@ -1,8 +1,8 @@
 /** Operations on the name and color of the cluster. */
 import { type Static, Type } from "@sinclair/typebox";
-import { faultOfLabelName, labelColors, labelNameLengthMax } from "../../base/cluster-label";
-import { json } from "../../transport/http/answer";
-import { Problem } from "../../transport/http/problem";
+import { faultOfLabelName, labelColors, labelNameLengthMax } from "../../base/domain/cluster-label";
+import { json } from "../../api/http/answer";
+import { Problem } from "../../api/http/problem";
 import { operation, type Operation } from "../operation";
 import { named, oneOf } from "../schemas";
 

@@ -20,8 +20,8 @@ import {
   RangeResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
-import { json, jsonHeaders, jsonText } from "../../transport/http/answer";
-import { byteField } from "../../transport/http/byte-fields";
+import { json, jsonHeaders, jsonText } from "../../api/http/answer";
+import { byteField } from "../../api/http/byte-fields";
 import { pacer } from "../../api/pacer";
 import { hex16, int64Max } from "../../base/ids";
 import { operation, type Operation, type RestRequest } from "../operation";
@@ -29,12 +29,12 @@ import { leaseSorts } from "../../service/browse/lease-browser";
 import { searchOf } from "./browse";
 import { choice, flag, idOf, integer, textParameter } from "../parameters";
 import { basePath } from "../../api/paths";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { PullStream } from "../../api/pull-stream";
 import { bytesProperties, Decimal, HexId, HexIdIn, named } from "../schemas";
 import { secondsField } from "../seconds";
 import type { ApiServices } from "../../service/services";
-import { keyOfPath } from "../../transport/http/raw-target";
+import { keyOfPath } from "../../api/http/raw-target";
 
 const id = idOf("lease", "The lease ID.");
 const ttlField = secondsField(

@@ -3,7 +3,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
 import { Cluster } from "../../proto/gen/etcd/rpc_pb";
 import { clusterSizeMax, managedSummaryOf, placeStates } from "../../service/managed/state";
-import { json } from "../../transport/http/answer";
+import { json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";
 import { flag } from "../parameters";
 import { HexId, named, oneOf, orNull, Time } from "../schemas";

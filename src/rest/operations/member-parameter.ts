@@ -1,9 +1,9 @@
 /** A parameter that identifies a member by its name or its id. */
 import { refuse } from "../../base/errors";
 import { hex16, type MemberId, noMember } from "../../base/ids";
-import { idIn } from "../../base/member-names";
+import { idIn } from "../../base/domain/member-names";
 import type { ApiServices } from "../../service/services";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { type Parameter, textParameter } from "../parameters";
 
 export function memberParameter(description = "Member name or ID."): Parameter<string> {

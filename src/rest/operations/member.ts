@@ -5,7 +5,7 @@ import { hex16 } from "../../base/ids";
 import type { ClusterView } from "../../service/status/cluster-status";
 import type { MemberStatus } from "../../service/status/member-status";
 import { memberReportOf } from "../../service/status/report";
-import { json } from "../../transport/http/answer";
+import { json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";
 import { Decimal, HexId, named, oneOf, orNull, Time } from "../schemas";
 import { firstMember } from "./cluster";

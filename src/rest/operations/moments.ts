@@ -1,13 +1,13 @@
 /** Operations on moments: named revisions whose keys stay readable after compaction. */
 import { type Static, Type } from "@sinclair/typebox";
 import { compareBytes, emptyBytes, fromBinaryString, utf8Text } from "../../base/bytes";
-import { faultOfName } from "../../base/history-point";
-import { expiryHint, parseExpiryMs } from "../../base/time";
+import { faultOfName } from "../../base/domain/history-point";
+import { expiryHint, parseExpiryMs } from "../../base/text/time";
 import type { MomentInfo } from "../../service/safeguards/moments";
-import { json } from "../../transport/http/answer";
-import { byteField, optionalBytes } from "../../transport/http/byte-fields";
-import { keyValueJson, metadataJson } from "../../transport/http/key-json";
-import { Problem } from "../../transport/http/problem";
+import { json } from "../../api/http/answer";
+import { byteField, optionalBytes } from "../../api/http/byte-fields";
+import { keyValueJson, metadataJson } from "../../api/http/key-json";
+import { Problem } from "../../api/http/problem";
 import { operation, type Operation } from "../operation";
 import { base64Parameter, either, flag, integer, type Parameter, textParameter } from "../parameters";
 import { rangeOf, rangeParameters } from "../ranges";

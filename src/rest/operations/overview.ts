@@ -12,7 +12,7 @@ import { clusterReport } from "../../service/status/report";
 import { verdictCauses } from "../../service/status/verdict-types";
 import { causes } from "../../service/status/slowness";
 import { verdictKinds } from "../../service/status/verdict";
-import { json } from "../../transport/http/answer";
+import { json } from "../../api/http/answer";
 import { LabelShape } from "./label";
 import { ManagedSummaryShape } from "./managed";
 import { operation, type Operation } from "../operation";

@@ -2,9 +2,9 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../base/bytes";
 import { confirmationOf } from "../../service/safeguards/protection";
-import { json } from "../../transport/http/answer";
-import { byteField } from "../../transport/http/byte-fields";
-import { Problem } from "../../transport/http/problem";
+import { json } from "../../api/http/answer";
+import { byteField } from "../../api/http/byte-fields";
+import { Problem } from "../../api/http/problem";
 import { operation, type Operation } from "../operation";
 import { bytesProperties, named } from "../schemas";
 import { codedKey, plainKey } from "./kv";

@@ -1,13 +1,13 @@
 /** Operations on the quotas of prefixes and users. */
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
-import type { QuotaTarget } from "../../base/quota";
+import type { QuotaTarget } from "../../base/domain/quota";
 import { BadQuota } from "../../service/quotas/quota-input";
 import { quotaInputProperties } from "../../service/quotas/quota-shape";
 import type { QuotaView } from "../../service/quotas/quotas";
-import { json } from "../../transport/http/answer";
-import { byteField } from "../../transport/http/byte-fields";
-import { Problem } from "../../transport/http/problem";
+import { json } from "../../api/http/answer";
+import { byteField } from "../../api/http/byte-fields";
+import { Problem } from "../../api/http/problem";
 import { operation, type Operation, type Read } from "../operation";
 import { base64Parameter, either, flag, textParameter } from "../parameters";
 import { bytesProperties, named, oneOf } from "../schemas";

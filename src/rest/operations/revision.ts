@@ -1,8 +1,8 @@
 /** Resolves a time or a moment's name to a revision, for operations and clients that accept only revisions. */
 import { type Static, Type } from "@sinclair/typebox";
-import { json } from "../../transport/http/answer";
-import { resolvePoint } from "../../transport/http/history-point";
-import { Problem } from "../../transport/http/problem";
+import { json } from "../../api/http/answer";
+import { resolvePoint } from "../../service/browse/history-point";
+import { Problem } from "../../api/http/problem";
 import { operation } from "../operation";
 import { Decimal, named } from "../schemas";
 import { pointParameter, timeText } from "../times";

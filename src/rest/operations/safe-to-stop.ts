@@ -1,7 +1,7 @@
 /** The operation that says whether a member can be stopped. */
 import { type Static, Type } from "@sinclair/typebox";
 import { stopAnswers } from "../../service/status/stop-verdict";
-import { json } from "../../transport/http/answer";
+import { json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";
 import { HexId, named } from "../schemas";
 import { firstMember, Quorum } from "./cluster";

@@ -22,12 +22,12 @@ import { refuse } from "../../base/errors";
 import { int64Max } from "../../base/ids";
 import { isLargeTxn, sizeOf } from "../../service/kv/encode-txn";
 import type { LargeResponses } from "../../service/kv/large-responses";
-import { type Answer, json, jsonHeaders, jsonText } from "../../transport/http/answer";
-import { optionalBytes, requiredBytes, requiredKey } from "../../transport/http/byte-fields";
-import { keyValueJson } from "../../transport/http/key-json";
+import { type Answer, json, jsonHeaders, jsonText } from "../../api/http/answer";
+import { optionalBytes, requiredBytes, requiredKey } from "../../api/http/byte-fields";
+import { keyValueJson } from "../../api/http/key-json";
 import { operation, type Operation } from "../operation";
 import { confirmHeader } from "./protection";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { keysOfBody, keysProperties, keysRules } from "../ranges";
 import {
   alternativeFields,

@@ -21,12 +21,12 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { isRefusal, type QuotaError, type RefusalName, refusals, refuse } from "../../base/errors";
 import { int64Max } from "../../base/ids";
-import { type Answer, type BodyWriter, jsonText } from "../../transport/http/answer";
-import { keyValueJson, metadataJson } from "../../transport/http/key-json";
-import { byteField } from "../../transport/http/byte-fields";
+import { type Answer, type BodyWriter, jsonText } from "../../api/http/answer";
+import { keyValueJson, metadataJson } from "../../api/http/key-json";
+import { byteField } from "../../api/http/byte-fields";
 import { operation, type Operation, type Read, type RestRequest } from "../operation";
 import { choice, decimal, flag, word } from "../parameters";
-import { Problem } from "../../transport/http/problem";
+import { Problem } from "../../api/http/problem";
 import { pacer } from "../../api/pacer";
 import { PullStream } from "../../api/pull-stream";
 import { checkNotEmpty, keysOfQuery, keysParameters } from "../ranges";

@@ -1,6 +1,6 @@
 /** REST operations that list the clients watching a key. */
 import { type Static, Type } from "@sinclair/typebox";
-import { json } from "../../transport/http/answer";
+import { json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";
 import { named } from "../schemas";
 import { codedKey, plainKey } from "./kv";

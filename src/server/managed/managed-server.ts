@@ -9,12 +9,12 @@ import type { ManagedOptions, ServerOptions } from "../../config/server-options"
 import type { Trouble } from "../../member/managed/protocol";
 import type { Member } from "../../member/member";
 import { createMetrics } from "../../metrics/metrics";
-import { BootstrapError } from "../../start/choose-bootstrap";
-import { isDamagedData, noteDamage, takeDamageNote } from "../../start/managed/damage";
-import { ManagedNode, type ManagedStart } from "../../start/managed/node";
-import type { PeerDiscovery } from "../../start/managed/peer-discovery";
-import { volumeFileName } from "../../start/managed/volume";
-import { refuseEtcdData, refuseOtherData, takeOverEtcd } from "../../start/other-data";
+import { BootstrapError } from "../../bootstrap/choose-bootstrap";
+import { isDamagedData, noteDamage, takeDamageNote } from "../../bootstrap/managed/damage";
+import { ManagedNode, type ManagedStart } from "../../bootstrap/managed/node";
+import type { PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
+import { volumeFileName } from "../../bootstrap/managed/volume";
+import { refuseEtcdData, refuseOtherData, takeOverEtcd } from "../../bootstrap/other-data";
 import { readLogIdentity } from "../../storage/wal/identity";
 import { logExists } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";

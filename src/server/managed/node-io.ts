@@ -2,9 +2,9 @@
 import { networkInterfaces } from "node:os";
 import { currentAddresses, currentServiceRecords } from "../../client/names";
 import type { ManagedOptions, ServerOptions } from "../../config/server-options";
-import { systemClock, systemRng } from "../../member/system";
-import type { NodeIo, NodeOptions } from "../../start/managed/io";
-import { PeerDiscovery } from "../../start/managed/peer-discovery";
+import { systemClock, systemRng } from "../../base/system";
+import type { NodeIo, NodeOptions } from "../../bootstrap/managed/io";
+import { PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
 import type { DialOptions } from "../../transport/peer/dial";
 import { sendManagedRequest } from "../../transport/peer/managed-requests";
 import type { SecretGate } from "../../transport/peer/secret-gate";

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDir } from "../../../test/tools/server";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import { emptyStartCheck } from "./empty-start";
 
 const s3 = { endpoint: undefined, region: undefined, credentialsFile: undefined };

@@ -1,8 +1,8 @@
 /** `--prevent-empty-start`. After a total loss, members often restart before anybody can ask for a restore. */
 import { basename, dirname, resolve } from "node:path";
 import { parseFileName } from "../../backup/manifest";
-import { openStore } from "../../backup/stores/open-store";
-import type { Store } from "../../backup/stores/store";
+import { openStore } from "../../destination/open-store";
+import type { Store } from "../../destination/store";
 import { messageOf } from "../../base/errors";
 import type { ServerOptions } from "../../config/server-options";
 import type { Clock } from "../../ports";

@@ -1,9 +1,9 @@
 /** Loads the code of `--restore-from` and its relatives only if one of the flags is set. */
 import type { Logger } from "../../base/log";
 import type { ServerOptions } from "../../config/server-options";
-import { systemClock } from "../../member/system";
-import { removeUnfinished } from "../../start/first-state";
-import type { NodeIo } from "../../start/managed/io";
+import { systemClock } from "../../base/system";
+import { removeUnfinished } from "../../bootstrap/first-state";
+import type { NodeIo } from "../../bootstrap/managed/io";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 
 export type RestoreIo = Pick<NodeIo, "restore" | "checkEmptyStart">;

@@ -1,20 +1,20 @@
 /** The Worker for the long steps of `--restore-from`, so that a waiting member still answers peers and probes. */
 import { mkdirSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
-import { BackupError } from "../../backup/backup-error";
+import { BackupError } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { withIdentities } from "../../backup/encryption";
-import type { S3Settings } from "../../backup/options";
+import type { S3Settings } from "../../destination/options";
 import { buildExactPoint, tryRecovery } from "../../backup/recovery";
 import type { RestorePlan } from "../../backup/restore-plan";
-import { openStore } from "../../backup/stores/open-store";
-import { requireFreeSpace } from "../../backup/stores/free-space";
-import type { Identity } from "../../base/age/keys";
-import { DataKeys } from "../../base/data-keys";
+import { openStore } from "../../destination/open-store";
+import { requireFreeSpace } from "../../destination/free-space";
+import type { Identity } from "../../base/crypto/age/keys";
+import { DataKeys } from "../../base/crypto/data-keys";
 import type { Founding } from "../../member/membership/bootstrap";
 import { unfinishedName } from "../../member/snapshots/generations";
 import type { ReportProgress } from "../../ports";
-import { createMember, type MemberPlaces } from "../../start/first-state";
+import { createMember, type MemberPlaces } from "../../bootstrap/first-state";
 import { answerJobs } from "../../storage/jobs/job-thread";
 import type { Choice } from "./choice";
 

@@ -1,10 +1,10 @@
 /** `--restore-from-file`. Kubernetes does not replace pods that wait, but it updates their mounted files. */
 import { readFileSync, statSync } from "node:fs";
-import type { RestoreSource } from "../../backup/options";
+import type { RestoreSource } from "../../destination/options";
 import { messageOf } from "../../base/errors";
 import { parseRestoreFile } from "../../config/restore-settings";
 import type { Clock } from "../../ports";
-import type { RestoreHook } from "../../start/managed/io";
+import type { RestoreHook } from "../../bootstrap/managed/io";
 
 const rereadMs = 1_000;
 const fileBytesMax = 4_096;

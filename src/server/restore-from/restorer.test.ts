@@ -5,7 +5,7 @@ import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
 import { scratchDir } from "../../../test/tools/server";
 import { TestCluster } from "../../backup/test-support";
 import { foundCluster } from "../../member/membership/bootstrap";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import { choiceCodec } from "./choice";
 import { RestoreFile } from "./restore-file";
 import { Restorer } from "./restorer";

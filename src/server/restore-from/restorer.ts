@@ -1,18 +1,18 @@
 /** `--restore-from`: chooses a point at the backup destination, and creates a founder's data from it. */
-import { BackupError, isDamage } from "../../backup/backup-error";
+import { BackupError, isDamage } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { hasEncryptedFiles } from "../../backup/encryption";
-import type { RestoreSource, S3Settings } from "../../backup/options";
+import type { RestoreSource, S3Settings } from "../../destination/options";
 import { planRecovery, type Trial } from "../../backup/recovery";
 import { revisionAbove, writeRestoreMark } from "../../backup/revision-bump";
-import { openStore } from "../../backup/stores/open-store";
-import { type Identity, readIdentityFile } from "../../base/age/keys";
+import { openStore } from "../../destination/open-store";
+import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import type { Founding } from "../../member/membership/bootstrap";
 import type { Clock } from "../../ports";
-import { type MemberPlaces, revisionMax } from "../../start/first-state";
-import type { RestoreHook, RestoreProgress } from "../../start/managed/io";
+import { type MemberPlaces, revisionMax } from "../../bootstrap/first-state";
+import type { RestoreHook, RestoreProgress } from "../../bootstrap/managed/io";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import { JobThread } from "../../storage/jobs/job-thread";
 import { choiceCodec } from "./choice";

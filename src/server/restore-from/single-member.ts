@@ -1,8 +1,8 @@
 /** `--restore-from` without `--peers`. */
-import { BackupError } from "../../backup/backup-error";
+import { BackupError } from "../../destination/backup-error";
 import { messageOf } from "../../base/errors";
 import type { Founding } from "../../member/membership/bootstrap";
-import type { RestoreHook } from "../../start/managed/io";
+import type { RestoreHook } from "../../bootstrap/managed/io";
 import type { RestorerParts } from "./restorer";
 
 const retryMs = 5_000;

@@ -9,7 +9,7 @@ import type { Call } from "../../api/call";
 import { messageOf } from "../../base/errors";
 import type { Logger, LogOutput } from "../../base/log";
 import type { Clock } from "../../ports";
-import { printableJson } from "../../base/printable-json";
+import { printableJson } from "../../base/text/printable-json";
 import { hostOf } from "../auth/login-throttle";
 import { Allowance } from "./allowance";
 import type { AuditEntry } from "./entry";

@@ -4,7 +4,7 @@ import type { Call } from "../../api/call";
 import { hex16 } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
-import { readTail } from "../../base/outside-files";
+import { readTail } from "../../base/files/outside-files";
 import { checkRoot } from "../auth/permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
 import { type AuditEntry, auditEntryShape } from "./entry";

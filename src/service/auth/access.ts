@@ -13,7 +13,7 @@ import type { AuthResult } from "../../state/results";
 import { Jwt, type JwtOptions } from "./jwt";
 import { LoginThrottle } from "./login-throttle";
 import { passwordLogin } from "./password-login";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import { SimpleTokens } from "./tokens";
 
 export interface AccessOptions {

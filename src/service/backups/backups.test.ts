@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { ownCall } from "../../api/plain-call";
 import type { RestorePoint } from "../../backup/restore-plan";
 import { TestCluster } from "../../backup/test-support";
-import { noKeys } from "../../base/data-keys";
+import { noKeys } from "../../base/crypto/data-keys";
 import { noMember } from "../../base/ids";
 import { encodeJson } from "../../member/requests/peer-json";
 import { backupProgressKind } from "../../state/backup-records";

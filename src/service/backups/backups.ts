@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { Call } from "../../api/call";
 import { thisMember } from "../../api/caller";
-import { BackupError, MissingIdentity } from "../../backup/backup-error";
+import { BackupError, MissingIdentity } from "../../destination/backup-error";
 import type { Destinations, Listing } from "../../backup/destinations";
 import type { Fetched } from "../../backup/fetch-worker";
 import { type DestinationHealth, healthByDestination } from "../../backup/health";
@@ -16,15 +16,20 @@ import {
   storedSchedule,
 } from "../../state/backup-records";
 import { endOf, pointText, type RestorePlan, type RestorePoint } from "../../backup/restore-plan";
-import { BadSchedule, checkRecipients, checkSchedule, type ScheduleInput } from "../../backup/schedule";
+import {
+  BadSchedule,
+  checkRecipients,
+  checkSchedule,
+  type ScheduleInput,
+} from "../../config/backups/schedule";
 import type { Verification } from "../../backup/verify";
-import type { Identity } from "../../base/age/keys";
+import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { hex16 } from "../../base/ids";
-import { systemRng } from "../../member/system";
+import { systemRng } from "../../base/system";
 import type { ServerOptions } from "../../config/server-options";
-import type { BackupSchedule } from "../../backup/options";
+import type { BackupSchedule } from "../../destination/options";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { type FileSource, previewFolderOf } from "../restore/previews";

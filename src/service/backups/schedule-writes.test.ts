@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { checkSchedule } from "../../backup/schedule";
+import { checkSchedule } from "../../config/backups/schedule";
 import { recordsOf } from "../../backup/test-support";
 import { scheduleWrites } from "./schedule-writes";
 

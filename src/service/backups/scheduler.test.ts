@@ -4,7 +4,7 @@ import { Cluster } from "../../../test/sim/cluster";
 import { thisMember } from "../../api/caller";
 import { Destinations } from "../../backup/destinations";
 import { backupScheduleKind, scheduleName } from "../../state/backup-records";
-import { checkSchedule } from "../../backup/schedule";
+import { checkSchedule } from "../../config/backups/schedule";
 import { silentLogger } from "../../base/log";
 import type { Member } from "../../member/member";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";

@@ -8,7 +8,7 @@ import { Catalog } from "../../backup/catalog";
 import { backupScheduleKind, scheduleName } from "../../state/backup-records";
 import { replayOnto } from "../../backup/replay";
 import { planRestore } from "../../backup/restore-plan";
-import { checkSchedule } from "../../backup/schedule";
+import { checkSchedule } from "../../config/backups/schedule";
 import { TestCluster } from "../../backup/test-support";
 import { newestLevel } from "../../base/feature-level";
 import { silentLogger } from "../../base/log";

@@ -1,7 +1,7 @@
 /** Validates quotas as users give them, in a command, a REST request, a form or a setup file. */
 import { GrpcCode, StoreError } from "../../base/errors";
-import { limitNames, type QuotaLimits, type QuotaTarget } from "../../base/quota";
-import { formatSize, parseSizeBytes, sizeHint } from "../../base/size";
+import { limitNames, type QuotaLimits, type QuotaTarget } from "../../base/domain/quota";
+import { formatSize, parseSizeBytes, sizeHint } from "../../base/text/size";
 
 export const quotaFields = [...limitNames, "weight", "warnOnly"] as const;
 export type QuotaField = (typeof quotaFields)[number];

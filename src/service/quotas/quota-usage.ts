@@ -1,7 +1,7 @@
 /** Compares a quota's usage with its limits, for the terminal and the console. */
-import { countOf } from "../../base/format";
-import { type LimitName, limitNames, type QuotaLimits } from "../../base/quota";
-import { formatSize } from "../../base/size";
+import { countOf } from "../../base/text/format";
+import { type LimitName, limitNames, type QuotaLimits } from "../../base/domain/quota";
+import { formatSize } from "../../base/text/size";
 import { isSize } from "./quota-input";
 
 export interface LimitUsage {

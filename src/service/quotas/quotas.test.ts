@@ -5,7 +5,7 @@ import type { AuditEvent } from "../../api/audit";
 import { PlainCall } from "../../api/plain-call";
 import { decodeAnswer } from "../../api/call";
 import { QuotaError } from "../../base/errors";
-import type { QuotaBreach, QuotaTarget } from "../../base/quota";
+import type { QuotaBreach, QuotaTarget } from "../../base/domain/quota";
 import { Trace } from "../../base/trace";
 import type { Member } from "../../member/member";
 import { CampaignRequestSchema } from "../../proto/gen/etcd/election_pb";

@@ -5,7 +5,7 @@ import type { Call } from "../../api/call";
 import { pacer } from "../../api/pacer";
 import { isRefusal, QuotaError, refuse } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
-import { type LimitName, type QuotaLimits, type QuotaTarget, targetText } from "../../base/quota";
+import { type LimitName, type QuotaLimits, type QuotaTarget, targetText } from "../../base/domain/quota";
 import type { Member } from "../../member/member";
 import type { Meter } from "../../member/quotas/meter";
 import { type QuotaState, quotaStates } from "../../member/quotas/monitor";

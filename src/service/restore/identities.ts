@@ -1,8 +1,8 @@
 /** The age identities that a request supplies. They are used for that request or its job, and are never stored. */
-import { AgeError } from "../../base/age/age-error";
-import { isAgeFile, magicBytes } from "../../base/age/header";
-import { type Identity, parseIdentities } from "../../base/age/keys";
-import { decrypt, iterate } from "../../base/age/stream";
+import { AgeError } from "../../base/crypto/age/age-error";
+import { isAgeFile, magicBytes } from "../../base/crypto/age/header";
+import { type Identity, parseIdentities } from "../../base/crypto/age/keys";
+import { decrypt, iterate } from "../../base/crypto/age/stream";
 import { GrpcCode, StoreError } from "../../base/errors";
 
 export function identitiesOf(text: string | undefined): Identity[] {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../../test/tools/until";
 import { ownCall } from "../../api/plain-call";
-import { noKeys } from "../../base/data-keys";
+import { noKeys } from "../../base/crypto/data-keys";
 import { Jobs } from "../jobs";
 import { Previews } from "./previews";
 

@@ -1,6 +1,6 @@
 /** Checks the peer URLs of MemberAdd and MemberUpdate (E16). */
 import { refuse } from "../../base/errors";
-import { socketProblemOf } from "../../base/socket-url";
+import { socketProblemOf } from "../../base/net/socket-url";
 
 /**
  * Returns the URLs sorted, as etcd does, and without duplicates. Throws `memberBadURLs` if the list is empty or a URL

@@ -8,7 +8,7 @@ import { Gate } from "../../api/gate";
 import { emptyBytes } from "../../base/bytes";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { recordsLevel } from "../../base/feature-level";
-import { faultOfName } from "../../base/history-point";
+import { faultOfName } from "../../base/domain/history-point";
 import type { Member } from "../../member/member";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { NameMomentSchema } from "../../proto/gen/keelson/command_pb";

@@ -1,9 +1,9 @@
 /** Reads a setup from a YAML file, and its passwords from the files and variables that it names. */
 import { dirname, resolve } from "node:path";
 import { type Document, isMap, isScalar, isSeq } from "yaml";
-import { hasTypographicQuotes } from "../../base/typographic-quotes";
-import { BadText } from "../../base/saved-text";
-import { onlySecretOf, readSmallFile } from "../../base/secret-file";
+import { hasTypographicQuotes } from "../../base/text/typographic-quotes";
+import { BadText } from "../../base/files/saved-text";
+import { onlySecretOf, readSmallFile } from "../../base/files/secret-file";
 import { BadUsage } from "../../config/bad-usage";
 import type { ServerOptions } from "../../config/server-options";
 import { isNothing, pairsOf, resolved, YamlFile } from "../../config/yaml-file";

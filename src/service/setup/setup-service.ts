@@ -1,7 +1,7 @@
 /** Makes the cluster match a setup. Serves both `keelson apply` and `--apply-file`. */
 import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
-import type { BackupSchedule } from "../../backup/options";
+import type { BackupSchedule } from "../../destination/options";
 import { isRefusal, refuse } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";

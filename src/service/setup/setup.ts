@@ -1,6 +1,6 @@
 /** A setup: the users, roles and other settings that a cluster should have. Lists its sections. */
 import { type Static, type TOptional, type TSchema, Type } from "@sinclair/typebox";
-import { wildcardWarning } from "../../base/wildcard";
+import { wildcardWarning } from "../../base/text/wildcard";
 import type { Field } from "./field";
 import { closedObject, type PasswordSources, type Plan, type Section } from "./section";
 import { authentication } from "./sections/authentication";

@@ -4,7 +4,7 @@ import { ownCall } from "../../api/plain-call";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { noKeys } from "../../base/data-keys";
+import { noKeys } from "../../base/crypto/data-keys";
 import type { OnCancel } from "../../ports";
 import type { Member } from "../../member/member";
 import { type JobContext, Jobs } from "../jobs";

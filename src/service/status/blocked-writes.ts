@@ -1,7 +1,7 @@
 /** Explains why a cluster that has a quorum and a leader does not accept writes. */
-import { spanOf, written } from "../../base/format";
+import { spanOf, written } from "../../base/text/format";
 import type { Stall, StallCause } from "../../member/stall-detector";
-import { isFreezeAlarm, unfreezeAdvice } from "../../base/migration-freeze";
+import { isFreezeAlarm, unfreezeAdvice } from "../../base/domain/migration-freeze";
 import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 const frozen: Obstacle = {

@@ -5,9 +5,9 @@
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import type { BackupProblem } from "../../backup/health";
-import type { ClusterLabel } from "../../base/cluster-label";
+import type { ClusterLabel } from "../../base/domain/cluster-label";
 import { hex16, type MemberId } from "../../base/ids";
-import { isLoopbackUrl } from "../../base/loopback";
+import { isLoopbackUrl } from "../../base/net/loopback";
 import { RightsService } from "../auth/rights";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";

@@ -2,7 +2,7 @@
  * Decides whether most requests fail. Anyone who reaches a client port can send bad logins at any rate, so rejections
  * count only if they hit a user or a client that used to work, or if the cluster serves nobody.
  */
-import { countOf } from "../../base/format";
+import { countOf } from "../../base/text/format";
 import { factsOf } from "./activity/error-causes";
 import { type Failure, type RecentOutcomes, requestsMin } from "./activity/outcomes";
 import type { Visibility } from "./activity/visibility";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { scratchDir } from "../../../test/tools/server";
-import { checkSchedule } from "../../backup/schedule";
+import { checkSchedule } from "../../config/backups/schedule";
 import { recordsOf } from "../../backup/test-support";
 import { judgeBackup } from "./doctor/findings";
 import { lastBackupOf, lastSnapshotIn, noteDownload, placed, scheduledBackups } from "./last-backup";

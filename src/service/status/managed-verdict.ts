@@ -1,5 +1,5 @@
 /** What managed mode adds to the verdict, and its advice where the manual procedure would be wrong. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { type ManagedState, waitText } from "../managed/state";
 import { type JudgedMember, named } from "./verdict-types";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { hex16 } from "../../base/ids";
-import { freezeMemberId } from "../../base/migration-freeze";
+import { freezeMemberId } from "../../base/domain/migration-freeze";
 import { type MemberView, stateOf } from "./member-state";
 import type { MemberStatus } from "./member-status";
 

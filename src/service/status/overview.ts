@@ -4,7 +4,7 @@
  */
 import { messageOf, type RefusalName, refusals, refuse } from "../../base/errors";
 import { hex16, hexId, type MemberId, noMember } from "../../base/ids";
-import { membersCalled } from "../../base/member-names";
+import { membersCalled } from "../../base/domain/member-names";
 import { HashAnswerShape, hashMethod } from "../../member/consistency";
 import type { Member } from "../../member/member";
 import { moveLeaderMethod } from "../../member/membership/leader-priority";

@@ -5,8 +5,8 @@
 
 import { type Static, Type } from "@sinclair/typebox";
 import { oneOf } from "../../member/requests/peer-json";
-import { millisecondsOf, written } from "../../base/format";
-import { isFreezeAlarm } from "../../base/migration-freeze";
+import { millisecondsOf, written } from "../../base/text/format";
+import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { Step } from "../managed/state";
 import { marks } from "./series";
 

@@ -2,7 +2,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import { emptyBytes } from "../../base/bytes";
-import { shortened } from "../../base/format";
+import { shortened } from "../../base/text/format";
 import { messageOf } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
 import { fieldsText, type LogFields, type Logger } from "../../base/log";

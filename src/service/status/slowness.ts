@@ -1,7 +1,7 @@
 /** Pure functions that decide from a member's metrics whether it is slow, and why. */
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString, utf8Text } from "../../base/bytes";
-import { countOf, millisecondsOf, written } from "../../base/format";
+import { countOf, millisecondsOf, written } from "../../base/text/format";
 import { type Row, RowShape } from "./activity/report";
 import type { Visibility } from "./activity/visibility";
 

@@ -1,7 +1,7 @@
 /** Answers "is it safe to stop this member?". Nothing is cached: a quorum and each voter are asked for each answer. */
 import { refuse, StoreError } from "../../base/errors";
 import { hex16, type MemberId, noMember } from "../../base/ids";
-import { membersCalled } from "../../base/member-names";
+import { membersCalled } from "../../base/domain/member-names";
 import type { Member } from "../../member/member";
 import { PeerCallError } from "../../member/requests/peer-calls";
 import { decodeJson } from "../../member/requests/peer-json";

@@ -1,7 +1,7 @@
 /** Decides from the members' reports whether one of them can be stopped. */
-import { plural } from "../../base/format";
+import { plural } from "../../base/text/format";
 import { diskReserveBytes } from "../../base/limits";
-import { isFreezeAlarm } from "../../base/migration-freeze";
+import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { MemberStatus } from "./member-status";
 import { type QuorumView, quorumView } from "./overview";
 

@@ -3,8 +3,8 @@
  * and the other arguments. A report that is older than three seconds counts as missing.
  */
 import { type BackupProblem, backupProblemTexts } from "../../backup/health";
-import { plural, spanOf, written } from "../../base/format";
-import { isFreezeAlarm } from "../../base/migration-freeze";
+import { plural, spanOf, written } from "../../base/text/format";
+import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { ManagedState } from "../managed/state";
 import { fullVisibility, type Visibility } from "./activity/visibility";
 import { blockedWrites, stallOf } from "./blocked-writes";

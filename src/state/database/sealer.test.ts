@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { refuseCommits } from "../../../test/sim/databases";
 import { marksIn } from "../../../test/tools/marks";
-import { type DataKeys, EncryptionKeyError, noKeys } from "../../base/data-keys";
+import { type DataKeys, EncryptionKeyError, noKeys } from "../../base/crypto/data-keys";
 import { rowChecksum, settingChecksum } from "../../base/row-sum";
 import { setTestKeys, testKeys } from "../../storage/encryption/test-support";
 import { SnapshotWriter } from "../../storage/etcd-files/snapshot-writer";

@@ -6,10 +6,10 @@
 import type { Database } from "bun:sqlite";
 import { Type } from "@sinclair/typebox";
 import { assert } from "../../base/assert";
-import { type DataKey, type DataKeys, keyIdCount, noKeys } from "../../base/data-keys";
+import { type DataKey, type DataKeys, keyIdCount, noKeys } from "../../base/crypto/data-keys";
 import { hardeningFormat } from "../../base/feature-level";
 import { type RowSum, settingChecksum } from "../../base/row-sum";
-import { firstKeyId, plainKeyId } from "../../base/seal";
+import { firstKeyId, plainKeyId } from "../../base/crypto/seal";
 import { jsonCodec, type JsonOf } from "./codecs";
 import { DamagedStateError } from "./damage";
 import { declareValue, decodeStored } from "./kinds";

@@ -4,9 +4,9 @@
  * index in memory.
  */
 import type { Statement } from "bun:sqlite";
-import { namedPositionOf, Place } from "../../base/cipher";
+import { namedPositionOf, Place } from "../../base/crypto/cipher";
 import { type RowSum, settingChecksum } from "../../base/row-sum";
-import { plainKeyId } from "../../base/seal";
+import { plainKeyId } from "../../base/crypto/seal";
 import { DamagedStateError } from "./damage";
 import { HiddenNames } from "./hidden-names";
 import { bulkPrefix, type Catalog } from "./kinds";

@@ -1,7 +1,7 @@
 /** Compares the content of databases that are encrypted with different keys, or compressed differently. */
 import { hardeningFormat } from "../../base/feature-level";
 import { rowChecksum, RowSum, settingChecksum } from "../../base/row-sum";
-import { sealPlain } from "../../base/seal";
+import { sealPlain } from "../../base/crypto/seal";
 import { decodeResultRow, type ResultRow } from "../idempotency/result-rows";
 import { rowFormKind } from "../mvcc/conversion";
 import { dictionaryKind } from "../mvcc/dictionaries";

@@ -5,9 +5,9 @@
  */
 import { assert } from "../../base/assert";
 import { emptyBytes } from "../../base/bytes";
-import { namedPositionOf, Place } from "../../base/cipher";
+import { namedPositionOf, Place } from "../../base/crypto/cipher";
 import { rowChecksum } from "../../base/row-sum";
-import { firstKeyId, plainKeyId } from "../../base/seal";
+import { firstKeyId, plainKeyId } from "../../base/crypto/seal";
 import { DamagedStateError } from "../database/damage";
 import type { Sealer } from "../database/sealer";
 

@@ -1,5 +1,5 @@
 /** Stores the compression dictionaries of a database. Each dictionary is immutable and belongs to one key prefix. */
-import { Dictionary, dictionaryBytesMax } from "../../base/lz77";
+import { Dictionary, dictionaryBytesMax } from "../../base/compression/lz77";
 import { type Codec, fieldsOf, numberCodec } from "../database/codecs";
 import { DamagedStateError } from "../database/damage";
 import { Catalog, declareBulk } from "../database/kinds";

@@ -2,7 +2,7 @@
  * Chooses the dictionary for each new row, and decides when to train one. A key uses the dictionary of its first two
  * path segments, such as /registry/pods/, or else that of its first segment.
  */
-import { compress, Dictionary, emptyDictionary } from "../../base/lz77";
+import { compress, Dictionary, emptyDictionary } from "../../base/compression/lz77";
 import type { Dictionaries, PrefixDictionary } from "./dictionaries";
 import { samplesBytesMax, trainDictionary } from "./dictionary-training";
 import { recordValue } from "./record";

@@ -1,5 +1,5 @@
 /** Builds a compression dictionary from sample values. */
-import { dictionaryBytesMax, gramBytes, gramHash } from "../../base/lz77";
+import { dictionaryBytesMax, gramBytes, gramHash } from "../../base/compression/lz77";
 
 /**
  * Bytes enter a dictionary only if this many samples, which belong to different keys, have them in common. So a secret

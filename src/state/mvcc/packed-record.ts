@@ -2,7 +2,7 @@
  * A record whose value is still compressed. Deferring decompression lets a large read decompress directly into its
  * response, and lets a watcher skip the records that it does not want. `row-codec.ts` describes the payload.
  */
-import { decompress, type Dictionary } from "../../base/lz77";
+import { decompress, type Dictionary } from "../../base/compression/lz77";
 import { DamagedStateError } from "../database/damage";
 
 /** The offset of the head in a payload. */

@@ -3,7 +3,7 @@
  * a value that it has missed is compressed when it is applied.
  */
 import type { LogIndex } from "../../base/ids";
-import type { Dictionary } from "../../base/lz77";
+import type { Dictionary } from "../../base/compression/lz77";
 
 export interface Precompressor {
   /** Queues a value that the entry at `index` may store. Offer values in the order in which they will be stored. */

@@ -9,10 +9,10 @@
  * the revisions can be read without decompression. The length is stored in decimal digits so that SQL can read it.
  * Dictionary 0 is the empty dictionary. Encryption authenticates a row's sequence number, revision and header.
  */
-import { compress, type Dictionary, emptyDictionary, plainBytesMax } from "../../base/lz77";
-import { cipherOverheadBytes, Place, positionOf } from "../../base/cipher";
+import { compress, type Dictionary, emptyDictionary, plainBytesMax } from "../../base/compression/lz77";
+import { cipherOverheadBytes, Place, positionOf } from "../../base/crypto/cipher";
 import type { Revision } from "../../base/ids";
-import { plainKeyId, sealOverheadBytes, sealPlain, sealPlainInto } from "../../base/seal";
+import { plainKeyId, sealOverheadBytes, sealPlain, sealPlainInto } from "../../base/crypto/seal";
 import { varintSize } from "../../proto/wire";
 import { DamagedStateError } from "../database/damage";
 import type { Sealer } from "../database/sealer";

@@ -4,7 +4,7 @@
  */
 import { toBinaryString } from "../../base/bytes";
 import { accountingLevel, hardeningLevel } from "../../base/feature-level";
-import type { QuotaBreach } from "../../base/quota";
+import type { QuotaBreach } from "../../base/domain/quota";
 import type { PutRequest, RequestOp } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { AuthTable } from "../auth/auth-table";

@@ -1,6 +1,6 @@
 /** How quotas are stored: one named record for each prefix or user. */
 import { Type } from "@sinclair/typebox";
-import type { QuotaLimits, QuotaTarget } from "../../base/quota";
+import type { QuotaLimits, QuotaTarget } from "../../base/domain/quota";
 import { type Codec, jsonCodec } from "../database/codecs";
 import { declareRecords } from "../database/kinds";
 

@@ -4,7 +4,7 @@
  */
 import { toBinaryString } from "../../base/bytes";
 import type { LeaseId, Revision } from "../../base/ids";
-import type { QuotaLimits, QuotaTarget } from "../../base/quota";
+import type { QuotaLimits, QuotaTarget } from "../../base/domain/quota";
 import type { RecordChange } from "../../proto/gen/keelson/command_pb";
 import { DamagedStateError } from "../database/damage";
 import type { NamedRecords } from "../database/named-records";

@@ -6,7 +6,7 @@ import { QuotasModel, usageLine } from "../../../test/model/quotas-model";
 import { SafeguardsModel } from "../../../test/model/safeguards-model";
 import { differenceOf } from "../../../test/sim/compare";
 import { accountingLevel, hardeningLevel, recordsLevel } from "../../base/feature-level";
-import type { QuotaLimits } from "../../base/quota";
+import type { QuotaLimits } from "../../base/domain/quota";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
 import { quotasMax, recordLimits } from "../database/named-records";

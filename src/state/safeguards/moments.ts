@@ -10,7 +10,7 @@ import { toBinaryString } from "../../base/bytes";
 import { type RefusalName, refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { NameMoment } from "../../proto/gen/keelson/command_pb";
-import { openPlain, sealPlain } from "../../base/seal";
+import { openPlain, sealPlain } from "../../base/crypto/seal";
 import type { MvccStore } from "../mvcc/store";
 import { bytesCodec, fieldsOf, jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
 import { declareBulk, declareMap, declareRecords } from "../database/kinds";

@@ -7,7 +7,7 @@ import { InvariantError } from "../../base/assert";
 import { compareBytes, emptyBytes, toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { QuotaBreach } from "../../base/quota";
+import type { QuotaBreach } from "../../base/domain/quota";
 import {
   type Compare,
   Compare_CompareResult as Result,

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { EncryptionKeyError } from "../../base/data-keys";
+import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { commandMasterKey } from "./command-key";
 import { localMasterKey, MasterKeyUnavailableError } from "./master-key";
 

@@ -1,6 +1,6 @@
 /** A master key that a command prints. The command's text may hold credentials, so no message quotes it. */
 import { utf8Text } from "../../base/bytes";
-import { EncryptionKeyError } from "../../base/data-keys";
+import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
 import {
   localMasterKey,

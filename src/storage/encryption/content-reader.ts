@@ -1,6 +1,6 @@
 /** Reads the content of a file that may be encrypted (`sealed-file.ts`), without blocking the event loop. */
 import { type FileHandle, open } from "node:fs/promises";
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 import { FileDecoder, headerBytes } from "./sealed-file";
 
 async function readAt(file: FileHandle, offset: number, length: number): Promise<Buffer> {

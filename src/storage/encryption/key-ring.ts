@@ -1,7 +1,13 @@
 /** The durable data keys of a data directory. Each change is on disk before it takes effect. */
-import { Cipher, type FillRandom, keyBytes } from "../../base/cipher";
-import { type DataKey, DataKeys, EncryptionKeyError, fingerprintOf, keyIdCount } from "../../base/data-keys";
-import { firstKeyId, plainKeyId } from "../../base/seal";
+import { Cipher, type FillRandom, keyBytes } from "../../base/crypto/cipher";
+import {
+  type DataKey,
+  DataKeys,
+  EncryptionKeyError,
+  fingerprintOf,
+  keyIdCount,
+} from "../../base/crypto/data-keys";
+import { firstKeyId, plainKeyId } from "../../base/crypto/seal";
 import type { Disk } from "../../ports";
 import {
   DecryptRefusedError,

@@ -1,7 +1,7 @@
 /** Plugins that misbehave. `test/compat/kms.test.ts` uses a real one. */
 import { expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { EncryptionKeyError } from "../../base/data-keys";
+import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { GrpcCode, StoreError } from "../../base/errors";
 import type { KmsClient } from "../../client/kms-client";
 import { KmsKey } from "./kms-key";

@@ -1,6 +1,6 @@
 /** A master key that stays in a key management service, which a Kubernetes KMS v2 plugin gives access to. */
 import { randomUUID } from "node:crypto";
-import { EncryptionKeyError } from "../../base/data-keys";
+import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import type { KmsClient } from "../../client/kms-client";
 import {

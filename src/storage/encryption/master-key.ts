@@ -1,11 +1,11 @@
 /** Master keys, which wrap the key of the key ring. This file has the interface, and keys that Keelson holds itself. */
 import { hkdfSync } from "node:crypto";
 import { utf8Text } from "../../base/bytes";
-import { Cipher, keyBytes, Nonces, Place, positionOf } from "../../base/cipher";
-import { EncryptionKeyError } from "../../base/data-keys";
+import { Cipher, keyBytes, Nonces, Place, positionOf } from "../../base/crypto/cipher";
+import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
-import { BadText } from "../../base/saved-text";
-import { onlySecretOf, readSmallFile } from "../../base/secret-file";
+import { BadText } from "../../base/files/saved-text";
+import { onlySecretOf, readSmallFile } from "../../base/files/secret-file";
 
 export interface WrappedKey {
   /** Identifies the master key in messages and in the status. It is not secret. */

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
-import { type Cipher, Place, positionOf } from "../../base/cipher";
-import { EncryptionKeyError } from "../../base/data-keys";
+import { type Cipher, Place, positionOf } from "../../base/crypto/cipher";
+import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
 import type { Disk } from "../../ports";
 import type { WrappedKey } from "./master-key";

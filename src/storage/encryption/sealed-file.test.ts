@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type DataKeys, EncryptionKeyError, noKeys } from "../../base/data-keys";
+import { type DataKeys, EncryptionKeyError, noKeys } from "../../base/crypto/data-keys";
 import { BadSnapshot } from "../bad-snapshot";
 import { systemDisk } from "../disk";
 import { ContentReader } from "./content-reader";

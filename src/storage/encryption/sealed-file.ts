@@ -8,8 +8,8 @@
  * replaced chunks and truncation are detected.
  */
 import { concatBytes } from "../../base/bytes";
-import { cipherOverheadBytes, namedPositionOf, Place } from "../../base/cipher";
-import { type DataKey, type DataKeys, fingerprintBytes } from "../../base/data-keys";
+import { cipherOverheadBytes, namedPositionOf, Place } from "../../base/crypto/cipher";
+import { type DataKey, type DataKeys, fingerprintBytes } from "../../base/crypto/data-keys";
 import type { Disk, DiskFile } from "../../ports";
 import { BadSnapshot } from "../bad-snapshot";
 

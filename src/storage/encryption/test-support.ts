@@ -1,6 +1,6 @@
-import { keyBytes } from "../../base/cipher";
-import { DataKeys } from "../../base/data-keys";
-import { firstKeyId } from "../../base/seal";
+import { keyBytes } from "../../base/crypto/cipher";
+import { DataKeys } from "../../base/crypto/data-keys";
+import { firstKeyId } from "../../base/crypto/seal";
 import { localMasterKey, type MasterKey } from "./master-key";
 
 /** The same number gives the same key. */

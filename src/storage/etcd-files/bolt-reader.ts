@@ -2,7 +2,7 @@
  * Reads a bbolt file page by page, and never writes to it. bbolt has checksums only for its two meta pages. So every
  * offset, length and page number from any other page is validated before use.
  */
-import { type DataKeys, noKeys } from "../../base/data-keys";
+import { type DataKeys, noKeys } from "../../base/crypto/data-keys";
 import { BadSnapshot } from "../bad-snapshot";
 import { systemDisk } from "../disk";
 import { StoredFile } from "../encryption/sealed-file";

@@ -12,7 +12,7 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { BadSnapshot } from "../bad-snapshot";
 import { BoltReader } from "./bolt-reader";
 import { authKeys, buckets, metaKeys, revisionKeyBytes, tombstoneMark } from "./buckets";
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 
 const newestMinorVersion = 7;
 const modRevisionTag = 0x18;

@@ -5,7 +5,7 @@
  */
 import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 import { usersLevel } from "../../base/feature-level";
 import type { LeaseId } from "../../base/ids";
 import { type LoggedRequest, LoggedRequestSchema } from "../../proto/gen/etcd/files_pb";

@@ -1,7 +1,7 @@
 /** Produces a snapshot in etcd's format: a bbolt file followed by its SHA-256. The bytes are generated on demand. */
 import type { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
-import { type DataKeys, noKeys } from "../../base/data-keys";
+import { type DataKeys, noKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../ports";
 import { FileEncoder } from "../encryption/sealed-file";
 import type { FilePart } from "./bolt-writer";

@@ -2,7 +2,7 @@
  * A queue in shared memory that passes values to the compression Worker and returns the results. This file also has the
  * Worker's side of the queue.
  */
-import { compress, Dictionary } from "../../base/lz77";
+import { compress, Dictionary } from "../../base/compression/lz77";
 
 /** A power of two, because the counters of tasks wrap around. */
 export const tasksMax = 2_048;

@@ -1,5 +1,5 @@
 /** The Worker that compresses values before they are applied. It gets a message whenever tasks were submitted. */
-import type { Dictionary } from "../../base/lz77";
+import type { Dictionary } from "../../base/compression/lz77";
 import { type CompressionQueue, drain } from "./compression-queue";
 import { lowerPriority } from "./pace";
 

@@ -1,6 +1,6 @@
 /** Checks free disk space before the database is copied, so that enough remains for SQLite and the Raft log. */
 import { diskReserveBytes } from "../../base/limits";
-import { bytesOf, written } from "../../base/format";
+import { bytesOf, written } from "../../base/text/format";
 import { systemDisk } from "../disk";
 import { DatabaseFullError } from "./job-thread";
 

@@ -1,7 +1,7 @@
 /**
  * Computes the SHA-256 of a file's content, and passes each chunk to a callback. It blocks, so use it only in Workers.
  */
-import { type DataKeys, noKeys } from "../../base/data-keys";
+import { type DataKeys, noKeys } from "../../base/crypto/data-keys";
 import { systemDisk } from "../disk";
 import { StoredFile } from "../encryption/sealed-file";
 

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Scrub } from "../../member/integrity/scrub";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import type { DatabaseJobs } from "../../ports";
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";

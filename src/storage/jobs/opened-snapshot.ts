@@ -2,7 +2,7 @@
  * The main thread's handle to a snapshot that is open in `preview-worker.ts`. `comparison.ts` describes the queries
  * that it supports.
  */
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../ports";
 import type { SnapshotFacts } from "../snapshot-file";
 import type { Bounds, Difference, Level, LevelQuery } from "./comparison";

@@ -1,5 +1,5 @@
 /** A snapshot in etcd's format that needs no temporary file: a Worker generates its bytes on demand. */
-import type { DataKeys } from "../../base/data-keys";
+import type { DataKeys } from "../../base/crypto/data-keys";
 import type { PinnedSnapshot, Ports } from "../../ports";
 import type { WrittenFacts } from "../etcd-files/snapshot-writer";
 import { JobThread } from "./job-thread";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { decompress, Dictionary, emptyDictionary } from "../../base/lz77";
+import { decompress, Dictionary, emptyDictionary } from "../../base/compression/lz77";
 import { SeededRng } from "../../base/rng";
 import { writeValueField } from "../../state/mvcc/record";
 import { type CompressionQueue, drain } from "./compression-queue";

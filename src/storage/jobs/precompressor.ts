@@ -1,6 +1,6 @@
 /** Implements {@link Precompressor} with a Worker. The event loop never waits for it. */
 import type { LogIndex } from "../../base/ids";
-import type { Dictionary } from "../../base/lz77";
+import type { Dictionary } from "../../base/compression/lz77";
 import type { Precompressor } from "../../state/mvcc/precompressor";
 import { writeValueField } from "../../state/mvcc/record";
 import {

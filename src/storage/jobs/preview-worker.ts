@@ -2,7 +2,7 @@
 import { Database } from "bun:sqlite";
 import { rmSync, statSync } from "node:fs";
 import { dirname } from "node:path";
-import { DataKeys } from "../../base/data-keys";
+import { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../ports";
 import { Journal } from "../../state/database/position";
 import { RevisionRows } from "../../state/mvcc/revision-rows";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { SimulatedDisk } from "../../../test/sim/disk";
-import { type DataKey, EncryptionKeyError } from "../../base/data-keys";
+import { type DataKey, EncryptionKeyError } from "../../base/crypto/data-keys";
 import { SeededRng } from "../../base/rng";
 import type { Entry } from "../../consensus/types";
 import { blockPayloadBytes, decodeBlock, encodeBlock } from "./block";

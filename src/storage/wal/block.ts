@@ -3,10 +3,10 @@
  * first index. `README.md` has a diagram.
  */
 import { concatBytes } from "../../base/bytes";
-import { cipherOverheadBytes, namedPositionOf, Place } from "../../base/cipher";
-import { type DataKey, EncryptionKeyError } from "../../base/data-keys";
-import { firstKeyId, plainKeyId, sealOverheadBytes, sealPlainInto } from "../../base/seal";
-import { decompress } from "../../base/zstd";
+import { cipherOverheadBytes, namedPositionOf, Place } from "../../base/crypto/cipher";
+import { type DataKey, EncryptionKeyError } from "../../base/crypto/data-keys";
+import { firstKeyId, plainKeyId, sealOverheadBytes, sealPlainInto } from "../../base/crypto/seal";
+import { decompress } from "../../base/compression/zstd";
 import type { Entry } from "../../consensus/types";
 import type { LogKeys } from "./types";
 

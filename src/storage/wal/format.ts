@@ -5,8 +5,8 @@
 import { assert } from "../../base/assert";
 import type { Entry, EntryKind, HardState } from "../../consensus/types";
 import type { MemberId } from "../../base/ids";
-import { payloadBytes } from "../../base/entry-compressor";
-import { plainKeyId, sealOverheadBytes, sealPlainInto } from "../../base/seal";
+import { payloadBytes } from "../../base/compression/entry-compressor";
+import { plainKeyId, sealOverheadBytes, sealPlainInto } from "../../base/crypto/seal";
 import { acceptsPlain, type Block, blockPayloadBytes, decodeBlock, encodeBlock } from "./block";
 import type { LogBatch, LogIdentity, LogKeys } from "./types";
 

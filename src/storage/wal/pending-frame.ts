@@ -1,9 +1,9 @@
 /** Batches that wait to be written to the log, and their encoding as a frame. */
-import type { DataKey } from "../../base/data-keys";
-import { payloadBytes, type Run, runEnd } from "../../base/entry-compressor";
+import type { DataKey } from "../../base/crypto/data-keys";
+import { payloadBytes, type Run, runEnd } from "../../base/compression/entry-compressor";
 import type { Entry, HardState } from "../../consensus/types";
 import type { LogIndex, Term } from "../../base/ids";
-import { sealOverheadBytes } from "../../base/seal";
+import { sealOverheadBytes } from "../../base/crypto/seal";
 import { blockPayloadBytes } from "./block";
 import {
   type FrameBuilder,

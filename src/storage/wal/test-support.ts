@@ -1,5 +1,5 @@
 /** Encodings for tests of the log. */
-import { EntryCompressor } from "../../base/entry-compressor";
+import { EntryCompressor } from "../../base/compression/entry-compressor";
 import { setTestKeys, testKeys } from "../encryption/test-support";
 import type { LogEncoding, LogKeys } from "./types";
 

@@ -1,6 +1,6 @@
 /** The durable log as the rest of a member uses it. */
-import type { DataKeys } from "../../base/data-keys";
-import type { EntryCompressor } from "../../base/entry-compressor";
+import type { DataKeys } from "../../base/crypto/data-keys";
+import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import type { Entry, HardState, SnapshotPosition } from "../../consensus/types";
 import type { ClusterId, LogIndex, MemberId, Term } from "../../base/ids";
 

@@ -7,7 +7,7 @@ import { grpcOverheadBytes } from "../../base/limits";
 import type { Logger } from "../../base/log";
 import type { ClientMetadata } from "../../api/admission";
 import { RpcCall, type RpcCore } from "../../api/rpc-call";
-import { certificateNameOf } from "../http/admin-access";
+import { certificateNameOf } from "../http/access/admin-access";
 import { type Caller, type Credentials, tokenIn, unauthenticated } from "../../api/caller";
 import type { BoundMethod } from "../../api/methods";
 import { httpStatus, metadataOf, parseGatewayTimeout } from "./headers";

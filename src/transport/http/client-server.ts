@@ -5,15 +5,19 @@ import type { Metrics } from "../../metrics/metrics";
 import type { Gateway } from "../gateway/gateway";
 import { webSockets } from "../gateway/web-socket";
 import { KeyLane, type LaneHandler } from "../http1/key-lane";
-import { BrowserAccess } from "./browser-access";
-import { ConnectionDeadlines, type ConnectionTimeouts, timeoutsDefault } from "./connection-deadlines";
+import { BrowserAccess } from "./access/browser-access";
+import {
+  ConnectionDeadlines,
+  type ConnectionTimeouts,
+  timeoutsDefault,
+} from "./connection/connection-deadlines";
 import { Dispatcher } from "./dispatcher";
-import type { HealthSource } from "./health-source";
-import { createHttpServer } from "./http-server";
-import { createPages } from "./pages";
+import type { HealthSource } from "./monitoring/health-source";
+import { createHttpServer } from "./connection/http-server";
+import { createPages } from "./monitoring/pages";
 import type { PathHandler } from "./path-handler";
 import { splitTarget } from "./target";
-import { WaitingAnswers } from "./waiting-answers";
+import { WaitingAnswers } from "./connection/waiting-answers";
 
 export interface ClientHttpServerOptions {
   readonly health: HealthSource;
@@ -36,7 +40,7 @@ export interface ClientHttpServerOptions {
   readonly cors?: readonly string[] | undefined;
   /**
    * etcd's --host-whitelist: Host names accepted over plain HTTP; "*" allows all. For the default, see
-   * `transport/http/browser-access.ts`.
+   * `transport/http/access/browser-access.ts`.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   /** The names of this server. They are accepted as Host names unless `hostWhitelist` is given. */

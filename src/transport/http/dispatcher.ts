@@ -6,16 +6,16 @@ import type { Metrics } from "../../metrics/metrics";
 import { writeError } from "../gateway/call";
 import type { Gateway } from "../gateway/gateway";
 import { isEncrypted } from "../is-encrypted";
-import type { BrowserAccess, Denial } from "./browser-access";
-import { corsHeaders } from "./cors";
-import { type Reply, textReply } from "./health-checks";
-import { malformation } from "./malformed-request";
-import type { Page } from "./pages";
-import { isPasswordConnection, passwordListenerDenial } from "./password-listener";
+import type { BrowserAccess, Denial } from "./access/browser-access";
+import { corsHeaders } from "./access/cors";
+import { type Reply, textReply } from "./monitoring/health-checks";
+import { malformation } from "./connection/malformed-request";
+import type { Page } from "./monitoring/pages";
+import { isPasswordConnection, passwordListenerDenial } from "./access/password-listener";
 import type { PathHandler } from "./path-handler";
 import { splitTarget } from "./target";
 import { remoteAddress } from "../remote-address";
-import { tooManyWaiting, type WaitingAnswers } from "./waiting-answers";
+import { tooManyWaiting, type WaitingAnswers } from "./connection/waiting-answers";
 
 interface DispatcherParts {
   readonly metrics: Metrics;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Cancelable } from "../../api/cancelable";
-import type { Answer, BodyWriter } from "./answer";
+import type { Answer, BodyWriter } from "../../api/http/answer";
 import { ListSlots } from "./list-slots";
 
 const stalled: BodyWriter = { write: () => false, drained: () => new Promise(() => {}), over: false };

@@ -6,7 +6,7 @@ import type { Call } from "../../api/call";
 import { Gate } from "../../api/gate";
 import { refuse } from "../../base/errors";
 import { unreadRangeBytesMax, waitingRangesMax } from "../../base/limits";
-import type { Answer, BodyWriter } from "./answer";
+import type { Answer, BodyWriter } from "../../api/http/answer";
 
 /** About what one list holds if its values have the default maximum size. */
 const listBytes = 32 * 1024 ** 2;

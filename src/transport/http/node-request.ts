@@ -4,11 +4,11 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { ByteBudget, clientOf } from "../../base/byte-budget";
-import { countOf } from "../../base/format";
-import type { Answer, BodyWriter } from "./answer";
-import { bodyGoesOn } from "./connection-deadlines";
+import { countOf } from "../../base/text/format";
+import type { Answer, BodyWriter } from "../../api/http/answer";
+import { bodyGoesOn } from "./connection/connection-deadlines";
 import type { PlainRequest } from "./plain-request";
-import { Problem } from "./problem";
+import { Problem } from "../../api/http/problem";
 import { whenWritable } from "./write";
 import { Trace } from "../../base/trace";
 import { remoteAddress } from "../remote-address";

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Denial } from "./browser-access";
+import type { Denial } from "./access/browser-access";
 
 /** Handles a group of paths, such as the REST API or the console. `target` is the request's raw path and query. */
 export interface PathHandler {

@@ -1,8 +1,8 @@
 /** Opens a preview of a point in history, for REST and the console. It prefers retained history to a backup. */
-import type { Identity } from "../../base/age/keys";
+import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, StoreError } from "../../base/errors";
-import type { HistoryPoint } from "../../base/history-point";
-import { formatTime } from "../../base/time";
+import type { HistoryPoint } from "../../base/domain/history-point";
+import { formatTime } from "../../base/text/time";
 import type { RestorePoint } from "../../service/backups/backups";
 import type { Preview } from "../../service/restore/preview";
 import type { ApiServices } from "../../service/services";
@@ -12,8 +12,8 @@ import {
   type PointContext,
   type ResolvedPoint,
   resolvePoint,
-} from "./history-point";
-import { Problem } from "./problem";
+} from "../../service/browse/history-point";
+import { Problem } from "../../api/http/problem";
 
 interface Context extends PointContext {
   readonly services: ApiServices;

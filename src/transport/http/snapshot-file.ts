@@ -1,12 +1,12 @@
 /** Serves a snapshot file for REST and the console. Supports range requests, so that a download can be resumed. */
-import { AgeError } from "../../base/age/age-error";
-import { parseRecipients } from "../../base/age/keys";
-import { encrypt } from "../../base/age/stream";
+import { AgeError } from "../../base/crypto/age/age-error";
+import { parseRecipients } from "../../base/crypto/age/keys";
+import { encrypt } from "../../base/crypto/age/stream";
 import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
-import { countOf } from "../../base/format";
-import type { Answer } from "./answer";
-import { listedTags } from "./etag";
-import { Problem } from "./problem";
+import { countOf } from "../../base/text/format";
+import type { Answer } from "../../api/http/answer";
+import { listedTags } from "../../api/http/etag";
+import { Problem } from "../../api/http/problem";
 import type { ApiServices } from "../../service/services";
 
 /**

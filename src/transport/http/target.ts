@@ -1,4 +1,4 @@
-import { rawTarget } from "./raw-target";
+import { rawTarget } from "../../api/http/raw-target";
 
 /** Like {@link rawTarget}, but with the path decoded to text. Undefined when the path cannot be decoded. */
 export function splitTarget(target: string): { path: string; query: string } | undefined {

@@ -5,7 +5,7 @@ import { createMetrics, type Metrics } from "../../metrics/metrics";
 import { createGateway, type Gateway, type GatewayOptions } from "../gateway/gateway";
 import { bindMethods, type Services } from "../../api/methods";
 import { createClientHttpServer, type ClientHttpServerOptions } from "./client-server";
-import type { Alarm, HealthSource } from "./health-source";
+import type { Alarm, HealthSource } from "./monitoring/health-source";
 
 /** A health source whose answers a test can change. */
 export class FakeHealth implements HealthSource {

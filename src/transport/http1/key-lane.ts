@@ -6,8 +6,8 @@
 import type { IncomingHttpHeaders, Server } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Caller } from "../../api/caller";
-import type { ConnectionDeadlines } from "../http/connection-deadlines";
-import type { WaitingAnswers } from "../http/waiting-answers";
+import type { ConnectionDeadlines } from "../http/connection/connection-deadlines";
+import type { WaitingAnswers } from "../http/connection/waiting-answers";
 import { writeSocket } from "../write-socket";
 import { answerBytes, type LaneAnswer } from "./answer-bytes";
 import { type HeaderBlock, headBytesMax, readHead, type RequestHead } from "./request-head";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createServer as createTlsServer, connect as connectTls } from "node:tls";
 import { until } from "../../../test/tools/until";
 import { readClientTls } from "../../client/tls";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import { outgoingTls } from "../tls/security";
 import { TestCa, tlsSettings } from "../tls/test-support";
 import { readClusterSecrets, Secret } from "./cluster-secret";

@@ -2,8 +2,8 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { utf8Text } from "../../base/bytes";
 import { messageOf } from "../../base/errors";
-import { BadText, readSavedText } from "../../base/saved-text";
-import { readSmallFile, secretLinesOf } from "../../base/secret-file";
+import { BadText, readSavedText } from "../../base/files/saved-text";
+import { readSmallFile, secretLinesOf } from "../../base/files/secret-file";
 
 const charactersMin = 32;
 /** Rejects secrets such as "aaaa…". Random hexadecimal digits practically never have fewer. */

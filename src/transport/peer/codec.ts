@@ -8,7 +8,7 @@
  * changed on its way would make one member differ from the others for ever.
  */
 import { utf8Text } from "../../base/bytes";
-import type { Run } from "../../base/entry-compressor";
+import type { Run } from "../../base/compression/entry-compressor";
 import type { Entry, Message, SnapshotPosition } from "../../consensus/types";
 import type { MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";

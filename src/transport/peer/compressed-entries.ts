@@ -4,8 +4,8 @@
  *   count · 0 · each payload with its length
  *   count · 1 · the payloads' lengths · length · the concatenated payloads, compressed
  */
-import type { Run } from "../../base/entry-compressor";
-import { decompress } from "../../base/zstd";
+import type { Run } from "../../base/compression/entry-compressor";
+import { decompress } from "../../base/compression/zstd";
 import { type ByteReader, type ByteWriter, Malformed } from "./bytes";
 import { compressedAppendBytesMax } from "./limits";
 

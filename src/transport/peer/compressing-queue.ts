@@ -1,5 +1,5 @@
 /** Holds the appends to one member while their entries are being compressed, and passes them on in order. */
-import { type EntryCompressor, payloadBytes, type Run } from "../../base/entry-compressor";
+import { type EntryCompressor, payloadBytes, type Run } from "../../base/compression/entry-compressor";
 import type { Append } from "./codec";
 import type { Lane } from "./lane";
 import { compressedAppendBytesMax, compressingAppendsMax } from "./limits";

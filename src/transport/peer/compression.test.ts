@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { EntryCompressor } from "../../base/entry-compressor";
-import { type Compress, compressInThreadPool } from "../../base/zstd";
+import { EntryCompressor } from "../../base/compression/entry-compressor";
+import { type Compress, compressInThreadPool } from "../../base/compression/zstd";
 import { ByteWriter, Malformed } from "./bytes";
 import { type Append, decodeMessage, encodeMessage, prefixBytes } from "./codec";
 import { CompressingQueue } from "./compressing-queue";

@@ -10,7 +10,7 @@ import {
   serverAddressOf,
 } from "../../client/connect";
 import type { TlsOptions } from "../../client/tls";
-import { socketPathOf, socketProblemOf } from "../../base/socket-url";
+import { socketPathOf, socketProblemOf } from "../../base/net/socket-url";
 import { badCertificateNotice, handshakeProblem } from "../tls/rejections";
 import { missingSecret, type SecretGate, wrongSecret } from "./secret-gate";
 

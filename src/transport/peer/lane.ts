@@ -3,7 +3,7 @@
  * that small urgent messages never wait behind appends. When a connection fails, the queued messages are lost.
  */
 import type { Duplex } from "node:stream";
-import type { Run } from "../../base/entry-compressor";
+import type { Run } from "../../base/compression/entry-compressor";
 import { hardeningLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";

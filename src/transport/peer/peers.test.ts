@@ -7,7 +7,7 @@ import { createMetrics } from "../../metrics/metrics";
 import type { Clock } from "../../ports";
 import { helloHeaders, offerPath } from "./handshake";
 import { queueBytesMax, retryFirstMs, settledMs, sparesMax } from "./limits";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import { clusterId, TestMember, type TestMemberOptions, unusedUrl } from "./test-support";
 import { until } from "../../../test/tools/until";
 import { withinDeadline } from "../../../test/tools/deadline";

@@ -1,10 +1,10 @@
 /** Members that consist only of a peer transport, for tests and measurements. */
 import { createServer } from "node:net";
-import type { EntryCompressor } from "../../base/entry-compressor";
+import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import type { FeatureLevels } from "../../base/feature-level";
 import { CapturingLogger } from "../../base/test-support";
 import type { PeerMessage } from "../../member/requests/peer-message";
-import { systemClock } from "../../member/system";
+import { systemClock } from "../../base/system";
 import type { Clock, PeerAddress, PeerHandler, Peers, Rng } from "../../ports";
 import type { Metrics } from "../../metrics/metrics";
 import { SeededRng } from "../../base/rng";

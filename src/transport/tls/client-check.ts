@@ -1,6 +1,6 @@
 /** The checks that etcd makes on a client certificate after CA verification, with etcd's error messages. */
 import type { Duplex } from "node:stream";
-import { clientOnlyComment } from "../../base/certificate";
+import { clientOnlyComment } from "../../base/crypto/certificate";
 import { names } from "../../client/names";
 import { canonicalAddress, hostProblem } from "../../client/x509/host-names";
 import type { Certificate } from "../../client/x509/parse";

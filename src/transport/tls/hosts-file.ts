@@ -2,7 +2,7 @@
 import { promises as dns } from "node:dns";
 import { isIP } from "node:net";
 import { canonicalAddress } from "../../client/x509/host-names";
-import { CachedFile, readTail } from "../../base/outside-files";
+import { CachedFile, readTail } from "../../base/files/outside-files";
 
 const hostsBytesMax = 16 * 1024 ** 2;
 /** Each read starts a Worker, so a peer that keeps reconnecting must not cause one each time. */

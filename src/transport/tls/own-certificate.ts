@@ -2,7 +2,7 @@
 import { randomUUID, X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { makeCertificate } from "../../base/certificate";
+import { makeCertificate } from "../../base/crypto/certificate";
 import type { TlsSettings } from "../../config/server-options";
 
 const dayMs = 86_400_000;

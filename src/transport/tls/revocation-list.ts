@@ -1,6 +1,6 @@
 /** Reads revocation lists (RFC 5280, section 5). */
 import { pemBlocks } from "../../client/x509/pem";
-import { derChildren, type DerElement, derTag, readDer } from "../../base/der";
+import { derChildren, type DerElement, derTag, readDer } from "../../base/crypto/der";
 
 /**
  * Returns the serial numbers of the revoked certificates, in the format of `X509Certificate.serialNumber`. As in etcd,

@@ -3,7 +3,7 @@ import { type ClientTls, readClientTls, type TlsOptions } from "../../client/tls
 import { sentChain } from "../../client/x509/handshake";
 import { CertificateError } from "../../client/x509/verify";
 import type { Logger } from "../../base/log";
-import { fingerprintOf, isBesideData, watchFiles } from "../../base/outside-files";
+import { fingerprintOf, isBesideData, watchFiles } from "../../base/files/outside-files";
 import type { TlsSettings } from "../../config/server-options";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "../peer/dial";

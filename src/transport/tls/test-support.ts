@@ -2,8 +2,12 @@
 import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../base/certificate";
-import { der, derTag, objectId } from "../../base/der";
+import {
+  type CertificatePair,
+  type CertificateRequest,
+  makeCertificate,
+} from "../../base/crypto/certificate";
+import { der, derTag, objectId } from "../../base/crypto/der";
 import type { TlsSettings } from "../../config/server-options";
 
 const dayMs = 86_400_000;

@@ -8,7 +8,7 @@ import { certificatesPem, readCas } from "../../client/x509/pem";
 import { TrustStore, trustStoreOf } from "../../client/x509/trust-store";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
-import { fingerprintOf, isBesideData, watchFiles } from "../../base/outside-files";
+import { fingerprintOf, isBesideData, watchFiles } from "../../base/files/outside-files";
 import type { TlsSettings } from "../../config/server-options";
 import { type OwnChain, ownCertificateWarnings } from "./own-problems";
 import type { EndpointKind } from "./rejections";

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { create } from "@bufbuild/protobuf";
 import { bindMethods } from "../../api/methods";
-import { pem } from "../../base/certificate";
+import { pem } from "../../base/crypto/certificate";
 import { CapturingLogger } from "../../base/test-support";
 import { RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { TlsSettings } from "../../config/server-options";

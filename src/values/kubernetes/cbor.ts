@@ -2,7 +2,7 @@
  * Decodes a custom resource that Kubernetes stored as CBOR (RFC 8949) into what its API server would send as JSON.
  * Kubernetes writes strings as byte strings, and marks real bytes with tag 22.
  */
-import { countOf } from "../../base/format";
+import { countOf } from "../../base/text/format";
 import { nestingMax } from "../nesting";
 
 /** Any client can store a huge fake object. This limit bounds the work. */

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { emptyBytes, utf8Text } from "../../base/bytes";
-import { countOf } from "../../base/format";
+import { countOf } from "../../base/text/format";
 import type { FieldSchema, Schemas } from "./schema";
 import schemasPath from "./schemas.json.gz" with { type: "file" };
 

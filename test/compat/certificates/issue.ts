@@ -2,8 +2,8 @@
 import { createPublicKey, generateKeyPairSync, type KeyObject, sign, X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { pem } from "../../../src/base/certificate";
-import { der, derChildren, derTag, readDer } from "../../../src/base/der";
+import { pem } from "../../../src/base/crypto/certificate";
+import { der, derChildren, derTag, readDer } from "../../../src/base/crypto/der";
 import { ensureDebianProgram, runToEnd } from "../../tools/install";
 import { scratchDir } from "../../tools/server";
 

@@ -14,7 +14,7 @@ import {
 } from "node:tls";
 import { dial } from "../../../src/client/dial";
 import { fetchMember } from "../../../src/client/direct-fetch";
-import { callsAs } from "../../../src/start/join-login";
+import { callsAs } from "../../../src/bootstrap/join-login";
 import { badCertificateNotice } from "../../../src/transport/tls/rejections";
 import { killAtExit } from "../../tools/children";
 import { ensureEtcd } from "../../tools/etcd";

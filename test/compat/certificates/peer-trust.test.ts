@@ -3,7 +3,7 @@ import { afterEach, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { copyFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { makeCertificate } from "../../../src/base/certificate";
+import { makeCertificate } from "../../../src/base/crypto/certificate";
 import { fetchMember } from "../../../src/client/direct-fetch";
 import { killAtExit } from "../../tools/children";
 import { runToEnd } from "../../tools/install";

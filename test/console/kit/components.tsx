@@ -27,7 +27,7 @@ import type { Html } from "../../../src/console/html";
 import type { PageRequest } from "../../../src/console/page";
 import { address } from "../../../src/console/query";
 import { KeySamples } from "./key-samples";
-import { bytesOf, countOf, millisecondsOf, spanOf } from "../../../src/base/format";
+import { bytesOf, countOf, millisecondsOf, spanOf } from "../../../src/base/text/format";
 
 const kinds: readonly ButtonKind[] = ["primary", "secondary", "quiet", "danger"];
 const tones: readonly Tone[] = ["ok", "warn", "bad", "muted"];

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { generateIdentity } from "../../../src/base/age/keys";
+import { generateIdentity } from "../../../src/base/crypto/age/keys";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { issueCertificate } from "../../tools/kubernetes";
 import { scratchDir } from "../../tools/server";

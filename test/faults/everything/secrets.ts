@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { generateIdentity } from "../../../src/base/age/keys";
+import { generateIdentity } from "../../../src/base/crypto/age/keys";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import type { Identity } from "../../tools/grpc-client";
 import { KmsPlugin } from "../../tools/kms";

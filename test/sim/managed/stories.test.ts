@@ -6,7 +6,7 @@ import type { JoinAnswer, JoinRequest } from "../../../src/member/managed/protoc
 import type { Member } from "../../../src/member/member";
 import { encodeJson } from "../../../src/member/requests/peer-json";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
-import type { Hello } from "../../../src/start/managed/messages";
+import type { Hello } from "../../../src/bootstrap/managed/messages";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
 import { dataDirectory, logDirectory, type Machine } from "./machine";
 import { drawManagedOptions, type ManagedRunOptions } from "./options";

@@ -4,7 +4,7 @@ import { fromBinaryString } from "../../../src/base/bytes";
 import { crc32c } from "../../../src/base/checksum";
 import { refuse } from "../../../src/base/errors";
 import type { LeaseId, Revision } from "../../../src/base/ids";
-import { freezeMemberId } from "../../../src/base/migration-freeze";
+import { freezeMemberId } from "../../../src/base/domain/migration-freeze";
 import type { Rng } from "../../../src/base/rng";
 import type { SourceSnapshot } from "../../../src/command/migrate/target";
 import { Permission_Type, RoleSchema, UserSchema } from "../../../src/proto/gen/etcd/auth_pb";

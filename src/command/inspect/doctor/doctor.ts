@@ -1,5 +1,5 @@
 /** The command `keelson doctor`: finds current and upcoming problems, and says how to fix them. */
-import { printableJson } from "../../../base/printable-json";
+import { printableJson } from "../../../base/text/printable-json";
 import { BadUsage } from "../../../config/bad-usage";
 import { command } from "../../framework/command-line";
 import { Failure } from "../../framework/failure";

@@ -14,7 +14,7 @@ import { createServer, isIP } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../../../base/errors";
 import { silentLogger } from "../../../base/log";
-import { withoutBrackets } from "../../../base/loopback";
+import { withoutBrackets } from "../../../base/net/loopback";
 import type { ServerOptions } from "../../../config/server-options";
 import { TlsFiles } from "../../../transport/tls/tls-files";
 import {

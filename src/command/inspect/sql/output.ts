@@ -1,5 +1,5 @@
 /** Streams the rows of a query result, so that memory use does not grow with the number of rows. */
-import { printableJson } from "../../../base/printable-json";
+import { printableJson } from "../../../base/text/printable-json";
 import { isTerminal } from "../../framework/output";
 import { screenFor, table } from "../../framework/screen";
 import { counted, safe } from "../screen";

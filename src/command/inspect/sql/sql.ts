@@ -3,7 +3,7 @@ import type { Database } from "bun:sqlite";
 import { statSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { messageOf } from "../../../base/errors";
-import { readSavedText } from "../../../base/saved-text";
+import { readSavedText } from "../../../base/files/saved-text";
 import { half, type Progress, type ReadOptions, snapshotToDatabase } from "../../../storage/snapshot-file";
 import { BadUsage } from "../../../config/bad-usage";
 import { boolean } from "../../../config/flag-types";

@@ -1,5 +1,5 @@
 /** The screen of `keelson top`: handles key presses and renders lines, without doing any I/O. */
-import { formatTime } from "../../../base/time";
+import { formatTime } from "../../../base/text/time";
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
 import { type WindowName, windowNames } from "../../../service/status/activity/windows";

@@ -1,6 +1,6 @@
 /** `keelson top` shows client activity. It refreshes on a terminal, and prints one report when piped. */
-import { membersCalled } from "../../../base/member-names";
-import { printableJson } from "../../../base/printable-json";
+import { membersCalled } from "../../../base/domain/member-names";
+import { printableJson } from "../../../base/text/printable-json";
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
 import type { SeriesJson } from "../../../rest/operations/series";
@@ -17,7 +17,7 @@ import { safe } from "../screen";
 import { nameOf } from "../members";
 import { sendRequest } from "../../rest-request";
 import { informalTime } from "../../history-point";
-import { formatTime } from "../../../base/time";
+import { formatTime } from "../../../base/text/time";
 import { metricLines } from "./metrics";
 import { describedNames } from "../../framework/wrap";
 import { keyHelp, Panel, type Reading, summaryLines } from "./panel";

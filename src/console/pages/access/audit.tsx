@@ -10,7 +10,7 @@ import { TextField } from "../../components/text-field";
 import { Commands, ExactTime } from "../../components/values";
 import type { Page } from "../../page";
 import { address } from "../../query";
-import { plural } from "../../../base/format";
+import { plural } from "../../../base/text/format";
 import { plainText } from "../../words";
 import { argumentOf, keelson } from "../keys/commands";
 

@@ -8,7 +8,7 @@ import { State } from "../../components/state";
 import { type Column, Table } from "../../components/table";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
-import { plural, spanOf, written } from "../../../base/format";
+import { plural, spanOf, written } from "../../../base/text/format";
 import { nameOf, plainText } from "../../words";
 
 interface Client {

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Code shared by the user pages and the role pages. */
-import { countOf } from "../../../base/format";
+import { countOf } from "../../../base/text/format";
 import { faultOfNewName, faultOfNewPassword } from "../../../service/auth/credential-rules";
 import { Disclosure } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

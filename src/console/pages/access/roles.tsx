@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The list of roles, and the page of one role with its permissions. */
 import { create } from "@bufbuild/protobuf";
-import { countOf } from "../../../base/format";
+import { countOf } from "../../../base/text/format";
 import {
   AuthRoleAddRequestSchema,
   AuthRoleDeleteRequestSchema,
@@ -10,7 +10,7 @@ import {
 import { grantPermission } from "../../../service/auth/grant-permission";
 import type { Keys } from "../../../service/auth/permission-scope";
 import type { RoleView, UserView } from "../../../service/auth/rights";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, Select } from "../../components/form";

@@ -10,7 +10,7 @@ import {
   AuthUserRevokeRoleRequestSchema,
 } from "../../../proto/gen/etcd/rpc_pb";
 import type { UserView } from "../../../service/auth/rights";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Panel, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, Form, Select } from "../../components/form";

@@ -2,7 +2,7 @@
 /** The table of the backups at a destination, and the field that selects a destination. */
 import type { Listing } from "../../../backup/destinations";
 import { StoreError } from "../../../base/errors";
-import { bytesOf, countOf } from "../../../base/format";
+import { bytesOf, countOf } from "../../../base/text/format";
 import type { RecentListing } from "../../../service/backups/recent-listings";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button } from "../../components/button";

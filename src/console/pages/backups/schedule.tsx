@@ -1,10 +1,10 @@
 /** @jsxImportSource #console */
 /** The forms that set and stop the backup schedule. */
-import { BadSchedule, keepDefault } from "../../../backup/schedule";
-import { containsIdentity } from "../../../base/age/keys";
+import { BadSchedule, keepDefault } from "../../../config/backups/schedule";
+import { containsIdentity } from "../../../base/crypto/age/keys";
 import { isRefusal } from "../../../base/errors";
-import type { BackupSchedule } from "../../../backup/options";
-import { Problem } from "../../../transport/http/problem";
+import type { BackupSchedule } from "../../../destination/options";
+import { Problem } from "../../../api/http/problem";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, TextArea, TextInput } from "../../components/form";
 import { commandAction, FormCommand } from "../../components/form-command";

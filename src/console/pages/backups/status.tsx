@@ -1,9 +1,9 @@
 /** @jsxImportSource #console */
 /** The status and list of scheduled backups. Live updates use cached listings, to limit the load on destinations. */
 import { backupStateOf } from "../../../backup/backup-state";
-import { scheduleTexts } from "../../../backup/schedule";
+import { scheduleTexts } from "../../../config/backups/schedule";
 import type { RecentListing } from "../../../service/backups/recent-listings";
-import type { BackupSchedule } from "../../../backup/options";
+import type { BackupSchedule } from "../../../destination/options";
 import type { DestinationStatus } from "../../../service/backups/backups";
 import { Empty, NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -14,7 +14,7 @@ import { Commands, Fact, Facts, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageRequest } from "../../page";
 import { address } from "../../query";
-import { bytesOf, plural, written } from "../../../base/format";
+import { bytesOf, plural, written } from "../../../base/text/format";
 import { JobFacts } from "../job";
 import { curl, keelson } from "../keys/commands";
 import { BackupTable, listingWaitMs, RestoreForm } from "./listing";

@@ -3,7 +3,7 @@
 import type { Verification } from "../../../backup/verify";
 import { verifyJobKind } from "../../../service/backups/backups";
 import type { JobView } from "../../../service/jobs";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
@@ -12,7 +12,7 @@ import { Commands, Fact, Facts, Meter } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageRequest } from "../../page";
 import { address } from "../../query";
-import { countOf } from "../../../base/format";
+import { countOf } from "../../../base/text/format";
 import { IdentityField, postedIdentities } from "../identity-field";
 import { curl, keelson } from "../keys/commands";
 import { flagText, identityFlag } from "../restore/commands";

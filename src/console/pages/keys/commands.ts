@@ -8,7 +8,7 @@ import { type Command, shellQuoted } from "../../components/values";
 import type { PageRequest } from "../../page";
 import { escapeBytes } from "../../query";
 import { clientUrlOf } from "../../words";
-import { argumentOf } from "../../../base/shell-words";
+import { argumentOf } from "../../../base/text/shell-words";
 import { confirmationOf } from "../../../service/safeguards/protection";
 
 export { argumentOf };

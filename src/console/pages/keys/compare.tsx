@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The page that compares the keys under a prefix at two revisions. The user can undo some or all of the changes. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { countOf, plural } from "../../../base/format";
+import { countOf, plural } from "../../../base/text/format";
 import {
   type Differences,
   differencesOf,
@@ -12,7 +12,7 @@ import {
   type Sides,
 } from "../../../bulk/comparison";
 import { planUndo, guardsOf } from "../../../bulk/rewrites";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { plainLine } from "../../../values/visible";
 import { Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

@@ -4,7 +4,7 @@
  * large sets of search results, which are deleted in batches.
  */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -12,7 +12,7 @@ import { Form } from "../../components/form";
 import { Amount, Bytes, type Command, Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf, plural } from "../../../base/format";
+import { bytesOf, countOf, plural } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import {

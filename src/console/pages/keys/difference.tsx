@@ -5,7 +5,7 @@ import { Tag } from "../../components/state";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 import { pacer } from "../../../api/pacer";
-import { bytesOf, plural, written } from "../../../base/format";
+import { bytesOf, plural, written } from "../../../base/text/format";
 import type { Changes, Value } from "../../../values/value-difference";
 import { shortValue } from "../../../values/short-value";
 import { briefDifference, valueDifference } from "../../../values/value-work";

@@ -5,8 +5,8 @@
  */
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { hex16 } from "../../../base/ids";
-import { Problem } from "../../../transport/http/problem";
-import { base64UrlDecode } from "../../../transport/http/raw-target";
+import { Problem } from "../../../api/http/problem";
+import { base64UrlDecode } from "../../../api/http/raw-target";
 import { Disclosure, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { DiffView } from "../../components/content";
@@ -15,7 +15,7 @@ import { Bytes, Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { address } from "../../query";
-import { countOf, plural } from "../../../base/format";
+import { countOf, plural } from "../../../base/text/format";
 import { editableText, lineEndsOf, valueOfText } from "../../values/edited-text";
 import type { BrokenSyntax } from "../../../values/broken-syntax";
 import { checkSyntax, lineDiff } from "../../../values/value-work";

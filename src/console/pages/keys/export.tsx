@@ -1,13 +1,13 @@
 /** @jsxImportSource #console */
 /** Downloads keys and values as a file. */
 import { utf8Text } from "../../../base/bytes";
-import { plural } from "../../../base/format";
+import { plural } from "../../../base/text/format";
 import { exportAnswer } from "../../../bulk/files/export-file";
 import { exportFormats } from "../../../bulk/files/formats";
 import { coversSecrets } from "../../../bulk/store";
-import type { Answer } from "../../../transport/http/answer";
+import type { Answer } from "../../../api/http/answer";
 import { listSlots } from "../../../transport/http/list-slots";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
 import { type Command, Commands, Fact, Facts } from "../../components/values";

@@ -2,7 +2,7 @@
 /** Form fields shared by several key pages. */
 import { fromBinaryString } from "../../../base/bytes";
 import type { SearchText } from "../../../service/browse/key-search";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Checkbox, Field, TextInput } from "../../components/form";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";

@@ -6,7 +6,7 @@
  * buttons inside need an id, or their state could pass to another row.
  */
 import { toBinaryString } from "../../../base/bytes";
-import { plural } from "../../../base/format";
+import { plural } from "../../../base/text/format";
 import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/browse/key-scanner";
 import { Live } from "../../components/live";
 import { Meter } from "../../components/values";

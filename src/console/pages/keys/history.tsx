@@ -5,7 +5,7 @@
  */
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 
@@ -14,7 +14,7 @@ import { type Column, Table } from "../../components/table";
 import { Amount, Bytes, type Command, Commands, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf } from "../../../base/format";
+import { bytesOf, countOf } from "../../../base/text/format";
 
 import { StaleNotice } from "./banners";
 import { commands, ctl, curl, tokenOption } from "./commands";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Imports a file of keys. First shows what would be written, then writes it in batches as a job. */
 import { emptyBytes } from "../../../base/bytes";
-import { countOf, plural } from "../../../base/format";
+import { countOf, plural } from "../../../base/text/format";
 import {
   formatChoices,
   formatTitles,
@@ -11,7 +11,7 @@ import {
   supportedFormats,
 } from "../../../bulk/files/formats";
 import { type ImportOptions, type ImportPlan, planImport } from "../../../bulk/import-plan";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { plainLine } from "../../../values/visible";
 import { Button } from "../../components/button";
 import { Checkbox, Field, Form, Select, TextInput } from "../../components/form";

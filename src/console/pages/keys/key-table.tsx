@@ -10,7 +10,7 @@ import { type Column, Table } from "../../components/table";
 import { Amount, Bytes, ExactTime } from "../../components/values";
 import type { Child, Html } from "../../html";
 import type { PageRequest } from "../../page";
-import { bytesOf, countOf } from "../../../base/format";
+import { bytesOf, countOf } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { ShortValue } from "./difference";
 import { Marked } from "./hits";

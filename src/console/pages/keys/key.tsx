@@ -3,7 +3,7 @@
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { isUtf8 } from "node:buffer";
 
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
 import { Content } from "../../components/content";
@@ -11,7 +11,7 @@ import { Icon } from "../../components/icon";
 import { Amount, Bytes, Commands, CopyButton, Fact, Facts, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf, spanOf, written } from "../../../base/format";
+import { bytesOf, countOf, spanOf, written } from "../../../base/text/format";
 import { decodeValue } from "../../../values/value-work";
 import { naturalView, viewNames, viewTitles, type ViewName } from "../../../values/decoders";
 import { plainLine } from "../../../values/visible";

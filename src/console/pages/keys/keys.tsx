@@ -5,7 +5,7 @@
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { Position, Progress, SortField } from "../../../service/browse/key-scanner";
 import { patternsOf } from "../../../service/browse/key-search";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Disclosure, Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, QueryForm, Select } from "../../components/form";
@@ -14,7 +14,7 @@ import type { Html } from "../../html";
 import { pacer } from "../../../api/pacer";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
-import { plural } from "../../../base/format";
+import { plural } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { PastBanner, refusalOf, StaleNotice } from "./banners";
 import { bytesParameter, commands, ctl, curl, joined, option, searchOptions } from "./commands";

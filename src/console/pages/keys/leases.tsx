@@ -2,12 +2,12 @@
 /** The pages that show, grant and revoke leases. */
 import { create } from "@bufbuild/protobuf";
 import { emptyBytes, fromBinaryString } from "../../../base/bytes";
-import { parseSeconds } from "../../../base/duration";
+import { parseSeconds } from "../../../base/text/duration";
 import { hex16 } from "../../../base/ids";
 import { LeaseGrantRequestSchema, LeaseRevokeRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { keyBounds } from "../../../service/browse/key-scanner";
 import { leaseSorts, type ListedLease } from "../../../service/browse/lease-browser";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Empty, NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, QueryForm, Select, TextInput } from "../../components/form";
@@ -17,7 +17,7 @@ import { Commands, Fact, Facts, Meter } from "../../components/values";
 import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { countOf, plural, secondsText } from "../../../base/format";
+import { countOf, plural, secondsText } from "../../../base/text/format";
 import { fieldText } from "../../../values/visible";
 import { address } from "../../query";
 import { StaleNotice } from "./banners";

@@ -1,8 +1,8 @@
 /** The parameters in the URL of the key list: which keys it shows, and how. */
 import { isUtf8 } from "node:buffer";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { Problem } from "../../../transport/http/problem";
-import { base64UrlDecode } from "../../../transport/http/raw-target";
+import { Problem } from "../../../api/http/problem";
+import { base64UrlDecode } from "../../../api/http/raw-target";
 import type { Form } from "../../form";
 
 import { address, type Query } from "../../query";

@@ -12,7 +12,7 @@ import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
 import { address } from "../../query";
-import { countOf } from "../../../base/format";
+import { countOf } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { commands, ctl, curl, restCtl } from "./commands";
 import { leasePage } from "./lease-page";

@@ -4,7 +4,7 @@ import { Disclosure, Section } from "../../components/boxes";
 import { Table } from "../../components/table";
 import { Bytes, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
-import { plural } from "../../../base/format";
+import { plural } from "../../../base/text/format";
 import type { Manager } from "../../../values/kubernetes/object";
 import { plainText } from "../../words";
 

@@ -2,7 +2,7 @@
 /** Search results for the command palette: pages, actions, members, keys and the manual. */
 import { fromBinaryString } from "../../../base/bytes";
 import { keyBounds, prefixBounds } from "../../../service/browse/key-scanner";
-import type { Answer } from "../../../transport/http/answer";
+import type { Answer } from "../../../api/http/answer";
 import type { Page, PageRequest } from "../../page";
 import { address } from "../../query";
 import { plainLine } from "../../../values/visible";

@@ -1,6 +1,6 @@
 /** Keeps the planned writes of an import, copy, rename or undo until the user confirms them. */
 import { randomBytes } from "node:crypto";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import type { ConsoleServices } from "../../page";
 import type { Write } from "../../../service/kv/batches";
 import { planBytesMax, type WritePlan } from "../../../bulk/write-plan";

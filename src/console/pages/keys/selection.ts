@@ -1,8 +1,8 @@
 /** Reads a selection of keys from a URL or form, and describes it. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { Selection, Targets } from "../../../bulk/selection";
-import { Problem } from "../../../transport/http/problem";
-import { base64UrlDecode } from "../../../transport/http/raw-target";
+import { Problem } from "../../../api/http/problem";
+import { base64UrlDecode } from "../../../api/http/raw-target";
 import { address, type Query } from "../../query";
 import { plainLine } from "../../../values/visible";
 import { base64Url, parameter, prefixOf, queryBytes, searchOf, searchParameters } from "./list-url";

@@ -10,7 +10,7 @@ import {
   type TxnRequest,
   TxnRequestSchema,
 } from "../../../proto/gen/etcd/rpc_pb";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { type Command, shellQuoted } from "../../components/values";
 import type { Form } from "../../form";
 import { commands, confirmFlags, type Connection, ctl, curlTxn } from "./commands";

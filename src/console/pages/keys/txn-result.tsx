@@ -9,7 +9,7 @@ import { Table } from "../../components/table";
 import { Bytes } from "../../components/values";
 import type { Child, Html } from "../../html";
 import type { PageRequest } from "../../page";
-import { plural } from "../../../base/format";
+import { plural } from "../../../base/text/format";
 import { briefDifferences } from "./difference";
 import { kubernetesPart } from "../../../bulk/store";
 import { compareOf, getOf, rangeOf, type Row, rowsIn, type TargetName, targets } from "./txn-draft";

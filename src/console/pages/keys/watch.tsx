@@ -4,7 +4,7 @@
  * requests the events after the last revision it has. So the server buffers nothing for a paused or slow browser.
  */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, QueryForm, Select } from "../../components/form";
 import type { ChangeKind } from "../../../service/browse/key-scanner";

@@ -1,7 +1,7 @@
 /** Reads what people type for a point in history: a revision, a time, or the name of a moment. */
 import type { Bounds } from "../../../service/browse/key-scanner";
-import { resolveReadablePoint } from "../../../transport/http/history-point";
-import { Problem } from "../../../transport/http/problem";
+import { resolveReadablePoint } from "../../../service/browse/history-point";
+import { Problem } from "../../../api/http/problem";
 import type { PageRequest } from "../../page";
 
 /**

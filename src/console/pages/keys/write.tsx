@@ -5,8 +5,8 @@
  */
 import { utf8Text } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
-import { breachText } from "../../../base/quota";
-import { byteField } from "../../../transport/http/byte-fields";
+import { breachText } from "../../../base/domain/quota";
+import { byteField } from "../../../api/http/byte-fields";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
@@ -14,7 +14,7 @@ import { ChangeTag } from "./difference";
 import { Amount, Bytes, Commands, Fact, Facts } from "../../components/values";
 
 import type { Action, Outcome, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf, plural } from "../../../base/format";
+import { bytesOf, countOf, plural } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { fitsOneTransaction, sizeOfAll } from "../../../bulk/rewrites";

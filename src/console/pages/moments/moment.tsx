@@ -7,10 +7,10 @@ import {
   prefixRangeEnd,
   toBinaryString,
 } from "../../../base/bytes";
-import { formatTime } from "../../../base/time";
+import { formatTime } from "../../../base/text/time";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { MomentInfo } from "../../../service/safeguards/moments";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Disclosure, NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Content } from "../../components/content";
@@ -19,7 +19,7 @@ import { Table } from "../../components/table";
 import { Amount, Bytes, Commands, Fact, Facts, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, written } from "../../../base/format";
+import { bytesOf, written } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { plainText } from "../../words";
 import { HiddenSecret } from "../keys/banners";

@@ -2,9 +2,9 @@
 /** Lists the moments (named revisions that survive compaction), with a form to create one. */
 import { fromBinaryString } from "../../../base/bytes";
 import { isRefusal } from "../../../base/errors";
-import { faultOfName } from "../../../base/history-point";
-import { wildcardWarning } from "../../../base/wildcard";
-import { Problem } from "../../../transport/http/problem";
+import { faultOfName } from "../../../base/domain/history-point";
+import { wildcardWarning } from "../../../base/text/wildcard";
+import { Problem } from "../../../api/http/problem";
 import { Empty, Section } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Field, Form, TextInput } from "../../components/form";
@@ -14,7 +14,7 @@ import { Table } from "../../components/table";
 import { Amount, Bytes, Commands, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { bytesOf, written } from "../../../base/format";
+import { bytesOf, written } from "../../../base/text/format";
 import { keelson, keelsonWith } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
 import { compareHref, momentHref, untilHelp, untilOf, untilProblem } from "./urls";

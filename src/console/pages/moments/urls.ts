@@ -1,8 +1,8 @@
 /** The URLs of a moment, and the form field for its expiry. */
 import { fromBinaryString } from "../../../base/bytes";
-import { expiryHint, parseExpiryMs } from "../../../base/time";
+import { expiryHint, parseExpiryMs } from "../../../base/text/time";
 import type { MomentInfo } from "../../../service/safeguards/moments";
-import type { PointContext } from "../../../transport/http/history-point";
+import type { PointContext } from "../../../service/browse/history-point";
 import { address } from "../../query";
 import { parameter } from "../keys/list-url";
 

@@ -1,8 +1,8 @@
 /** @jsxImportSource #console */
 /** The form that sets or removes one quota. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { type QuotaTarget, targetText } from "../../../base/quota";
-import { wildcardWarning } from "../../../base/wildcard";
+import { type QuotaTarget, targetText } from "../../../base/domain/quota";
+import { wildcardWarning } from "../../../base/text/wildcard";
 import {
   BadQuota,
   limitEntries,

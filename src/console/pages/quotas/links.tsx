@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Builds links to the page that edits a quota. */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { type QuotaTarget, targetText } from "../../../base/quota";
+import { type QuotaTarget, targetText } from "../../../base/domain/quota";
 import type { Slowness } from "../../../service/status/slowness";
 import { LinkButton } from "../../components/button";
 import type { Html } from "../../html";

@@ -1,8 +1,8 @@
 /** @jsxImportSource #console */
 /** Shows usage against quota, and the clients that are throttled. */
 import { fromBinaryString } from "../../../base/bytes";
-import { countOf } from "../../../base/format";
-import { limitNames, limitText, type QuotaTarget, quotaWarningRatio } from "../../../base/quota";
+import { countOf } from "../../../base/text/format";
+import { limitNames, limitText, type QuotaTarget, quotaWarningRatio } from "../../../base/domain/quota";
 import { type LimitUsage, limitUsages } from "../../../service/quotas/quota-usage";
 import type { QuotaList, QuotaView } from "../../../service/quotas/quotas";
 import { NoticeBox, Section } from "../../components/boxes";

@@ -3,7 +3,7 @@
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { type Preview, type PreviewFacts, scopeOf } from "../../../service/restore/preview";
 import type { Counts, LevelRow } from "../../../service/restore/previews";
-import type { Answer } from "../../../transport/http/answer";
+import type { Answer } from "../../../api/http/answer";
 import { Empty, NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, QueryForm, TextInput } from "../../components/form";
@@ -12,7 +12,7 @@ import { Bytes, Commands } from "../../components/values";
 import { pageHeaders } from "../../headers";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
-import { countOf } from "../../../base/format";
+import { countOf } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { bytesParameter, commands, curl } from "../keys/commands";
 import { base64Url, parameter, queryBytes } from "../keys/list-url";

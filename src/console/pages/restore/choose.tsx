@@ -2,7 +2,7 @@
 /** The start of every restore: the user chooses a source to preview. */
 import type { Preview } from "../../../service/restore/preview";
 import { decryptedUpload } from "../../../service/restore/identities";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { Section } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Field, Form, Select } from "../../components/form";
@@ -10,8 +10,8 @@ import { Table } from "../../components/table";
 import { Bytes, Commands, Mono } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
-import { bytesOf, written } from "../../../base/format";
-import { formatTime } from "../../../base/time";
+import { bytesOf, written } from "../../../base/text/format";
+import { formatTime } from "../../../base/text/time";
 import { IdentityField, postedIdentities } from "../identity-field";
 import { errorOf, listingWaitMs, readListing } from "../backups/listing";
 import { keelson } from "../keys/commands";

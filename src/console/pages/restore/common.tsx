@@ -7,7 +7,7 @@ import { Fact, Facts, Mono } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageContent, PageRequest, PostRequest } from "../../page";
 import { address } from "../../query";
-import { countOf } from "../../../base/format";
+import { countOf } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { formBytes, parameter, queryBytes } from "../keys/list-url";
 

@@ -1,8 +1,8 @@
 /** @jsxImportSource #console */
 /** The sections of the Restore page for a point in time and for a backup. */
 import type { Listing } from "../../../backup/destinations";
-import { bytesOf, written } from "../../../base/format";
-import { formatTime } from "../../../base/time";
+import { bytesOf, written } from "../../../base/text/format";
+import { formatTime } from "../../../base/text/time";
 import type { RecentListing } from "../../../service/backups/recent-listings";
 import { NoticeBox, Section } from "../../components/boxes";
 import { Button } from "../../components/button";

@@ -2,7 +2,7 @@
 import { toBinaryString } from "../../../base/bytes";
 import { StoreError } from "../../../base/errors";
 import type { Preview } from "../../../service/restore/preview";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { openPoint } from "../../../transport/http/restore-point";
 import type { Action, PostRequest } from "../../page";
 import { postedIdentities } from "../identity-field";

@@ -2,7 +2,7 @@
 /** The progress of opening a snapshot, of copying from it, and of replacing the store with it. */
 import type { JobView } from "../../../service/jobs";
 import type { Copied } from "../../../service/restore/copy-back";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
@@ -10,7 +10,7 @@ import { Live } from "../../components/live";
 import { Bytes, Meter } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent } from "../../page";
-import { plural, spanOf, written } from "../../../base/format";
+import { plural, spanOf, written } from "../../../base/text/format";
 import { parameter } from "../keys/list-url";
 import { forRoot, home, prefixOf, previewHref, previewOf, Source } from "./common";
 

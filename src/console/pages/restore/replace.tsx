@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Pages to replace the whole store with a snapshot, and to confirm the restore afterwards. */
 import { countsQuery } from "../../../service/restore/previews";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, Form, TextInput } from "../../components/form";

@@ -7,7 +7,7 @@ import type { MemberStatus } from "../../../service/status/member-status";
 import { Bytes } from "../../components/values";
 import type { Child, Html } from "../../html";
 import { address } from "../../query";
-import { bytesOf, plural, spanOf, written } from "../../../base/format";
+import { bytesOf, plural, spanOf, written } from "../../../base/text/format";
 import { parameter } from "../keys/list-url";
 
 const hourMs = 3_600_000;

@@ -2,7 +2,7 @@
 /** Compaction and defragmentation: their previews, their actions and their progress. */
 import { create } from "@bufbuild/protobuf";
 import { CompactionRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
-import { Problem } from "../../../transport/http/problem";
+import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, TextInput } from "../../components/form";
@@ -13,7 +13,7 @@ import { WatchingClients } from "../../components/watchers";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
-import { bytesOf, countOf, plural, written } from "../../../base/format";
+import { bytesOf, countOf, plural, written } from "../../../base/text/format";
 import { commands, ctl, curl, keelson } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
 

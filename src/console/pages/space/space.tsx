@@ -10,7 +10,7 @@ import { Amount, Bytes, Commands, Fact, Facts } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageRequest } from "../../page";
 import { address } from "../../query";
-import { bytesOf, countOf, plural, spanOf, written } from "../../../base/format";
+import { bytesOf, countOf, plural, spanOf, written } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { commands, keelsonWith } from "../keys/commands";
 import { keyHref, parameter, queryBytes } from "../keys/list-url";

@@ -2,7 +2,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { pageEntriesMax } from "../../../service/audit/audit-reader";
 import { auditKinds, auditResults } from "../../../service/audit/entry";
-import { json } from "../../../transport/http/answer";
+import { json } from "../../../api/http/answer";
 import { operation } from "../../operation";
 import { choice, integer } from "../../parameters";
 import { named, oneOf, Time } from "../../schemas";

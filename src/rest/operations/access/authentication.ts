@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import { rulesOf } from "../../../api/methods";
 import { Auth, AuthDisableRequestSchema, AuthEnableRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
-import { json } from "../../../transport/http/answer";
+import { json } from "../../../api/http/answer";
 import { operation, type Operation } from "../../operation";
 import { Decimal, named } from "../../schemas";
 import { explained, noContent } from "./shared";

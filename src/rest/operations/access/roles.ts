@@ -15,7 +15,7 @@ import { faultOfNewName } from "../../../service/auth/credential-rules";
 import { grantPermission } from "../../../service/auth/grant-permission";
 import { accessNames } from "../../../service/auth/permission-scope";
 import type { RoleView } from "../../../service/auth/rights";
-import { json } from "../../../transport/http/answer";
+import { json } from "../../../api/http/answer";
 import { operation, type Operation } from "../../operation";
 import {
   checkNotEmpty,

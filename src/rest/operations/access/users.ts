@@ -18,8 +18,8 @@ import { faultOfNewName, faultOfNewPassword } from "../../../service/auth/creden
 import { passwordBytesMax } from "../../../service/auth/passwords";
 import type { UserView } from "../../../service/auth/rights";
 import type { ApiServices } from "../../../service/services";
-import { json } from "../../../transport/http/answer";
-import { Problem } from "../../../transport/http/problem";
+import { json } from "../../../api/http/answer";
+import { Problem } from "../../../api/http/problem";
 import { operation, type Operation } from "../../operation";
 import { choice } from "../../parameters";
 import { checkNotEmpty, keysOfQuery, keysParameters } from "../../ranges";

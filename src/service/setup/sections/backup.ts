@@ -1,7 +1,7 @@
 /** The section `backup`: the backup schedule, with the values of the `--backup-*` flags. */
 import { type Static, Type } from "@sinclair/typebox";
-import type { BackupSchedule } from "../../../backup/options";
-import { BadSchedule, checkRecipients, checkSchedule } from "../../../backup/schedule";
+import type { BackupSchedule } from "../../../destination/options";
+import { BadSchedule, checkRecipients, checkSchedule } from "../../../config/backups/schedule";
 import {
   backupProgressKind,
   backupScheduleKind,

@@ -1,7 +1,7 @@
 /** The section `quotas`: the limits of prefixes and users. */
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
-import type { QuotaLimits, QuotaTarget } from "../../../base/quota";
+import type { QuotaLimits, QuotaTarget } from "../../../base/domain/quota";
 import { quotasMax } from "../../../state/database/named-records";
 import { quotaKind, recordNameOf } from "../../../state/quotas/quota-records";
 import { BadQuota, limitEntries, quotaFields, readLimits } from "../../quotas/quota-input";

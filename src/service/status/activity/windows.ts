@@ -1,5 +1,5 @@
 /** The time windows for which activity can be queried. */
-import { parseDurationMs } from "../../../base/duration";
+import { parseDurationMs } from "../../../base/text/duration";
 
 export const windowsMs = {
   "10s": 10_000,

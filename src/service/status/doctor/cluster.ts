@@ -1,6 +1,6 @@
 /** Examines a running cluster, using the status that its members report. */
-import { millisecondsOf, plural, written } from "../../../base/format";
-import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/loopback";
+import { millisecondsOf, plural, written } from "../../../base/text/format";
+import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/loopback";
 import type { ClusterReport, MemberReport as Member } from "../report";
 import { canWrite, named, unreachable } from "../verdict-types";
 import { examineEncryption } from "./encryption";

@@ -1,5 +1,5 @@
 /** The doctor's check of encryption at rest. If some data is encrypted, it reports the data that is not. */
-import { plural } from "../../../base/format";
+import { plural } from "../../../base/text/format";
 import type { EncryptionRisk } from "../encryption-risks";
 import { encryptedMembers, masterKeysText, statesText, usesEncryption } from "../encryption-summary";
 import type { ClusterReport } from "../report";

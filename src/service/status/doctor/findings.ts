@@ -1,7 +1,15 @@
 /** Checks of `keelson doctor` that are used for both running clusters and data directories. */
 import { backupProblemTexts } from "../../../backup/health";
-import { bytesOf, countOf, millisecondsOf, percentOf, plural, spanOf, written } from "../../../base/format";
-import { isFreezeAlarm, unfreezeAdvice } from "../../../base/migration-freeze";
+import {
+  bytesOf,
+  countOf,
+  millisecondsOf,
+  percentOf,
+  plural,
+  spanOf,
+  written,
+} from "../../../base/text/format";
+import { isFreezeAlarm, unfreezeAdvice } from "../../../base/domain/migration-freeze";
 import type { ScheduleReport } from "../report";
 import { isInDataDirectory } from "../last-backup";
 

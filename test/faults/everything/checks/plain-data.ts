@@ -1,7 +1,7 @@
 /** Searches the files of members and the backups for the marked values, wherever they must be encrypted. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { isAgeFile } from "../../../../src/base/age/header";
+import { isAgeFile } from "../../../../src/base/crypto/age/header";
 import type { ClusterMember } from "../../../tools/cluster";
 import { marksIn } from "../../../tools/marks";
 import type { Destinations } from "../destinations";

@@ -1,0 +1,333 @@
+/**
+ * Errors as problem documents (RFC 9457). They contain etcd's text and code, the id of the request and
+ * advice. For a failed write they also tell whether it may have been applied.
+ */
+import { fromBinaryString, utf8Text } from "../../base/bytes";
+import { GrpcCode, QuotaError, type RefusalName, StoreError } from "../../base/errors";
+import type { QuotaBreach } from "../../base/domain/quota";
+
+/** Every kind of problem with its status, its title and its default advice. */
+export const problemKinds = {
+  "bad-request": {
+    status: 400,
+    title: "Malformed request",
+    fix: "See the API reference at /docs.",
+  },
+  "bad-escape": {
+    status: 400,
+    title: "Invalid percent-encoding",
+    fix: "Encode a percent sign as %25, or use /kv64.",
+  },
+  "dot-segment": { status: 400, title: "Dot segment in path", fix: "Use /kv64 with the key in base64url." },
+  "empty-key": { status: 400, title: "Empty key", fix: "Specify a key of at least one byte." },
+  "bad-base64": {
+    status: 400,
+    title: "Invalid base64url",
+    fix: "Use - and _ instead of + and /. Padding is optional.",
+  },
+  "bad-parameter": {
+    status: 400,
+    title: "Invalid parameter",
+    fix: "See the operation's parameters at /docs.",
+  },
+  "bad-body": {
+    status: 400,
+    title: "Invalid request body",
+    fix: "See the operation's request schema at /docs.",
+  },
+  unauthorized: {
+    status: 401,
+    title: "Authentication required",
+    fix: "Send the header Authorization: Bearer <admin token>.",
+  },
+  forbidden: {
+    status: 403,
+    title: "Access denied",
+    fix: "Connect from the member's host, or start the member with --admin-token-file.",
+  },
+  "permission-denied": {
+    status: 403,
+    title: "Permission denied",
+    fix: "Use a different user, or ask an administrator to grant a role with the required permission.",
+  },
+  "not-found": { status: 404, title: "Not found", fix: "See the list of operations at /docs." },
+  "key-not-found": { status: 404, title: "Key not found", fix: "Check the key, or create it with PUT." },
+  "lease-not-found": {
+    status: 404,
+    title: "Lease not found",
+    fix: "The lease may have expired. Grant a new one with POST /leases.",
+  },
+  "member-not-found": {
+    status: 404,
+    title: "Member not found",
+    fix: "List members with GET /members.",
+  },
+  "method-not-allowed": {
+    status: 405,
+    title: "Method not allowed",
+    fix: "Use one of the methods listed in the Allow header.",
+  },
+  "not-acceptable": {
+    status: 406,
+    title: "Not acceptable",
+    fix: "Set the Accept header to a media type listed at /docs.",
+  },
+  conflict: { status: 409, title: "Conflict", fix: "Check the current state before retrying." },
+  protected: {
+    status: 409,
+    title: "Protected prefix",
+    fix: "To confirm, resend the request with the Keelson-Confirm header shown in the error detail.",
+  },
+  locked: { status: 409, title: "Lock held by another client", fix: "Increase waitSeconds, or retry later." },
+  compacted: {
+    status: 410,
+    title: "Revision compacted",
+    fix: "Retry with the oldest available revision or a later one.",
+  },
+  "precondition-failed": {
+    status: 412,
+    title: "Precondition failed",
+    fix: "Read the current version of the key before retrying.",
+  },
+  "too-large": {
+    status: 413,
+    title: "Request too large",
+    fix: "Reduce the request size, or increase --max-request-bytes.",
+  },
+  "unsupported-media-type": {
+    status: 415,
+    title: "Expected JSON",
+    fix: "Send the header Content-Type: application/json.",
+  },
+  "unsupported-encoding": {
+    status: 415,
+    title: "Unsupported content encoding",
+    fix: "Send the body uncompressed, or compressed with gzip, deflate or br.",
+  },
+  "range-not-satisfiable": {
+    status: 416,
+    title: "Range not satisfiable",
+    fix: "Request a byte range within the file size.",
+  },
+  misdirected: { status: 421, title: "Unknown host", fix: "Add the host name to --host-whitelist." },
+  unprocessable: { status: 422, title: "Unprocessable request", fix: "Reduce the scope of the request." },
+  "idempotency-key-reused": {
+    status: 422,
+    title: "Idempotency key reused",
+    fix: "Use a new idempotency key for each request. Reuse a key only to retry the same request.",
+  },
+  "too-many-requests": {
+    status: 429,
+    title: "Too many requests",
+    fix: "Retry after the delay in the Retry-After header.",
+  },
+  "quota-exceeded": {
+    status: 429,
+    title: "Quota exceeded",
+    fix: "Retry after the delay in the Retry-After header. If there is no such header, delete data or ask an administrator to increase the quota.",
+  },
+  internal: {
+    status: 500,
+    title: "Internal server error",
+    fix: "Check the server log for details, and include the request ID when you report this error.",
+  },
+  corrupt: {
+    status: 500,
+    title: "Data corruption detected",
+    fix: "Compare the members' hashes with POST /maintenance/hashes.",
+  },
+  "not-implemented": {
+    status: 501,
+    title: "Not implemented",
+    fix: "See the list of operations at /docs.",
+  },
+  unavailable: {
+    status: 503,
+    title: "Service unavailable",
+    fix: "Retry, or send the request to another member.",
+  },
+  "idempotency-full": {
+    status: 503,
+    title: "Too many idempotency keys",
+    fix: "Retry later. Idempotency keys are retained for 15 minutes and are never evicted early.",
+  },
+  timeout: {
+    status: 504,
+    title: "Request timed out",
+    fix: "If the request was a write, check whether it was applied before retrying.",
+  },
+  "no-space": {
+    status: 507,
+    title: "Out of space",
+    fix:
+      "If the database quota is reached, delete keys and compact (POST /maintenance/compact); the alarm then clears automatically. " +
+      "If the disk is full, free up space; writes then resume automatically.",
+  },
+} as const satisfies Record<string, { status: number; title: string; fix: string }>;
+
+export type ProblemKind = keyof typeof problemKinds;
+
+/** Optional parts of a problem. */
+interface ProblemDetails {
+  readonly fix?: string;
+  /** Further fields of the document, besides the standard ones. */
+  readonly more?: Readonly<Record<string, unknown>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The store's error that caused the problem. */
+  readonly cause?: StoreError;
+}
+
+/** An expected error of an HTTP request. The client receives it as a problem document. */
+export class Problem extends Error {
+  override readonly name = "Problem";
+
+  constructor(
+    readonly kind: ProblemKind,
+    detail: string,
+    readonly details: ProblemDetails = {},
+  ) {
+    super(detail);
+  }
+
+  get status(): number {
+    return problemKinds[this.kind].status;
+  }
+
+  /** True if the request certainly had no effect. False if a write may have been applied despite the error. */
+  get definite(): boolean {
+    return this.details.cause?.definite ?? this.kind !== "internal";
+  }
+}
+
+/** The problem document that the client gets. Only failed writes have `outcome`. */
+export function problemDocument(
+  problem: Problem,
+  requestId: string,
+  write: boolean,
+): Record<string, unknown> {
+  const { status, title, fix } = problemKinds[problem.kind];
+  const { cause } = problem.details;
+  return {
+    type: `urn:keelson:problem:${problem.kind}`,
+    title,
+    status,
+    detail: problem.message,
+    fix: problem.details.fix ?? fix,
+    requestId,
+    ...(cause === undefined ? {} : { etcd: { code: cause.code, message: cause.message } }),
+    ...(write ? { outcome: problem.definite ? "not-applied" : "unknown" } : {}),
+    ...(cause instanceof QuotaError ? { quota: breachJson(cause.breach) } : {}),
+    ...problem.details.more,
+  };
+}
+
+function breachJson({ target: { kind, name }, limit, figures }: QuotaBreach): Record<string, unknown> {
+  if (kind === "user") return { user: name, limit, ...figures };
+  const bytes = fromBinaryString(name);
+  const prefix = utf8Text(bytes);
+  const named = prefix === undefined ? { prefix64: Buffer.from(bytes).toString("base64url") } : { prefix };
+  return { ...named, limit, ...figures };
+}
+
+/** The problem kind for specific store errors. All other store errors are mapped by gRPC code, with `kindByCode`. */
+const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
+  emptyKey: "empty-key",
+  compacted: "compacted",
+  futureRev: "bad-parameter",
+  protectedPrefix: "protected",
+  noSpace: "no-space",
+  leaseNotFound: "lease-not-found",
+  leaseTTLTooLarge: "bad-parameter",
+  keyNotFound: "key-not-found",
+  requestTooLarge: "too-large",
+  responseTooLarge: "too-large",
+  responseDropped: "too-large",
+  scanTooLarge: "too-large",
+  rangeTooLarge: "too-large",
+  requestTooManyRequests: "too-many-requests",
+  tooManyWatchers: "too-many-requests",
+  overloaded: "too-many-requests",
+  quotaExceeded: "quota-exceeded",
+  memberNotFound: "member-not-found",
+  memberNotEnoughStarted: "conflict",
+  notSupportedForLearner: "unavailable",
+  notLeader: "unavailable",
+  corrupt: "corrupt",
+  userEmpty: "unauthorized",
+  authOldRevision: "unauthorized",
+  // The next two are listed because the Lock and Election services report them with gRPC code Unknown.
+  permissionDenied: "permission-denied",
+  invalidAuthToken: "unauthorized",
+  idempotencyKeyReused: "idempotency-key-reused",
+  tooManyIdempotencyKeys: "idempotency-full",
+  stopped: "unavailable",
+  timeout: "timeout",
+  timeoutDueToLeaderFail: "timeout",
+  timeoutDueToConnectionLost: "timeout",
+  timeoutWaitAppliedIndex: "timeout",
+};
+
+const kindByCode: Readonly<Record<GrpcCode, ProblemKind>> = {
+  [GrpcCode.ok]: "internal",
+  [GrpcCode.canceled]: "unavailable",
+  [GrpcCode.unknown]: "internal",
+  [GrpcCode.invalidArgument]: "bad-request",
+  [GrpcCode.deadlineExceeded]: "timeout",
+  [GrpcCode.notFound]: "not-found",
+  [GrpcCode.alreadyExists]: "conflict",
+  [GrpcCode.permissionDenied]: "permission-denied",
+  [GrpcCode.resourceExhausted]: "too-many-requests",
+  [GrpcCode.failedPrecondition]: "conflict",
+  [GrpcCode.aborted]: "conflict",
+  [GrpcCode.outOfRange]: "bad-request",
+  [GrpcCode.unimplemented]: "not-implemented",
+  [GrpcCode.internal]: "internal",
+  [GrpcCode.unavailable]: "unavailable",
+  [GrpcCode.dataLoss]: "corrupt",
+  [GrpcCode.unauthenticated]: "unauthorized",
+};
+
+/** Advice for specific refusals. It overrides the default advice of their problem kind. */
+const fixOfRefusal: Partial<Record<RefusalName, string>> = {
+  movingIn:
+    "Write to the source cluster until keelson migrate completes. If the migration cannot be completed, run keelson migrate --release.",
+  olderMembers: "Complete the upgrade, and start or remove any unreachable members.",
+  notManaged: "Restart the members with --peers, one at a time. Without managed mode, use /members.",
+  responseTooLarge: "Split the request, set a limit on its reads, or do not request previous values.",
+  responseDropped: "Read the keys to see the result of the request.",
+  scanTooLarge: "Split the transaction, or use narrower ranges.",
+  rangeTooLarge: "Read the keys in smaller pages.",
+  momentExists: "Choose another name, or delete that moment first.",
+  momentNotFound: "Check the list of moments. This moment may have expired.",
+  momentLost:
+    "Restore the keys from a snapshot. To reduce the space that a moment uses, limit it to one prefix.",
+  rollbackNotFound: "Check the key's history to see whether the change was rolled back.",
+};
+
+/** Value of the Retry-After header, in seconds, for problems that may soon be over. */
+const retryAfterSeconds: Partial<Record<ProblemKind, string>> = {
+  "too-many-requests": "1",
+  unavailable: "1",
+  "idempotency-full": "60",
+};
+
+/** Converts an error of the store into a problem. */
+export function problemOf(error: StoreError, more: ProblemDetails = {}): Problem {
+  const kind = (error.refusal && kindOfRefusal[error.refusal]) ?? kindByCode[error.code];
+  const fix = error.refusal && fixOfRefusal[error.refusal];
+  return new Problem(kind, error.message, { ...(fix === undefined ? {} : { fix }), ...more, cause: error });
+}
+
+/** Headers of a problem's answer. */
+export function problemHeaders(problem: Problem): Record<string, string> {
+  const { cause } = problem.details;
+  const waitMs = cause instanceof QuotaError ? cause.breach.retryAfterMs : undefined;
+  const retryAfter =
+    waitMs === undefined ? retryAfterSeconds[problem.kind] : String(Math.ceil(waitMs / 1_000));
+  return {
+    "content-type": "application/problem+json",
+    "cache-control": "no-store",
+    ...(retryAfter === undefined ? {} : { "retry-after": retryAfter }),
+    ...problem.details.headers,
+  };
+}

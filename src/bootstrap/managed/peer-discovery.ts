@@ -1,0 +1,176 @@
+/** Turns `--peers` into URLs, and finds out which of them is this member's. Nothing is cached between two rounds. */
+import { isIP } from "node:net";
+import { messageOf } from "../../base/errors";
+import { firstLabel, urlOf } from "../../base/net/host-url";
+import { advertisedAt } from "../../config/managed-flags";
+import {
+  isUnspecified,
+  type ManagedOptions,
+  type PeerSource,
+  type ServerOptions,
+} from "../../config/server-options";
+import type { DiscoveryIo } from "../discovery";
+
+export interface LookupIo extends Pick<DiscoveryIo, "addresses" | "service"> {
+  /** The IP addresses of this machine. */
+  localAddresses(): readonly string[];
+}
+
+type AddressOptions = Pick<
+  ServerOptions,
+  | "name"
+  | "listenPeerEndpoints"
+  | "listenClientEndpoints"
+  | "initialAdvertisePeerUrls"
+  | "advertiseClientUrls"
+>;
+export type Advertised = Pick<ServerOptions, "initialAdvertisePeerUrls" | "advertiseClientUrls">;
+
+interface Address {
+  readonly scheme: string;
+  readonly host: string;
+  readonly port: number;
+}
+
+interface Found extends Address {
+  readonly source: PeerSource;
+}
+
+const urlOfAddress = ({ scheme, host, port }: Address): string => urlOf(scheme, host, port);
+
+export class PeerDiscovery {
+  readonly #options: AddressOptions;
+  readonly #managed: ManagedOptions;
+  readonly #io: LookupIo;
+  /** A lookup that hangs is not started again. */
+  readonly #running = new Map<string, Promise<readonly string[]>>();
+  #advertised: Advertised;
+  /** "fallback": no name in `--peers` belongs to this member, but a later round may find one. */
+  #own: "unknown" | "fallback" | "found";
+  #byAddress: ReadonlySet<string> = new Set();
+
+  constructor(options: AddressOptions, managed: ManagedOptions, io: LookupIo) {
+    this.#options = options;
+    this.#managed = managed;
+    this.#io = io;
+    const { initialAdvertisePeerUrls, advertiseClientUrls } = options;
+    this.#advertised = { initialAdvertisePeerUrls, advertiseClientUrls };
+    this.#own = managed.findsPeerUrls ? "unknown" : "found";
+  }
+
+  /** Provisional while {@link isListed} is false. */
+  get advertised(): Advertised {
+    return this.#advertised;
+  }
+
+  /** False until DNS has listed this member. It must not tell a cluster its provisional URLs. */
+  get isListed(): boolean {
+    return this.#own !== "unknown";
+  }
+
+  /** Whether the URL has an address of a `dns:` name, for which no certificate can be expected to be issued. */
+  isBareAddress(url: string): boolean {
+    return this.#byAddress.has(url);
+  }
+
+  /** A member with data can do without DNS: it keeps the URLs that its cluster has. */
+  useStored(peerUrls: readonly string[]): void {
+    const host = URL.parse(peerUrls[0] ?? "")?.hostname.replace(/^\[|\]$/g, "");
+    if (this.#own === "unknown" && host) this.#advertise(peerUrls, host, "fallback");
+  }
+
+  /** Rejects if a lookup fails, because a partial list could hide the member that has the data. */
+  async discover(): Promise<string[]> {
+    const found = (await Promise.all(this.#managed.peers.map((source) => this.#expand(source)))).flat();
+    this.#byAddress = new Set(found.filter(({ source }) => source.kind === "dns").map(urlOfAddress));
+    if (this.#own !== "found") await this.#findOwn(found);
+    return found.map(urlOfAddress);
+  }
+
+  async #expand(source: PeerSource): Promise<Found[]> {
+    const { scheme, host } = source;
+    try {
+      if (source.kind === "srv") {
+        const records = await this.#io.service(host);
+        const targets = records.map(({ name, port }) => ({
+          host: name.replace(/\.$/, "").toLowerCase(),
+          port,
+        }));
+        return targets
+          .filter((target) => target.host !== "")
+          .map((target) => ({ source, scheme, ...target }));
+      }
+      if (source.kind === "host") return [{ source, scheme, host, port: source.port }];
+      const addresses = await this.#addresses(host);
+      // Each member must answer at each address, which it could not where IPv6 is published but not routed.
+      const v4 = addresses.filter((address) => isIP(address) === 4);
+      return (v4.length > 0 ? v4 : addresses).map((address) => ({
+        source,
+        scheme,
+        host: address,
+        port: source.port,
+      }));
+    } catch (error) {
+      throw new Error(`${source.kind}:${host}: ${lookupProblem(error)}`, { cause: error });
+    }
+  }
+
+  async #findOwn(found: readonly Found[]): Promise<void> {
+    const { name, listenPeerEndpoints } = this.#options;
+    const use = (own: Address) => this.#advertise([urlOfAddress(own)], own.host, "found");
+    const hasOwnPort = (one: Found) => listenPeerEndpoints.some(({ port }) => port === one.port);
+    const named = found.filter(({ host }) => firstLabel(host) === name.toLowerCase());
+    if (named.length > 0) return use(named.find(hasOwnPort) ?? named[0]!);
+    const candidates = found.filter(hasOwnPort);
+    const places = await Promise.all(candidates.map(({ host }) => this.#placeOf(host)));
+    const own = candidates.find((_, at) => places[at] === "here");
+    if (own !== undefined && own.source.kind !== "dns") return use(own);
+    if (own !== undefined) {
+      // Asked only now, because DNS servers cache the answer that a name does not exist.
+      const host = `${name.toLowerCase()}.${own.source.host}`;
+      const place = await this.#placeOf(host);
+      if (place === "here") return use({ ...own, host });
+      if (place === "nowhere") this.#own = "fallback";
+    } else if (this.#managed.peers.every(({ kind }) => kind === "host")) this.#own = "fallback";
+  }
+
+  #advertise(peerUrls: readonly string[], host: string, own: "fallback" | "found"): void {
+    const { listenClientEndpoints, advertiseClientUrls } = this.#options;
+    this.#own = own;
+    this.#advertised = {
+      initialAdvertisePeerUrls: peerUrls,
+      advertiseClientUrls: this.#managed.findsClientUrls
+        ? advertisedAt(host, listenClientEndpoints)
+        : advertiseClientUrls,
+    };
+  }
+
+  /** Whether a host leads to a peer listener of this member. */
+  async #placeOf(host: string): Promise<"here" | "elsewhere" | "nowhere" | "unknown"> {
+    try {
+      const listeners = this.#options.listenPeerEndpoints;
+      const local = listeners.some(isUnspecified)
+        ? this.#io.localAddresses()
+        : (await Promise.all(listeners.map((listener) => this.#addresses(listener.host)))).flat();
+      return (await this.#addresses(host)).some((address) => local.includes(address)) ? "here" : "elsewhere";
+    } catch (error) {
+      return isUnknownName(error) ? "nowhere" : "unknown";
+    }
+  }
+
+  async #addresses(host: string): Promise<readonly string[]> {
+    if (isIP(host) !== 0) return [host];
+    const lookup =
+      this.#running.get(host) ?? this.#io.addresses(host).finally(() => this.#running.delete(host));
+    this.#running.set(host, lookup);
+    return lookup;
+  }
+}
+
+function isUnknownName(error: unknown): boolean {
+  return /ENOTFOUND|ENODATA/.test(String((error as NodeJS.ErrnoException).code));
+}
+
+function lookupProblem(error: unknown): string {
+  return isUnknownName(error) ? "DNS record not found" : `DNS lookup failed (${messageOf(error)})`;
+}

@@ -1,0 +1,215 @@
+/** What a managed process does beside its running member. */
+import { Type } from "@sinclair/typebox";
+import { messageOf, StoreError } from "../../base/errors";
+import { bytesOf, written } from "../../base/text/format";
+import { hexId, type MemberId, noMember } from "../../base/ids";
+import { idOf } from "../../member/managed/facts";
+import type { Trouble, Waiting } from "../../member/managed/protocol";
+import type { Member } from "../../member/member";
+import type { NodeIo, NodeOptions } from "./io";
+import type { Hello } from "./messages";
+import { ask, survey } from "./survey";
+import { isKept, type Volume } from "./volume";
+
+const intervalMs = 2_000;
+const announceMs = 500;
+
+export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
+
+const otherCluster = (own: string, other: string): Waiting => ({
+  reason: "other-cluster",
+  message:
+    `this member's data belongs to cluster ${own}, but --peers resolves to cluster ${other}; fix ` +
+    "--peers, or empty the data directory to join that cluster",
+});
+
+interface Claim {
+  readonly name: string;
+  readonly forkId: string;
+}
+
+/** The peers that say that the member about which they were asked was removed from the cluster. */
+export function removalClaims(hellos: Iterable<Hello>, clusterId: string): Claim[] {
+  return [...hellos].flatMap(({ name, cluster }) =>
+    cluster?.id === clusterId && cluster.isRemoved ? [{ name, forkId: cluster.forkId }] : [],
+  );
+}
+
+const split = ({ name }: Claim): Waiting => ({
+  reason: "other-cluster",
+  member: name,
+  message:
+    `${name} runs as a separate cluster since a forced recovery; stop it, save any writes that it has ` +
+    "accepted, empty its data directory, and start it without --force-new-cluster-on",
+});
+
+const kept = (name: string, folders: readonly string[]): Waiting => ({
+  reason: "not-empty",
+  member: name,
+  message:
+    `${name} retains ${folders.join(", ")}, which may contain writes that the cluster does not have; ` +
+    "recover what you need, and then delete it",
+});
+
+function lacksSpace(name: string, directory: string, requiredBytes: number | undefined): Waiting {
+  const amount = requiredBytes === undefined ? "more" : `${written(bytesOf(requiredBytes))} of`;
+  const message =
+    `the learner ${name} requires ${amount} free disk space in ${directory} to catch up; free up space or ` +
+    "enlarge the disk";
+  return { reason: "disk", member: name, message };
+}
+
+/** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
+export async function supervise(
+  member: Member,
+  volume: Volume,
+  { name, dataDirectory }: NodeOptions,
+  io: NodeIo,
+): Promise<Trouble | undefined> {
+  const ended = Promise.withResolvers<Trouble | undefined>();
+  const forget = member.onStop(() => ended.resolve(undefined));
+  let cancel = () => {};
+  let cancelAnnouncing = io.clock.after(announceMs, announceCluster);
+  let isOver = false;
+  let warned = "";
+  const warn = (message: string, fields: Record<string, unknown>) => {
+    if (message !== warned) io.log("warn", `managed mode: ${message}`, fields);
+    warned = message;
+  };
+
+  let outsider: Claim | undefined;
+  let stored: Promise<unknown> = Promise.resolve();
+
+  /** Fails on a member that was really removed, because no leader answers it. */
+  async function hasQuorum(): Promise<boolean> {
+    if (member.leader === noMember) return false;
+    try {
+      await member.linearizable();
+      return true;
+    } catch (error) {
+      if (error instanceof StoreError) return false;
+      throw error;
+    }
+  }
+
+  /** Following a peer that was forced beside a working cluster would abandon that cluster's writes. */
+  async function judgeRemoval(claims: readonly Claim[]): Promise<void> {
+    const { fork, rejectedForkId } = volume.note;
+    const claim = claims.find(({ forkId }) => forkId !== rejectedForkId);
+    if (claim === undefined) return void (outsider = claims[0]);
+    const isForeign = claim.forkId !== (fork?.id ?? "");
+    if (await hasQuorum()) {
+      outsider = claim;
+      if (!isForeign || isOver) return;
+      // An election or a restart must not make this member change sides.
+      stored = volume
+        .store({ ...volume.note, rejectedForkId: claim.forkId })
+        .catch((error: unknown) =>
+          warn("cannot record that the cluster is split", { error: messageOf(error) }),
+        );
+      await stored;
+    } else if (isForeign ? member.managed.isLeaderless : member.leader === noMember) ended.resolve(removed);
+  }
+
+  /** A member that was removed or rolled back may have no connection over which it could learn that. */
+  async function lookForCluster(): Promise<void> {
+    // After scaling down, discovery may no longer list the members that this one waits for.
+    const urls = member.state.members().flatMap(({ peerURLs }) => peerURLs.slice(0, 1));
+    const { answers } = await survey(io, { timeoutMs: intervalMs, urls, memberId: hexId(member.id) });
+    const clusters = [...answers].flatMap(([url, { volumeId, cluster }]) =>
+      cluster ? [{ url, volumeId, ...cluster }] : [],
+    );
+    const own = hexId(member.clusterId);
+    if (!isOver) await judgeRemoval(removalClaims(answers.values(), own));
+    for (const { id, forkId, acknowledged } of clusters) {
+      const isOwn = id === own && forkId === (volume.note.fork?.id ?? "");
+      if (isOwn && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
+    }
+    for (const hello of answers.values())
+      if (hello.removed?.clusterId === own && !isOver)
+        member.managed.peerWasRemoved(idOf(hello.removed.memberId));
+    const other = clusters.find(({ id }) => id !== own);
+    const isAlone = clusters.every(({ id, volumeId }) => id !== own || volumeId === volume.note.volumeId);
+    member.managed.otherCluster = other && isAlone ? otherCluster(own, other.id) : undefined;
+    if (other === undefined || isAlone) return;
+    warn(
+      "--peers resolves to a cluster that the data directory does not belong to; fix --peers or --data-dir",
+      {
+        clusterId: own,
+        url: other.url,
+        otherClusterId: other.id,
+      },
+    );
+  }
+
+  /**
+   * A wiped member whose `--peers` lists only itself must not form a cluster of one. All members tell it, because it
+   * may have been the leader.
+   */
+  const announcing = new Set<MemberId>();
+  function announceCluster(): void {
+    for (const { ID, name: absent, peerURLs } of member.state.members()) {
+      if (absent === "" || member.newestLevelOf(ID) !== undefined || announcing.has(ID)) continue;
+      announcing.add(ID);
+      const request = { kind: "cluster-exists", name: absent } as const;
+      const done = () => announcing.delete(ID);
+      ask(io, peerURLs[0]!, request, Type.Unknown(), 2 * announceMs).then(done, done);
+    }
+    if (!member.stopping) cancelAnnouncing = io.clock.after(announceMs, announceCluster);
+  }
+
+  async function deleteSetAside(): Promise<void> {
+    const folders = volume.setAside().filter((path) => !isKept(path));
+    const isVoter = member.state.configuration().voters.includes(member.id);
+    if (folders.length === 0 || !isVoter || member.damage.current !== undefined) return;
+    if (member.scrub.verifiedAtMs === undefined) return;
+    if (!(await member.managed.mayDeleteSetAside()) || isOver) return;
+    for (const folder of folders) await io.disk.removeTree(folder);
+    io.log("info", "managed mode: deleted the old data that was retained during the repair", { folders });
+  }
+
+  let setAside = volume.setAside();
+  let mayDelete = true;
+
+  function showNotices(): void {
+    const folders = setAside.filter(isKept);
+    const { requiredBytes } = member.transfers.receiver;
+    const isVoter = member.briefStatus().configuration.voters.includes(member.id);
+    const isFull = !isVoter && (requiredBytes !== undefined || member.isStuck);
+    member.managed.notices = [
+      ...(isFull ? [lacksSpace(name, dataDirectory, requiredBytes)] : []),
+      ...(outsider === undefined ? [] : [split(outsider)]),
+      ...(folders.length === 0 ? [] : [kept(name, folders)]),
+    ];
+  }
+
+  async function round(): Promise<void> {
+    try {
+      const { managed } = member;
+      const isInDoubt = managed.isLeaderless || managed.isReportedRemoved || outsider !== undefined;
+      managed.isReportedRemoved = false;
+      if (isInDoubt) await lookForCluster();
+      else managed.otherCluster = undefined;
+      if (isOver) return;
+      if (setAside.length > 0) setAside = volume.setAside();
+      showNotices();
+      if (mayDelete && setAside.length > 0) await deleteSetAside();
+    } catch (error) {
+      // Each attempt is recorded as a step, so the next one waits for the next start.
+      mayDelete = false;
+      if (!isOver)
+        warn("cannot delete the old data that was retained during the repair", { error: messageOf(error) });
+    }
+    if (!isOver) cancel = io.clock.after(intervalMs, () => void round());
+  }
+
+  showNotices();
+  cancel = io.clock.after(intervalMs, () => void round());
+  const trouble = await Promise.race([member.managed.trouble, ended.promise]);
+  isOver = true;
+  cancel();
+  cancelAnnouncing();
+  forget();
+  await stored;
+  return trouble;
+}

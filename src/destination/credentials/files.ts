@@ -1,0 +1,89 @@
+/**
+ * Reads files of keys, tokens and CAs. Their mount may hang, so a running server reads them in a Worker. An asynchronous
+ * read would occupy one of the threads that sync the Raft log.
+ */
+import { readFileSync } from "node:fs";
+import { isSecure } from "../../client/server-address";
+import type { ClientTls } from "../../client/tls";
+import { messageOf } from "../../base/errors";
+import { readSavedText } from "../../base/files/saved-text";
+import { JobThread } from "../../storage/jobs/job-thread";
+import { BackupError } from "../backup-error";
+
+const readTimeoutMs = 20_000;
+const idleMs = 10_000;
+
+export function readCredentialFileSync(path: string): string {
+  try {
+    return readSavedText(readFileSync(path));
+  } catch (error) {
+    const { code = "not a text file" } = error as NodeJS.ErrnoException;
+    throw new BackupError("invalid", `cannot read the S3 credentials in ${path} (${code})`);
+  }
+}
+
+export interface FileRead {
+  readonly kind: "credentials" | "pem";
+  readonly path: string;
+}
+
+let thread: JobThread<FileRead> | undefined;
+let idleTimer: Timer | undefined;
+/** The reads in progress. Callers join them, so nothing piles up behind a read that hangs. */
+const reads = new Map<string, Promise<string>>();
+
+async function readInWorker(job: FileRead): Promise<string> {
+  clearTimeout(idleTimer);
+  if (thread === undefined) {
+    const worker = new Worker(new URL("./credential-file-worker.ts", import.meta.url));
+    const started = (thread = new JobThread(worker));
+    worker.addEventListener("close", () => (thread = thread === started ? undefined : thread));
+    (worker as Bun.Worker).unref();
+  }
+  try {
+    return await thread.run<string>(job);
+  } catch (error) {
+    throw new BackupError("invalid", messageOf(error));
+  }
+}
+
+function closeThread(): void {
+  thread?.close("it is idle");
+  thread = undefined;
+}
+
+export function readCredentialFile(path: string): Promise<string> {
+  return readInTime({ kind: "credentials", path }, "the S3 credentials");
+}
+
+/** The TLS settings for a request to `origin`, with the CAs of AWS_CA_BUNDLE if that is set. */
+export async function tlsFor(origin: string, caFile: string | undefined): Promise<ClientTls> {
+  if (caFile === undefined || !isSecure(origin)) return {};
+  try {
+    return { caFile, caText: await readInTime({ kind: "pem", path: caFile }, "the CA certificates") };
+  } catch (error) {
+    throw new BackupError((error as BackupError).kind, `AWS_CA_BUNDLE: ${messageOf(error)}`);
+  }
+}
+
+async function readInTime(job: FileRead, what: string): Promise<string> {
+  const name = `${job.kind} ${job.path}`;
+  const read =
+    reads.get(name) ??
+    readInWorker(job).finally(() => {
+      reads.delete(name);
+      if (reads.size === 0) idleTimer = setTimeout(closeThread, idleMs).unref();
+    });
+  reads.set(name, read);
+  const timeout = Promise.withResolvers<never>();
+  const timer = setTimeout(() => {
+    timeout.reject(
+      new BackupError("unavailable", `reading ${what} in ${job.path} timed out; check its file system`),
+    );
+  }, readTimeoutMs);
+  try {
+    return await Promise.race([read, timeout.promise]);
+  } finally {
+    clearTimeout(timer);
+  }
+}

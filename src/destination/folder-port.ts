@@ -1,0 +1,34 @@
+/** The port through which a `FolderStore` reaches its files: a helper process, or the simulator's replacement. */
+import type { Clock } from "../ports";
+
+/** Paths are relative to the backup folder. `file` is a number that `open` or `create` has returned. */
+export interface FolderOperations {
+  /** See `Store.locate`. */
+  locate(create: boolean): Promise<string | undefined>;
+  list(folder: string): Promise<string[]>;
+  size?(path: string): Promise<number | undefined>;
+  open(path: string): Promise<number>;
+  /** The next chunk. Empty at the end of the file. */
+  read(file: number): Promise<Uint8Array>;
+  /** Starts a file. It gets its name only with `commit`. */
+  create(path: string): Promise<number>;
+  append(file: number, chunk: Uint8Array): Promise<void>;
+  /** Makes a new file durable under its name, and closes it. */
+  commit(file: number): Promise<void>;
+  /** Closes a file. A new file is discarded. */
+  close(file: number): Promise<void>;
+  remove(path: string): Promise<void>;
+}
+
+/** Its operations reject with a `BackupError`, or never settle. */
+export interface FolderHelper extends FolderOperations {
+  /** Resolves when the process is gone. A process that waits for a frozen file system survives `kill` until the thaw. */
+  readonly exited: Promise<unknown>;
+  kill(): void;
+}
+
+export interface FolderPorts {
+  readonly clock: Pick<Clock, "after">;
+  /** The helper exits when this process does. It may call `idle` when it has had no work for a while. */
+  startHelper(root: string, idle: () => void): FolderHelper;
+}

@@ -1,0 +1,135 @@
+/** Stores backups in a folder. The folder may be a mount that hangs, so a helper process accesses it, with timeouts. */
+import { formatDurationMs } from "../base/text/duration";
+import { systemClock } from "../base/system";
+import { BackupError } from "./backup-error";
+import { startFolderHelper } from "./folder-helper";
+import type { FolderHelper, FolderPorts } from "./folder-port";
+import type { Chunks, Store } from "./store";
+
+/** The timeout of one file operation. The largest writes or syncs 8 MiB. */
+export const folderTimeoutMs = 20_000;
+
+const systemPorts: FolderPorts = { clock: systemClock, startHelper: startFolderHelper };
+
+/** One helper process and its use. */
+interface Session {
+  readonly helper: FolderHelper;
+  /** The number of reads, writes and other calls in progress. */
+  users: number;
+  hung: boolean;
+}
+
+export class FolderStore implements Store {
+  #session: Session | undefined;
+
+  constructor(
+    readonly destination: string,
+    private readonly ports = systemPorts,
+  ) {}
+
+  async locate(create: boolean): Promise<string | undefined> {
+    using use = this.#use();
+    return await use.run((helper) => helper.locate(create));
+  }
+
+  async list(folder: string): Promise<string[]> {
+    using use = this.#use();
+    return await use.run((helper) => helper.list(folder));
+  }
+
+  async size(path: string): Promise<number | undefined> {
+    using use = this.#use();
+    return await use.run(async (helper) => helper.size?.(path));
+  }
+
+  async *read(path: string): AsyncIterable<Uint8Array> {
+    using use = this.#use();
+    const file = await use.run((helper) => helper.open(path));
+    try {
+      for (;;) {
+        const chunk = await use.run((helper) => helper.read(file));
+        if (chunk.length === 0) return;
+        yield chunk;
+      }
+    } finally {
+      await use.run((helper) => helper.close(file));
+    }
+  }
+
+  async write(path: string, chunks: Chunks): Promise<void> {
+    using use = this.#use();
+    const file = await use.run((helper) => helper.create(path));
+    try {
+      for await (const chunk of chunks) await use.run((helper) => helper.append(file, chunk));
+      await use.run((helper) => helper.commit(file));
+    } catch (error) {
+      // The first error says more than one from the cleanup.
+      await Promise.allSettled([use.run((helper) => helper.close(file))]);
+      throw error;
+    }
+  }
+
+  async remove(path: string): Promise<void> {
+    using use = this.#use();
+    await use.run((helper) => helper.remove(path));
+  }
+
+  async close(): Promise<void> {
+    const session = this.#session;
+    if (session === undefined || session.users > 0 || session.hung) return;
+    this.#session = undefined;
+    session.helper.kill();
+    await this.#within(session, () => session.helper.exited);
+  }
+
+  #use(): Disposable & { run<Value>(operation: (helper: FolderHelper) => Promise<Value>): Promise<Value> } {
+    const session = (this.#session ??= this.#start());
+    session.users++;
+    return {
+      run: (operation) => this.#within(session, operation),
+      [Symbol.dispose]: () => void session.users--,
+    };
+  }
+
+  /** A hung helper is replaced only after it has exited, so that hung processes do not pile up. */
+  #start(): Session {
+    const forget = (): void => {
+      if (this.#session === session) this.#session = undefined;
+    };
+    const helper = this.ports.startHelper(this.destination, () => {
+      if (session.users > 0 || session.hung) return;
+      forget();
+      helper.kill();
+    });
+    const session: Session = { helper, users: 0, hung: false };
+    void helper.exited.then(forget);
+    return session;
+  }
+
+  async #within<Value>(
+    session: Session,
+    operation: (helper: FolderHelper) => Promise<Value>,
+  ): Promise<Value> {
+    if (session.hung) throw this.#hung();
+    const timeout = Promise.withResolvers<never>();
+    const cancel = this.ports.clock.after(folderTimeoutMs, () => {
+      session.hung = true;
+      session.helper.kill();
+      timeout.reject(this.#hung());
+    });
+    try {
+      return await Promise.race([operation(session.helper), timeout.promise]);
+    } catch (error) {
+      throw session.hung ? this.#hung() : error;
+    } finally {
+      cancel();
+    }
+  }
+
+  #hung(): BackupError {
+    return new BackupError(
+      "unavailable",
+      `${this.destination}: timed out after ${formatDurationMs(folderTimeoutMs)}; check whether its file system is frozen or its server is unreachable`,
+    );
+  }
+}

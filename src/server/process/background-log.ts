@@ -1,0 +1,68 @@
+/** Writes a log in a Worker, so that a file system that hangs loses log lines and does not block the member. */
+import { Losses, type LogOutput } from "../../base/log";
+import type { LogRotation } from "../../config/server-options";
+import { finishTimeoutMs, waitingBytesMax } from "./line-writer";
+
+export type LogTarget =
+  { readonly path: string; readonly rotation: LogRotation | undefined } | { readonly descriptor: number };
+
+/**
+ * The Worker's first message. `waiting[0]` is the length of the lines that were sent to it and are not written yet.
+ * `failing[0]` is 1 if its last write failed.
+ */
+export interface LogSetup {
+  readonly target: LogTarget;
+  readonly waiting: Int32Array;
+  readonly failing: Int32Array;
+}
+
+/** The Worker reports each line that it has lost, and the first one that it writes after a loss (`lines` is 0). */
+export interface LogReport {
+  readonly lines: number;
+  readonly error: string;
+}
+
+export class BackgroundLog implements LogOutput {
+  readonly isTerminal = false;
+  readonly losses = new Losses();
+  readonly #worker = new Worker(new URL("./log-worker.ts", import.meta.url), { smol: true });
+  readonly #waiting = new Int32Array(new SharedArrayBuffer(4));
+  readonly #failing = new Int32Array(new SharedArrayBuffer(4));
+  #isDropping = false;
+
+  constructor(target: LogTarget) {
+    this.#worker.addEventListener("message", ({ data: { lines, error } }: MessageEvent<LogReport>) => {
+      if (lines > 0) this.losses.add(error, lines);
+      else this.losses.over();
+    });
+    this.#worker.addEventListener("error", ({ message }) => this.losses.add(message));
+    this.#worker.unref();
+    this.#send({ target, waiting: this.#waiting, failing: this.#failing });
+  }
+
+  write(text: string): void {
+    const waiting = Atomics.load(this.#waiting, 0);
+    if (waiting > 0 && waiting + text.length > waitingBytesMax) {
+      this.#isDropping = true;
+      return this.losses.add("the file system is not responding");
+    }
+    if (this.#isDropping && waiting < waitingBytesMax / 2) {
+      this.#isDropping = false;
+      this.losses.over();
+    }
+    Atomics.add(this.#waiting, 0, text.length);
+    this.#send(text);
+  }
+
+  finish(): void {
+    const deadlineMs = performance.now() + finishTimeoutMs;
+    while (Atomics.load(this.#waiting, 0) > 0 && performance.now() < deadlineMs) Bun.sleepSync(2);
+    // The Worker's report may not arrive before the process exits.
+    if (Atomics.load(this.#waiting, 0) === 0 && Atomics.load(this.#failing, 0) === 0) this.losses.over();
+  }
+
+  #send(message: LogSetup | string): void {
+    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
+    this.#worker.postMessage(message);
+  }
+}

@@ -1,0 +1,235 @@
+/**
+ * Decides who may use REST. With authentication on, callers log in as users, and the admin token acts as root. With
+ * authentication off, callers need the admin token if one is configured; otherwise they must be on this machine. A
+ * proxied request counts as remote, even if the proxy runs on this machine. Not every proxy can be detected: HAProxy,
+ * and nginx from 1.29.7 on, leave no trace in a request.
+ */
+import { createHash, createHmac, timingSafeEqual } from "node:crypto";
+import type { IncomingHttpHeaders } from "node:http";
+import { onlySecretOf } from "../../../base/files/secret-file";
+import { admin, type Caller, unauthenticated } from "../../../api/caller";
+import { bearerOf, type HttpLogins } from "../../../service/auth/http-logins";
+import { Problem } from "../../../api/http/problem";
+import type { Duplex } from "node:stream";
+import { isRefusal, type StoreError } from "../../../base/errors";
+import { isLoopbackClient } from "../../../base/net/loopback";
+import { clientNameOf } from "../../tls/client-check";
+import type { NodeRequest } from "../node-request";
+import { isPasswordConnection } from "./password-listener";
+
+/** Headers that proxies add. Any of them shows that the request came through a proxy. */
+const forwardingHeaders = [
+  "forwarded",
+  "via",
+  "x-forwarded-for",
+  "x-forwarded-host",
+  "x-forwarded-proto",
+  "x-forwarded-port",
+  "x-forwarded-server",
+  "x-real-ip",
+  "x-client-ip",
+  "x-cluster-client-ip",
+  "true-client-ip",
+  "cf-connecting-ip",
+  "fastly-client-ip",
+] as const;
+
+/** The parts of a request that show where it comes from. */
+interface Visitor {
+  readonly remoteAddress: string | undefined;
+  readonly httpVersion: string;
+  readonly headers: IncomingHttpHeaders;
+  /** The address with its port. */
+  readonly remote?: string;
+  readonly socket?: Duplex;
+}
+
+export function visitorOf({ message: { headers, httpVersion, socket }, remote }: NodeRequest): Visitor {
+  return { remoteAddress: socket.remoteAddress, httpVersion, headers, remote, socket };
+}
+
+/** Caches the common name per connection, because parsing a certificate takes longer than serving a request. */
+const certificateNames = new WeakMap<Duplex, string | undefined>();
+
+/** The common name in the client certificate. Undefined for a proxied request, whose certificate is the proxy's. */
+export function certificateNameOf(visitor: Omit<Visitor, "remoteAddress">): string | undefined {
+  const { socket } = visitor;
+  if (socket === undefined || proxySign(visitor) !== undefined) return undefined;
+  if (!certificateNames.has(socket)) certificateNames.set(socket, clientNameOf(socket));
+  return certificateNames.get(socket);
+}
+
+function noUser(detail: string, cause?: StoreError): Problem {
+  return new Problem("unauthorized", detail, {
+    fix: "Use HTTP Basic authentication (curl -u USER), or send a bearer token from /v3/auth/authenticate.",
+    headers: { "www-authenticate": 'Bearer realm="keelson"' },
+    ...(cause !== undefined && { cause }),
+  });
+}
+
+/** Describes the evidence that the request came through a proxy, for an error message. Undefined if there is none. */
+function proxySign({ httpVersion, headers }: Pick<Visitor, "httpVersion" | "headers">): string | undefined {
+  const header = forwardingHeaders.find((name) => headers[name] !== undefined);
+  if (header !== undefined) return `it has the ${header} header`;
+  // By default, nginx before 1.29.7 proxies with HTTP/1.0 and "Connection: close". A client that connects directly does
+  // not send this combination.
+  const closes = /(?:^|,)\s*close\s*(?:,|$)/i.test(headers.connection ?? "");
+  return httpVersion === "1.0" && closes
+    ? "it uses HTTP/1.0 with Connection: close, which is typical of nginx"
+    : undefined;
+}
+
+/** Wrong tokens beyond this many per second are answered with status 429. */
+const wrongTokensPerSecondMax = 10;
+const tokenCharactersMin = 16;
+
+function digest(text: string): Buffer {
+  return createHash("sha256").update(text).digest();
+}
+
+/**
+ * Reads the token from the content of a token file, in any encoding that editors use.
+ * Throws with the reason when it is not a valid token.
+ */
+export function tokenOf(file: Uint8Array): string {
+  const token = onlySecretOf(file, "admin token").trim();
+  const problem = tokenProblem(token);
+  if (problem === undefined) return token;
+  throw new Error(
+    `the admin token must be a single line of at least ${tokenCharactersMin} printable characters without spaces; ${problem}`,
+  );
+}
+
+function tokenProblem(token: string): string | undefined {
+  if (token.length < tokenCharactersMin) return `found only ${token.length}`;
+  const odd = /[^\x21-\x7e]/.exec(token)?.[0];
+  return odd === undefined ? undefined : `found the character ${JSON.stringify(odd)}`;
+}
+
+export class AdminAccess {
+  readonly #tokenDigest: Buffer | undefined;
+  #wrong = 0;
+  #windowEndMs = 0;
+
+  constructor(
+    token: string | undefined,
+    /** Authenticates users. If absent, only the admin token and the caller's address are checked. */
+    readonly logins?: HttpLogins,
+  ) {
+    this.#tokenDigest = token === undefined ? undefined : digest(token);
+  }
+
+  /** Whether callers have to log in as users. */
+  get needsUser(): boolean {
+    return this.logins?.enabled === true;
+  }
+
+  /**
+   * Starts any asynchronous check of the credentials, such as verifying a password. Await the result before
+   * {@link callerOf}. Usually returns undefined, which means that there is nothing to wait for.
+   */
+  settle({
+    headers: { authorization },
+    remote,
+  }: Pick<Visitor, "headers" | "remote">): Promise<void> | undefined {
+    const token = bearerOf(authorization);
+    if (token !== undefined && this.#isAdminToken(token)) return undefined;
+    return this.logins?.settle(authorization, remote)?.catch((error: unknown) => {
+      throw isRefusal(error, "authFailed", "noPasswordUser")
+        ? noUser("Invalid user name or password.", error)
+        : error;
+    });
+  }
+
+  #userOf(logins: HttpLogins, visitor: Visitor): Caller {
+    const { authorization } = visitor.headers;
+    if (authorization === undefined) {
+      const name = logins.namesUsers ? certificateNameOf(visitor) : undefined;
+      const caller = name === undefined ? undefined : logins.userOf(name);
+      if (caller !== undefined) return caller;
+      throw noUser(
+        name === undefined
+          ? "Authentication required."
+          : `The client certificate's common name (${name}) does not match any user.`,
+      );
+    }
+    const token = bearerOf(authorization);
+    if (token !== undefined && this.#isAdminToken(token)) return logins.root;
+    const caller = logins.callerOf(authorization, visitor.remote);
+    if (caller !== undefined) return caller;
+    this.#countWrong();
+    throw noUser("The Authorization header does not contain a valid token or a user name and password.");
+  }
+
+  /** Identifies the caller. Throws a Problem when this caller may not use REST. */
+  callerOf(visitor: Visitor): Caller {
+    if (this.logins?.enabled === true) return this.#userOf(this.logins, visitor);
+    if (this.#tokenDigest === undefined) {
+      if (isPasswordConnection(visitor.socket)) {
+        throw new Problem("forbidden", "This port requires authentication, but authentication is disabled.", {
+          fix: "Enable authentication through one of the --listen-client-urls, or start the member with --admin-token-file.",
+        });
+      }
+      const passedOn = proxySign(visitor);
+      if (isLoopbackClient(visitor.remoteAddress) && passedOn === undefined)
+        return unauthenticated(this.logins?.namesUsers === true ? certificateNameOf(visitor) : undefined);
+      throw new Problem(
+        "forbidden",
+        passedOn === undefined
+          ? "The REST API and the console accept only local connections unless an admin token is configured or authentication is enabled."
+          : `Proxied requests require a token. This request appears to be proxied: ${passedOn}.`,
+      );
+    }
+    const given = bearerOf(visitor.headers.authorization);
+    if (given !== undefined && this.isToken(given)) return admin;
+    throw new Problem(
+      "unauthorized",
+      given === undefined ? "An admin token is required." : "Invalid admin token.",
+      {
+        headers: { "www-authenticate": 'Bearer realm="keelson"' },
+      },
+    );
+  }
+
+  /** Like {@link callerOf}, but first awaits any asynchronous check of the credentials. */
+  async settledCallerOf(visitor: Visitor): Promise<Caller> {
+    if (this.needsUser) await this.settle(visitor);
+    return this.callerOf(visitor);
+  }
+
+  /** Whether callers have to send the token. Otherwise only callers on this machine are allowed. */
+  get needsToken(): boolean {
+    return this.#tokenDigest !== undefined;
+  }
+
+  /**
+   * Whether `given` is the admin token. Throws a Problem when too many wrong tokens arrived within a second.
+   */
+  isToken(given: string): boolean {
+    if (this.#isAdminToken(given)) return true;
+    this.#countWrong();
+    return false;
+  }
+
+  #isAdminToken(given: string): boolean {
+    // Digests all have the same length, so the comparison takes equally long for every input.
+    return this.#tokenDigest !== undefined && timingSafeEqual(digest(given), this.#tokenDigest);
+  }
+
+  /** A signing key derived from the admin token. The key is secret only if an admin token is configured. */
+  signingKey(purpose: string): Buffer {
+    return createHmac("sha256", this.#tokenDigest ?? "")
+      .update(purpose)
+      .digest();
+  }
+
+  #countWrong(): void {
+    const nowMs = performance.now();
+    if (nowMs >= this.#windowEndMs) {
+      this.#windowEndMs = nowMs + 1_000;
+      this.#wrong = 0;
+    }
+    if (++this.#wrong > wrongTokensPerSecondMax)
+      throw new Problem("too-many-requests", "Too many requests with an invalid token.");
+  }
+}
