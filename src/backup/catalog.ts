@@ -1,7 +1,8 @@
 /** Lists the backups at a destination, and removes those past their retention. Works without a running cluster. */
 import { setImmediate as yieldTurn } from "node:timers/promises";
 import { BackupError } from "../destination/backup-error";
-import { type Backup, decodeManifest, parseFileName } from "./manifest";
+import { type Backup, decodeManifest } from "./manifest";
+import { parseFileName } from "../destination/destination";
 import { parseRetention, retained } from "../config/backups/retention";
 import { folderOf, parseSegmentName, pathOf, type Segment } from "./segment";
 import { readWhole } from "../destination/checked";

@@ -4,7 +4,8 @@ import { formatTime } from "../base/text/time";
 import { type Ancestor, mergeAncestors } from "../state/lineage";
 import { BackupError } from "../destination/backup-error";
 import type { Catalog, Contents } from "./catalog";
-import { type Backup, parseFileName } from "./manifest";
+import type { Backup } from "./manifest";
+import { parseFileName } from "../destination/destination";
 
 const listedSeriesMax = 8;
 

@@ -1,5 +1,5 @@
 /** Gives a running server access to the backups in folders and buckets. */
-import type { OnCancel, ReportProgress } from "../ports";
+import type { OnCancel, ReportProgress } from "../base/ports";
 import type { S3Settings } from "../destination/options";
 import { JobThread } from "../storage/jobs/job-thread";
 import { Catalog } from "./catalog";

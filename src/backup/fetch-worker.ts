@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import type { Identity } from "../base/crypto/age/keys";
 import { DataKeys } from "../base/crypto/data-keys";
 import type { Revision } from "../base/ids";
-import type { ReportProgress } from "../ports";
+import type { ReportProgress } from "../base/ports";
 import type { S3Settings } from "../destination/options";
 import { answerJobs } from "../storage/jobs/job-thread";
 import { hasEncryptedFiles, withIdentities } from "./encryption";

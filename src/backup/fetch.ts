@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { encrypt } from "../base/crypto/age/stream";
 import { noKeys } from "../base/crypto/data-keys";
 import type { Revision } from "../base/ids";
-import type { ReportProgress } from "../ports";
+import type { ReportProgress } from "../base/ports";
 import { systemDisk } from "../storage/disk";
 import { ContentReader } from "../storage/encryption/content-reader";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";

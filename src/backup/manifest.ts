@@ -5,6 +5,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import type { Rng } from "../base/rng";
 import { AncestorShape } from "../state/lineage";
+import { parseFileName } from "../destination/destination";
 import { BackupError } from "../destination/backup-error";
 import { StateHashShape } from "./state-hash";
 
@@ -73,12 +74,6 @@ export function newSeries(rng: Rng): string {
 export function newBackupName(takenAtMs: number, series: string, rng: Rng): string {
   const stamp = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, "");
   return `${stamp}-${series}-${randomHex(rng, 6)}`;
-}
-
-/** Extracts the backup's name and series from a file name. Returns undefined if the file is not part of a backup. */
-export function parseFileName(file: string): { name: string; series: string } | undefined {
-  const found = /^(\d{8}T\d{6}Z-([0-9a-f]{8})-[0-9a-f]{6})\.(?:db|json)(?:\.part)?$/.exec(file);
-  return found === null ? undefined : { name: found[1]!, series: found[2]! };
 }
 
 export function encodeManifest(backup: Backup): Buffer {

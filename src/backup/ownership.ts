@@ -3,7 +3,8 @@
  * the same ids and the same log indexes. But from the moment of the copy, it has its own replicated record.
  */
 import type { Origin } from "./leader";
-import { type Backup, parseFileName } from "./manifest";
+import type { Backup } from "./manifest";
+import { parseFileName } from "../destination/destination";
 import type { Claims, Progress } from "../state/backup-records";
 
 /** Older claims are summarized by their log index. The destination was searched for foreign files after each. */

@@ -5,7 +5,7 @@ import { open } from "node:fs/promises";
 import { create } from "@bufbuild/protobuf";
 import { noKeys } from "../base/crypto/data-keys";
 import { decodeCommand } from "../member/requests/command-codec";
-import type { ReportProgress } from "../ports";
+import type { ReportProgress } from "../base/ports";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { uncertaintyText } from "../state/history/clock-jumps";
 import { Generation } from "../state/database/generation";

@@ -4,7 +4,8 @@ import { formatTime } from "../base/text/time";
 import { correctionWindowMs } from "../member/clock-sync";
 import { BackupError } from "../destination/backup-error";
 import type { Contents } from "./catalog";
-import { type Backup, parseFileName } from "./manifest";
+import type { Backup } from "./manifest";
+import { parseFileName } from "../destination/destination";
 import { pathOf, type Segment } from "./segment";
 
 /** What to restore. Set at most one of `name`, `revision` and `timeMs`. The default is the newest restorable state. */

@@ -1,7 +1,7 @@
 /** Runs the schedule for one destination while this member leads: backups, retention, the log archive and checks. */
 import { parseDurationMs } from "../base/text/duration";
 import { isRefusal, messageOf, refuse, StoreError } from "../base/errors";
-import type { ReportProgress } from "../ports";
+import type { ReportProgress } from "../base/ports";
 import type { BackupSchedule } from "../destination/options";
 import { Archiver } from "./archiver";
 import { BackupError } from "../destination/backup-error";

@@ -1,6 +1,6 @@
 /** Verifies a destination: restores its newest point into a temporary folder, and compares it with the recorded hash. */
 import { join } from "node:path";
-import type { ReportProgress } from "../ports";
+import type { ReportProgress } from "../base/ports";
 import { DamagedStateError } from "../state/database/damage";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";

@@ -1,7 +1,8 @@
 /** The clock and the random numbers of a real server. Tests and the simulator use others. */
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
-import type { Clock, Rng } from "../ports";
+import type { Rng } from "./rng";
+import type { Clock } from "./ports";
 
 /** The longest delay that the runtime's timers support (24.8 days). They treat longer ones as 1 ms. */
 const timerMsMax = 2 ** 31 - 1;

@@ -9,7 +9,7 @@ import { type ClusterId, hexId } from "../base/ids";
 import { foundCluster, type Founding, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import type { KeyRing } from "../storage/encryption/key-ring";
 import { addressesOf } from "./discovery";
 import { cannotMix, joinCluster, type JoinIo, listMembers } from "./join";

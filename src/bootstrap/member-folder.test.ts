@@ -15,7 +15,7 @@ import { scratchDir } from "../../test/tools/server";
 import { databasesIn } from "../command/inspect/stored-state";
 import { convertToEtcd } from "../command/migrate/to-etcd";
 import { restoreMemberFolder } from "../command/snapshot/restore-member-folder";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { StateMachine } from "../state/state-machine";
 import { systemDisk } from "../storage/disk";
 import { EtcdDirectory } from "../storage/etcd-files/directory";

@@ -12,7 +12,7 @@ import {
   moveDataAside,
   unfinishedReplacement,
 } from "./previous-data";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { EtcdDirectory } from "../storage/etcd-files/directory";
 import { createMarker, fence, isFenced } from "../storage/etcd-files/fence";
 import {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { readJoinPlan } from "../member/membership/join-plan";
 import { hasDatabase, hasOwnData, unfinishedReplacement } from "./previous-data";
 import { unfinishedName } from "../member/snapshots/generations";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { removeTakenNote } from "../storage/etcd-files/taken-note";
 import {
   etcdData,

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { systemDisk } from "../storage/disk";
 import { KeyRing } from "../storage/encryption/key-ring";
 import { keyRingFileName } from "../storage/encryption/ring-file";

@@ -3,7 +3,7 @@
  * several renames, so the name of the subfolder records how far they got.
  */
 import { join, resolve } from "node:path";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { copyRingFile } from "../storage/encryption/ring-file";
 import { retiredNoteName, takenNoteName } from "../storage/etcd-files/taken-note";
 import { logExists } from "../storage/wal/open-log";

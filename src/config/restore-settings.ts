@@ -1,7 +1,6 @@
 /** Reads `--restore-from` and the flags that belong to it. */
 import { BackupError } from "../destination/backup-error";
-import { fromWorkingDirectory, parseDestination } from "../destination/destination";
-import { parseFileName } from "../backup/manifest";
+import { fromWorkingDirectory, parseDestination, parseFileName } from "../destination/destination";
 import type { RestoreSource } from "../destination/options";
 import { parseRevision } from "./backups/point-text";
 import { containsIdentity, identityAsPathProblem } from "../base/crypto/age/keys";

@@ -45,3 +45,9 @@ export function parseDestination(text: string): Destination {
   const prefix = parts.map((part) => `${part}/`).join("");
   return { kind: "bucket", text: `s3://${[bucket, ...parts].join("/")}`, bucket, prefix };
 }
+
+/** Extracts the backup's name and series from a file name. Returns undefined if the file is not part of a backup. */
+export function parseFileName(file: string): { name: string; series: string } | undefined {
+  const found = /^(\d{8}T\d{6}Z-([0-9a-f]{8})-[0-9a-f]{6})\.(?:db|json)(?:\.part)?$/.exec(file);
+  return found === null ? undefined : { name: found[1]!, series: found[2]! };
+}

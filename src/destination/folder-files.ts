@@ -12,7 +12,7 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BackupError } from "./backup-error";
-import { parseFileName } from "../backup/manifest";
+import { parseFileName } from "./destination";
 import type { FolderOperations } from "./folder-port";
 import { requireFreeSpace } from "./free-space";
 import { mountPointOf, unmountedAbove } from "./mounts";

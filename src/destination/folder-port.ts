@@ -1,5 +1,5 @@
 /** The port through which a `FolderStore` reaches its files: a helper process, or the simulator's replacement. */
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 
 /** Paths are relative to the backup folder. `file` is a number that `open` or `create` has returned. */
 export interface FolderOperations {

@@ -14,7 +14,7 @@ import type { StateMachine } from "../state/state-machine";
 import type { WatchHub } from "../watch/hub";
 import { decodeCommand } from "./requests/command-codec";
 import type { Lessor, LeaseSource, LeaseTiming } from "./leases/lessor";
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 import type { WriteCharges } from "./quotas/write-charges";
 import type { Proposal, Proposals } from "./requests/proposals";
 import type { Scheduler } from "./scheduling/scheduler";

@@ -8,7 +8,7 @@ import type { BriefStatus } from "../consensus/raft";
 import { recordsLevel } from "../base/feature-level";
 import { type MemberId, noMember, type Term } from "../base/ids";
 import { idempotencyRetentionMs } from "../base/limits";
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import {
   type ClockJump,

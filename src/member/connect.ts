@@ -7,7 +7,7 @@ import { foundingTerm } from "./membership/bootstrap";
 import type { MemberOptions } from "./options";
 import type { PeerDirectory } from "./membership/peer-directory";
 import type { PeerMessage } from "./requests/peer-message";
-import type { PeerHandler, Peers } from "../ports";
+import type { PeerHandler, Peers } from "./ports";
 import type { StagedFiles } from "./restore/staged-files";
 import type { StateMachine } from "../state/state-machine";
 import { readKeyPiece } from "./encryption/key-exchange";

@@ -9,7 +9,7 @@ import {
 } from "../base/limits";
 import type { OpenedData } from "./data-directory";
 import type { MemberOptions } from "./options";
-import type { Rng } from "../ports";
+import type { Rng } from "../base/rng";
 
 export function consensusOf(options: MemberOptions, opened: OpenedData, rng: Rng): Raft {
   const { recovered, state, memberId } = opened;

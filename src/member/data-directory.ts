@@ -32,7 +32,8 @@ import {
 } from "./snapshots/generations";
 import { type JoinPlan, readJoinPlan, writeJoinPlan } from "./membership/join-plan";
 import type { MemberEvents, MemberOptions } from "./options";
-import type { Disk, Ports } from "../ports";
+import type { Ports } from "./ports";
+import type { Disk } from "../base/ports";
 
 interface DataDirectoryOptions {
   readonly dataDirectory: string;

@@ -7,7 +7,7 @@
  * of log time cannot bring the deadline forward.
  */
 import { create } from "@bufbuild/protobuf";
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 import { type Command, EndRollbackSchema } from "../proto/gen/keelson/command_pb";
 import { momentKind } from "../state/safeguards/moments";
 import type { Rollback } from "../state/safeguards/rollback-records";

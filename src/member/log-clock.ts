@@ -5,7 +5,7 @@
  * Log time follows the wall clock while that runs steadily. After a jump in either direction it advances with the
  * monotonic clock, until the wall clock returns or `clock-sync.ts` sets it.
  */
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 
 /** Clocks that differ by less than this count as equal. */
 export const toleranceMs = 1_000;

@@ -3,7 +3,8 @@ import type { Raft } from "../consensus/raft";
 import type { Entry, Ready } from "../consensus/types";
 import type { DurableLog } from "../storage/wal/types";
 import { ConsensusLoop, type LoopHost } from "./loop";
-import type { Clock, Peers } from "../ports";
+import type { Peers } from "./ports";
+import type { Clock } from "../base/ports";
 import { systemClock } from "../base/system";
 
 const nothing: Ready = {

@@ -11,7 +11,8 @@ import { LogFullError } from "../storage/wal/errors";
 import type { DurableLog, LogBatch } from "../storage/wal/types";
 import { CommitNotices } from "./requests/commit-notices";
 import { OlderEntries } from "./requests/older-entries";
-import type { Clock, Peers } from "../ports";
+import type { Peers } from "./ports";
+import type { Clock } from "../base/ports";
 
 /** What the loop calls at each step. */
 export interface LoopHost {

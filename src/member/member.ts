@@ -8,7 +8,7 @@ import { newestLevel } from "../base/feature-level";
 import { type ClusterId, type LeaseId, type MemberId, noMember, type Revision, type Term } from "../base/ids";
 import { OncePerMinute } from "../base/log";
 import type { BriefStatus, Status } from "../consensus/raft";
-import type { Ports } from "../ports";
+import type { Ports } from "./ports";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../state/results";

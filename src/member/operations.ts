@@ -4,7 +4,7 @@ import { AlarmRequest_AlarmAction as AlarmAction, type AlarmType } from "../prot
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { type LeaseCheckpoint, Lessor } from "./leases/lessor";
 import type { MemberOptions } from "./options";
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 
 /** Replicates the remaining TTLs of leases. A remaining TTL of 0 clears the lease's checkpoint. */
 export function checkpointLeases(leases: readonly LeaseCheckpoint[]): Command["operation"] {

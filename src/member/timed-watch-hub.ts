@@ -1,5 +1,5 @@
 /** Measures how long the watch hub takes to send its responses. The hub itself is deterministic and has no clock. */
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { WatchHub } from "../watch/hub";
 import type { WatchStream } from "../watch/stream";

@@ -1,5 +1,5 @@
 /** Runs work repeatedly until the member stops. */
-import type { CancelTimer, Clock } from "../ports";
+import type { CancelTimer, Clock } from "../base/ports";
 
 export class Timers {
   readonly #clock: Clock;

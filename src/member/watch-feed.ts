@@ -11,7 +11,7 @@ import type { Scheduler } from "./scheduling/scheduler";
 import type { Headers } from "./headers";
 import type { MemberOptions } from "./options";
 import { TimedWatchHub } from "./timed-watch-hub";
-import type { Ports } from "../ports";
+import type { Ports } from "./ports";
 import type { StateMachine } from "../state/state-machine";
 
 /** What the watch hub needs from its member. */

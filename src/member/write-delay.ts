@@ -1,6 +1,6 @@
 /** Measures how long log entries wait until they are applied. It uses sampling, so it adds no work to requests. */
 import type { LogIndex } from "../base/ids";
-import type { Clock } from "../ports";
+import type { Clock } from "../base/ports";
 
 export interface WriteDelayParts {
   readonly clock: Clock;

@@ -5,7 +5,7 @@
 import { readdir, readFile } from "node:fs/promises";
 import { hasTls, isLoopback, type ServerOptions } from "../config/server-options";
 import { quotaBytesDefault } from "../base/limits";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { keyFileRisks, leftoverRisks } from "../service/status/encryption-risks";
 import type { Machine, Measures, Posture } from "../service/status/member-status";
 import { comparableSettings } from "../service/status/settings";

@@ -4,7 +4,7 @@ import { messageOf } from "../base/errors";
 import { type Logger, OncePerMinute } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
 import { systemClock } from "../base/system";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { hasOwnData } from "../bootstrap/previous-data";
 import { KeyRing, type MasterKeys } from "../storage/encryption/key-ring";
 import { DecryptRefusedError, MasterKeyUnavailableError } from "../storage/encryption/master-key";

@@ -7,7 +7,7 @@ import type { ServerOptions } from "../config/server-options";
 import { type Logger, OncePerMinute } from "../base/log";
 import { foundingTerm } from "../member/membership/bootstrap";
 import { Member } from "../member/member";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { systemClock, systemRng } from "../base/system";
 import { names, serviceRecords } from "../client/names";
 import { type Metrics } from "../metrics/metrics";

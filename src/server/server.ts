@@ -7,7 +7,7 @@ import type { Founding } from "../member/membership/bootstrap";
 import { readJoinPlan, writeJoinPlan } from "../member/membership/join-plan";
 import { replayed } from "../member/membership/publication";
 import { Member } from "../member/member";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { systemClock } from "../base/system";
 import { showEncryption } from "../metrics/encryption";
 import { showFeatures } from "../metrics/features";

@@ -2,7 +2,8 @@
 import type { ServerOptions } from "../config/server-options";
 import { type Logger, type LogOutput } from "../base/log";
 import { Member, type MemberOptions } from "../member/member";
-import type { Disk, Peers } from "../ports";
+import type { Peers } from "../member/ports";
+import type { Disk } from "../base/ports";
 import { systemClock, systemRng } from "../base/system";
 import { type Metrics } from "../metrics/metrics";
 import { workObserver } from "../metrics/observe-work";

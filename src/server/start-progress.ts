@@ -3,7 +3,7 @@ import { statSync } from "node:fs";
 import { join } from "node:path";
 import type { Member } from "../member/member";
 import { databaseName } from "../member/snapshots/generations";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 
 /** A smaller database opens within seconds, so the supervisor's own timeout stays in force. */
 const largeDatabaseBytes = 256 * 1024 ** 2;

@@ -1,5 +1,5 @@
 /** Detects a full disk, for I/O errors that do not name their cause. */
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { isFull } from "./wal/errors";
 
 const littleBytes = 64 * 1024;

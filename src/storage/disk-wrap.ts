@@ -1,5 +1,5 @@
 /** Intercepts a disk's syncs. Used by --unsafe-no-fsync, and by tests that delay syncs or make them fail. */
-import type { Disk, DiskFile } from "../ports";
+import type { Disk, DiskFile } from "../base/ports";
 
 /** Wraps `disk` so that each sync calls `around`. That function may run, delay or skip the real sync. */
 export function wrapSyncs(disk: Disk, around: (sync: () => Promise<void>) => Promise<void>): Disk {

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { SimulatedDisk } from "../../test/sim/disk";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 import { SeededRng } from "../base/rng";
 import { freeBytesOf, reserve, sizeBytesOf, systemDisk } from "./disk";
 import type { Libc } from "./libc";

@@ -19,7 +19,7 @@ import {
 import { copyFile, link, open, rm, unlink } from "node:fs/promises";
 import { constants } from "node:os";
 import { dirname, resolve } from "node:path";
-import type { Disk, DiskFile } from "../ports";
+import type { Disk, DiskFile } from "../base/ports";
 import { type Libc, libc, systemError } from "./libc";
 
 /** Where `posix_fallocate` is unsupported, files are extended by writing zeros in chunks of this size. */

@@ -10,7 +10,7 @@ import { Place as Payload, positionOf } from "../base/crypto/cipher";
 import type { DataKey } from "../base/crypto/data-keys";
 import { openPlain, plainKeyId, sealPlain } from "../base/crypto/seal";
 import { decompress } from "../base/compression/zstd";
-import type { Disk, DiskFile } from "../ports";
+import type { Disk, DiskFile } from "../base/ports";
 
 /**
  * The seed of the checksum chain. Change it whenever the format changes, so that files in other formats fail validation

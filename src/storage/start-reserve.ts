@@ -3,7 +3,7 @@
  * open a database on a completely full disk, and recovery may have to rewrite the end of the Raft log.
  */
 import { join } from "node:path";
-import type { Disk } from "../ports";
+import type { Disk } from "../base/ports";
 
 const fileName = "start.reserve";
 /** The largest share of a disk that the reserve takes. */

@@ -6,7 +6,7 @@ import { thisMember } from "../../src/api/caller";
 import { Catalog } from "../../src/backup/catalog";
 import { type DestinationHealth, healthByDestination } from "../../src/backup/health";
 import type { SnapshotSource } from "../../src/backup/leader";
-import { parseFileName } from "../../src/backup/manifest";
+import { parseFileName } from "../../src/destination/destination";
 import { backupScheduleKind, scheduleName, storedSchedule } from "../../src/state/backup-records";
 import { checkSchedule } from "../../src/config/backups/schedule";
 import { FolderStore } from "../../src/destination/folder-store";

@@ -2,7 +2,7 @@
  * A clock with virtual time. It is a queue of events, ordered by time and then by when they were scheduled.
  */
 import { drainMicrotasks } from "bun:jsc";
-import type { CancelTimer, Clock } from "../../src/ports";
+import type { CancelTimer, Clock } from "../../src/base/ports";
 
 interface Event {
   readonly atMs: number;

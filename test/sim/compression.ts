@@ -1,6 +1,6 @@
 /** The port `compress` under virtual time. */
 import { type Compress, compressionLevel } from "../../src/base/compression/zstd";
-import type { Clock } from "../../src/ports";
+import type { Clock } from "../../src/base/ports";
 
 /** Longer input takes longer, so compressions may end in another order than they began. */
 export function compressOn(clock: Clock): Compress {

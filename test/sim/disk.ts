@@ -7,7 +7,7 @@
  * survive without an earlier one.
  */
 import { basename, dirname } from "node:path";
-import type { Disk, DiskFile } from "../../src/ports";
+import type { Disk, DiskFile } from "../../src/base/ports";
 import type { Rng } from "../../src/base/rng";
 
 const sectorBytes = 512;

@@ -9,7 +9,7 @@ import { DataKey, DataKeys } from "../../src/base/crypto/data-keys";
 import type { SeededRng } from "../../src/base/rng";
 import { firstKeyId, plainKeyId } from "../../src/base/crypto/seal";
 import type { Member, MemberOptions } from "../../src/member/member";
-import type { Disk } from "../../src/ports";
+import type { Disk } from "../../src/base/ports";
 import { keysOf, neededKeysOf, withKeys } from "../../src/state/database/sealer";
 import { StateMachine } from "../../src/state/state-machine";
 import { KeyRing } from "../../src/storage/encryption/key-ring";

@@ -4,7 +4,7 @@
  */
 import { commonLevel } from "../../src/base/feature-level";
 import type { MemberId } from "../../src/base/ids";
-import type { PeerHandler, PeerIdentity } from "../../src/ports";
+import type { PeerHandler, PeerIdentity } from "../../src/member/ports";
 import type { RefusalReason } from "../../src/transport/peer/handshake";
 
 /** One run of a member's process, as a simulated network knows it. */

@@ -5,7 +5,7 @@
  */
 import type { MemberId } from "../../src/base/ids";
 import type { PeerMessage } from "../../src/member/requests/peer-message";
-import type { PeerAddress, Peers } from "../../src/ports";
+import type { PeerAddress, Peers } from "../../src/member/ports";
 import type { Rng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 import { type Party, refusalOf, tellOfStranger } from "./introductions";

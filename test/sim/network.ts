@@ -4,7 +4,7 @@
  */
 import type { MemberId } from "../../src/base/ids";
 import type { PeerMessage } from "../../src/member/requests/peer-message";
-import type { Peers } from "../../src/ports";
+import type { Peers } from "../../src/member/ports";
 import type { SeededRng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 import { type Party, refusalOf, tellOfStranger } from "./introductions";

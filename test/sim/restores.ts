@@ -11,7 +11,7 @@ import { GrpcCode, messageOf, StoreError } from "../../src/base/errors";
 import type { Rng } from "../../src/base/rng";
 import type { Member } from "../../src/member/member";
 import { decodeCommand } from "../../src/member/requests/command-codec";
-import type { Disk } from "../../src/ports";
+import type { Disk } from "../../src/base/ports";
 import { PutRequestSchema, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { rebaseState } from "../../src/state/restore/rebase";
 import { storedRestores } from "../../src/state/restore/restores";

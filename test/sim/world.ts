@@ -1,6 +1,7 @@
 /** One complete member with a virtual clock, a simulated disk and a database in memory. */
 import { Member, type MemberEvents, type MemberOptions } from "../../src/member/member";
-import type { Clock, Disk, Peers, Ports } from "../../src/ports";
+import type { Peers, Ports } from "../../src/member/ports";
+import type { Clock, Disk } from "../../src/base/ports";
 import { SeededRng } from "../../src/base/rng";
 import { wrapSyncs } from "../../src/storage/disk-wrap";
 import { compressOn } from "./compression";

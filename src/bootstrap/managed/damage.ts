@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { hexId, type MemberId } from "../../base/ids";
 import { MissingDatabaseError } from "../../member/snapshots/generations";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { isDamage } from "../../state/database/damage";
 import { DatabaseDamagedError } from "../../storage/jobs/job-thread";
 import { StateDatabaseError } from "../../storage/sqlite";

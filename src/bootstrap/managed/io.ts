@@ -1,7 +1,8 @@
 /** What managed mode needs from the process around it. The simulator provides the same. */
 import type { Waiting } from "../../member/managed/protocol";
 import type { Founding } from "../../member/membership/bootstrap";
-import type { Clock, Disk, Rng } from "../../ports";
+import type { Rng } from "../../base/rng";
+import type { Clock, Disk } from "../../base/ports";
 
 export interface NodeOptions {
   readonly name: string;

@@ -4,7 +4,7 @@ import { messageOf } from "../../base/errors";
 import { printable } from "../../member/managed/admission";
 import type { Waiting } from "../../member/managed/protocol";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { NodeIo } from "./io";
 import { type Hello, HelloShape, type ManagedRequest } from "./messages";
 

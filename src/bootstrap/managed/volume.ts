@@ -6,7 +6,7 @@ import { crc32c } from "../../base/checksum";
 import { hex16 } from "../../base/ids";
 import { removeJoinPlan } from "../../member/membership/join-plan";
 import { HexId, oneOf } from "../../member/requests/peer-json";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { ForkShape } from "../../state/managed-record";
 import { copyRingFile } from "../../storage/encryption/ring-file";
 import { LogDamagedError } from "../../storage/wal/errors";

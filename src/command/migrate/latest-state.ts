@@ -9,7 +9,7 @@ import { entriesBetween } from "../../member/data-directory";
 import type { MemberPlaces } from "../../bootstrap/first-state";
 import { decodeCommand } from "../../member/requests/command-codec";
 import { openGeneration } from "../../member/snapshots/generations";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { dueRestore } from "../../state/restore/restores";
 import { StateMachine } from "../../state/state-machine";

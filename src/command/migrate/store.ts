@@ -16,7 +16,7 @@ import {
   AlarmType,
   type ResponseHeader,
 } from "../../proto/gen/etcd/rpc_pb";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { sleep, type StoreClient, systemPorts } from "./ports";
 
 export const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };

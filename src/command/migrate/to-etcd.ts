@@ -13,7 +13,7 @@ import {
   unfinishedReplacement,
 } from "../../bootstrap/previous-data";
 import { databaseName } from "../../member/snapshots/generations";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { openKeyRingWith } from "../../storage/encryption/open-ring";
 import { EtcdDatabase } from "../../storage/etcd-files/database";
 import { writeEtcdDatabase, writeEtcdLog } from "../../storage/etcd-files/directory-writer";

@@ -1,7 +1,8 @@
 /** The parts that every subject builds on: the stored data, Raft with its loop, time, and the member's lifecycle. */
 import type { MemberId } from "../../base/ids";
 import type { Raft } from "../../consensus/raft";
-import type { Clock, Peers, Ports } from "../../ports";
+import type { Peers, Ports } from "../ports";
+import type { Clock } from "../../base/ports";
 import { isDamage } from "../../state/database/damage";
 import type { AuthResult } from "../../state/results";
 import type { StateMachine } from "../../state/state-machine";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { DataKey } from "../../base/crypto/data-keys";
 import { messageOf, refuse } from "../../base/errors";
 import type { Raft } from "../../consensus/raft";
-import type { Ports } from "../../ports";
+import type { Ports } from "../ports";
 import type { Sealer } from "../../state/database/sealer";
 import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";

@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import type { DataKeys } from "../../base/crypto/data-keys";
 import { bytesOf, written } from "../../base/text/format";
 import { diskReserveBytes } from "../../base/limits";
-import type { Ports } from "../../ports";
+import type { Ports } from "../ports";
 import { isInWantedForm } from "../../state/database/sealer";
 import { storedRestore } from "../../state/restore/restores";
 import type { StateMachine } from "../../state/state-machine";

@@ -1,7 +1,7 @@
 /** Automatic compaction. It retains history either by number of revisions or by age (rule E20). */
 import { isRefusal } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { CancelTimer, Clock } from "../../ports";
+import type { CancelTimer, Clock } from "../../base/ports";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 
 export type AutoCompaction =

@@ -1,6 +1,7 @@
 /** Decides when to checkpoint the SQLite database, and when to truncate the Raft log after a checkpoint. */
 import type { LogIndex } from "../../base/ids";
-import type { Clock, DatabaseJobs } from "../../ports";
+import type { DatabaseJobs } from "../../storage/ports";
+import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import type { MemberOptions } from "../options";

@@ -5,7 +5,9 @@
  */
 import { waitingCommitBytesMax } from "../../base/limits";
 import type { StateMachine } from "../../state/state-machine";
-import type { Clock, DatabaseJobs, Ports } from "../../ports";
+import type { Ports } from "../ports";
+import type { DatabaseJobs } from "../../storage/ports";
+import type { Clock } from "../../base/ports";
 import type { MemberEvents } from "../options";
 
 interface CommitRetriesParts {

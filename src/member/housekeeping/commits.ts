@@ -1,5 +1,6 @@
 /** Decides when SQLite commits, and when the database may be written. */
-import type { CancelTimer, Clock, DatabaseJobs } from "../../ports";
+import type { DatabaseJobs } from "../../storage/ports";
+import type { CancelTimer, Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { MemberOptions } from "../options";
 import type { CommitRetries } from "./commit-retries";

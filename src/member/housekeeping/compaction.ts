@@ -1,6 +1,6 @@
 /** Physical compaction: deletes the database rows of compacted revisions, in steps with pauses between them. */
 import type { Revision } from "../../base/ids";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { MemberEvents, MemberOptions } from "../options";
 import { diskIsFull, Pause } from "./pause";

@@ -1,6 +1,6 @@
 /** Runs the conversion of rows (`state/mvcc/conversion.ts`) in short steps, with pauses between them. */
 import { isDamage } from "../../state/database/damage";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { ConversionTarget } from "../../state/mvcc/conversion";
 import type { StateMachine } from "../../state/state-machine";
 import { emptyStateBytes } from "../../storage/sqlite";

@@ -1,5 +1,5 @@
 /** Returns the free pages of the database to the file system, a few at a time. */
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { MemberOptions } from "../options";
 import { diskIsFull } from "./pause";

@@ -2,7 +2,7 @@
  * Decides when the database's free pages are returned to the file system. New rows usually reuse the pages that a
  * compaction has freed, so shrinking the file after every compaction would move many pages for no lasting gain.
  */
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { MemberOptions } from "../options";
 import type { SpaceGuard } from "../space/space-guard";

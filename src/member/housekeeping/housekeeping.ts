@@ -4,16 +4,9 @@
  */
 import { join } from "node:path";
 import type { LogIndex, Term } from "../../base/ids";
-import type {
-  CancelTimer,
-  DatabaseImage,
-  DatabaseJobs,
-  GraftOutcome,
-  Ports,
-  ReportProgress,
-  RowReader,
-  SnapshotFile,
-} from "../../ports";
+import type { Ports } from "../ports";
+import type { DatabaseImage, DatabaseJobs, GraftOutcome, RowReader, SnapshotFile } from "../../storage/ports";
+import type { CancelTimer, ReportProgress } from "../../base/ports";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { RestoreEntry } from "../../state/restore/graft";
 import type { StateMachine } from "../../state/state-machine";

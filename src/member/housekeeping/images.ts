@@ -1,6 +1,6 @@
 /** Opens images of the database for snapshots and backups, and decides what a failure means. */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import type { DatabaseImage, DatabaseJobs } from "../../ports";
+import type { DatabaseImage, DatabaseJobs } from "../../storage/ports";
 import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 
 interface ImageParts {

@@ -1,5 +1,5 @@
 /** Remembers why a background job is not advancing, for the status. */
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 
 /** Shorter pauses are normal, and would make the status flicker. */
 const lastingMs = 5_000;

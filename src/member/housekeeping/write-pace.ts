@@ -3,7 +3,7 @@
  * write in three ways: by a step, by the commit of the step's pages, and by the checkpoint that writes them to disk. So
  * all three are kept small and do not overlap, and the pauses between steps grow while writes are delayed.
  */
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { WriteDelay } from "../write-delay";
 import type { Checkpoints } from "./checkpoints";

@@ -5,7 +5,8 @@
 import type { DataKey } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
 import type { LogIndex } from "../../base/ids";
-import type { CancelTimer, Ports } from "../../ports";
+import type { Ports } from "../ports";
+import type { CancelTimer } from "../../base/ports";
 import { keysOf } from "../../state/database/sealer";
 import type { MvccStore } from "../../state/mvcc/store";
 import { blockBytes } from "../../state/saved-index/blocks";

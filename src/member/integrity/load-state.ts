@@ -2,7 +2,7 @@
 import type { Database } from "bun:sqlite";
 import { dirname, join } from "node:path";
 import { messageOf } from "../../base/errors";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { keysOf } from "../../state/database/sealer";
 import { StateMachine, type StateMachineOptions } from "../../state/state-machine";
 import { IndexFile } from "../../storage/index-file";

@@ -3,7 +3,7 @@
  * truncated as soon as the database has their entries.
  */
 import { messageOf } from "../../base/errors";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { LogDamagedError } from "../../storage/wal/errors";
 import type { DurableLog } from "../../storage/wal/types";
 import type { Housekeeping } from "../housekeeping/housekeeping";

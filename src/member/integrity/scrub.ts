@@ -3,7 +3,8 @@
  * A Worker reads the rows, so a slow disk does not block the event loop.
  */
 import { messageOf } from "../../base/errors";
-import type { Clock, RowReader } from "../../ports";
+import type { RowReader } from "../../storage/ports";
+import type { Clock } from "../../base/ports";
 import { isDamage } from "../../state/database/damage";
 import { RowAudit } from "../../state/mvcc/row-audit";
 import type { MvccStore } from "../../state/mvcc/store";

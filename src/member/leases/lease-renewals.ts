@@ -10,7 +10,7 @@ import { type LeaseId, type MemberId, noMember, type Term } from "../../base/ids
 import type { StateMachine } from "../../state/state-machine";
 import type { Lessor, Renewal } from "./lessor";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 
 /** The granted and the remaining TTL of a lease. Only the leader knows the remaining one. */
 export interface LeaseTimeToLive {

@@ -5,7 +5,7 @@ import type { LeaseId } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
 import type { LessorOptions, LeaseCheckpoint, LeaseSource, LeaseTiming } from "./lessor";
 import { Lessor } from "./lessor";
-import type { CancelTimer, Clock } from "../../ports";
+import type { CancelTimer, Clock } from "../../base/ports";
 
 /**
  * A clock that only advances when the test says so. Its wall clock jumps at random,

@@ -12,7 +12,7 @@ import type { LeaseId, Term } from "../../base/ids";
 import { LeaseShards } from "../../state/lease/lease-shards";
 import { type DeadlineEntry, DeadlineHeap } from "./deadline-heap";
 import { DeadlineSpread } from "./deadline-spread";
-import type { CancelTimer, Clock } from "../../ports";
+import type { CancelTimer, Clock } from "../../base/ports";
 
 /** Time between two scans for expired leases. */
 const scanIntervalMs = 500;

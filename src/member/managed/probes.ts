@@ -2,7 +2,8 @@
 import { StoreError } from "../../base/errors";
 import type { LogIndex, MemberId } from "../../base/ids";
 import type { Raft } from "../../consensus/raft";
-import type { Clock, Peers } from "../../ports";
+import type { Peers } from "../ports";
+import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
 import { decodeJson, encodeJson } from "../requests/peer-json";

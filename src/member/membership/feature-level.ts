@@ -9,7 +9,7 @@ import type { MemberId, Term } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";
 import { etcdClusterVersion } from "../../base/version";
-import type { Peers } from "../../ports";
+import type { Peers } from "../ports";
 
 interface FeatureLevelParts {
   readonly self: MemberId;

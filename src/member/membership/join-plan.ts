@@ -5,7 +5,8 @@
  */
 import { join } from "node:path";
 import { type ClusterId, hexId, type MemberId } from "../../base/ids";
-import type { Disk, PeerAddress } from "../../ports";
+import type { PeerAddress } from "../ports";
+import type { Disk } from "../../base/ports";
 import { messageOf } from "../../base/errors";
 
 export interface JoinPlan {

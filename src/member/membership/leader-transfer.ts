@@ -2,7 +2,8 @@
 import type { Raft } from "../../consensus/raft";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { type LogIndex, type MemberId, noMember } from "../../base/ids";
-import type { Clock, Peers } from "../../ports";
+import type { Peers } from "../ports";
+import type { Clock } from "../../base/ports";
 
 interface LeaderTransferParts {
   readonly self: MemberId;

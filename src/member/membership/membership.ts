@@ -24,7 +24,8 @@ import { memberIdOf } from "./identity";
 import { type MembershipChange, type MembershipLimits, membershipRefusal } from "./membership-rules";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
 import { decodeJson, encodeJson, HexId } from "../requests/peer-json";
-import type { Clock, Peers } from "../../ports";
+import type { Peers } from "../ports";
+import type { Clock } from "../../base/ports";
 import type { Proposals } from "../requests/proposals";
 import type { WorkObserver } from "../work-observer";
 

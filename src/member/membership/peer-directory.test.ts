@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { StateMachine } from "../../state/state-machine";
 import { PeerDirectory } from "./peer-directory";
-import type { PeerAddress } from "../../ports";
+import type { PeerAddress } from "../ports";
 
 const address = (id: number, name = `m${id}`): PeerAddress => ({
   id: BigInt(id),

@@ -3,7 +3,7 @@ import { type MemberId, noMember } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import type { JoinPlan } from "./join-plan";
 import type { PeerMessage } from "../requests/peer-message";
-import type { PeerAddress } from "../../ports";
+import type { PeerAddress } from "../ports";
 
 /** The maximum number of connected peers that are not in this member's configuration yet. */
 const unknownMax = 32;

@@ -8,7 +8,7 @@
 import type { Raft, Status } from "../../consensus/raft";
 import { messageOf } from "../../base/errors";
 import { hexId, type MemberId, noMember } from "../../base/ids";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { PeerCalls } from "../requests/peer-calls";
 
 interface ReplicationCheckParts {

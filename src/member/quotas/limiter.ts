@@ -6,7 +6,7 @@ import { toBinaryString } from "../../base/bytes";
 import { QuotaError, refuse } from "../../base/errors";
 import type { LeaseId } from "../../base/ids";
 import type { LimitName, PoolName, QuotaBreach } from "../../base/domain/quota";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { mayReadPrefix } from "../../state/quotas/growth";

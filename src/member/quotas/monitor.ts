@@ -6,7 +6,7 @@ import {
   quotaWarningRatio,
   targetText,
 } from "../../base/domain/quota";
-import type { CancelTimer, Clock } from "../../ports";
+import type { CancelTimer, Clock } from "../../base/ports";
 import type { MemberEvents } from "../options";
 import type { Meter } from "./meter";
 import type { Meters } from "./meters";

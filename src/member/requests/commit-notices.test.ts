@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { Message } from "../../consensus/types";
 import { CommitNotices } from "./commit-notices";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 
 /** The clock only advances when the test says so. */
 function setUp() {

@@ -6,7 +6,7 @@
 import { ChurnMap } from "../../base/churn-map";
 import type { Message } from "../../consensus/types";
 import type { MemberId } from "../../base/ids";
-import type { CancelTimer, Clock } from "../../ports";
+import type { CancelTimer, Clock } from "../../base/ports";
 
 type Append = Extract<Message, { readonly kind: "append" }>;
 

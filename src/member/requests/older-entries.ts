@@ -7,7 +7,7 @@ import type { Raft } from "../../consensus/raft";
 import type { WantedRange } from "../../consensus/types";
 import { catchUpPieceBytes, inflightBytesMax } from "../../base/limits";
 import type { DurableLog } from "../../storage/wal/types";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { TransferRate } from "../snapshots/transfer-rate";
 
 type OlderEntriesReader = Pick<Raft, "supplyEntries" | "status">;

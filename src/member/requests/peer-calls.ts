@@ -6,7 +6,7 @@ import { QuotaError, refuse, type RefusalName, refusals, StoreError } from "../.
 import { hexId, type MemberId } from "../../base/ids";
 import type { QuotaBreach } from "../../base/domain/quota";
 import type { MemberMessage } from "./peer-message";
-import type { CancelTimer, Clock } from "../../ports";
+import type { CancelTimer, Clock } from "../../base/ports";
 import { DuplicateFilter } from "./duplicate-filter";
 
 /** The most calls that may wait for an answer. Further ones are refused. */

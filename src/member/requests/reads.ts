@@ -5,7 +5,7 @@
 import type { Raft } from "../../consensus/raft";
 import { refuse, type StoreError } from "../../base/errors";
 import { type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { MemberCounters } from "../options";
 
 /** A request to the leader is sent again if there is no answer for this long, as in etcd. */

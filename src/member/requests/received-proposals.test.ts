@@ -3,7 +3,7 @@ import type { Raft } from "../../consensus/raft";
 import type { MemberId } from "../../base/ids";
 import { ReceivedProposals } from "./received-proposals";
 import type { MemberMessage } from "./peer-message";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 
 /** A member that leads or has stopped leading, and the proposals that followers send to it. */
 class Stage {

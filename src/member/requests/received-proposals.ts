@@ -8,7 +8,7 @@ import { uncommittedBytesMax } from "../../base/limits";
 import { replaceTimestamp } from "./command-codec";
 import type { LogClock } from "../log-clock";
 import type { MemberMessage } from "./peer-message";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { DuplicateFilter } from "./duplicate-filter";
 
 type ForwardedBatch = Extract<MemberMessage, { kind: "propose" }>;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Peers } from "../../ports";
+import type { Peers } from "../ports";
 import { timeoutReason, type TimeoutFacts } from "./timeout-reason";
 
 /** Describes member 1 of three, and since when the others have been connected. */

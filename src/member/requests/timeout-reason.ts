@@ -1,6 +1,6 @@
 /** etcd has three error messages for a proposal that timed out. This module chooses one by etcd's rules. */
 import { type MemberId, noMember } from "../../base/ids";
-import type { Peers } from "../../ports";
+import type { Peers } from "../ports";
 import type { TimeoutReason } from "./proposals";
 
 export interface TimeoutFacts {

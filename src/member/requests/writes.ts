@@ -17,7 +17,7 @@ import type { Author, Envelopes } from "./envelopes";
 import type { LogClock } from "../log-clock";
 import { PeerCallError, type PeerCalls } from "./peer-calls";
 import type { Trace } from "../../base/trace";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { Proposals } from "./proposals";
 import type { SpaceGuard } from "../space/space-guard";
 

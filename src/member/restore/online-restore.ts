@@ -1,7 +1,8 @@
 /** Creates the parts with which a member takes part in restores of the running cluster. */
 import { join } from "node:path";
 import { noMember } from "../../base/ids";
-import type { OnCancel, PinnedSnapshot } from "../../ports";
+import type { PinnedSnapshot } from "../../storage/ports";
+import type { OnCancel } from "../../base/ports";
 import { databaseName } from "../snapshots/generations";
 import { RestoreCleanup } from "./cleanup";
 import { RestoreCoordinator } from "./coordinator";

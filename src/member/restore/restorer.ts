@@ -5,7 +5,8 @@
  */
 import { dirname } from "node:path";
 import type { LogIndex } from "../../base/ids";
-import type { DatabaseJobs, Ports } from "../../ports";
+import type { Ports } from "../ports";
+import type { DatabaseJobs } from "../../storage/ports";
 import type { LoadingState } from "../../state/database/generation";
 import { withKeys } from "../../state/database/sealer";
 import type { RestoreEntry } from "../../state/restore/graft";

@@ -8,7 +8,7 @@ import { emptyBytes } from "../../base/bytes";
 import { bytesOf, written } from "../../base/text/format";
 import type { MemberId } from "../../base/ids";
 import { diskReserveBytes, snapshotPieceBytes } from "../../base/limits";
-import type { Ports } from "../../ports";
+import type { Ports } from "../ports";
 import type { Restore } from "../../state/restore/restores";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import { StoredFile } from "../../storage/encryption/sealed-file";

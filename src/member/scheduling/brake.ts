@@ -3,7 +3,7 @@
  * waits for the kernel's scheduler, so reordering work within the member does not help. Only leaving CPU time idle
  * does.
  */
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 
 /**
  * Thresholds for the share of time that the event loop waits for a CPU. The brake engages above `engagingShare`, and

@@ -1,7 +1,7 @@
 /** Shares a saturated member fairly between flows. `README.md` explains the design. */
 import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../state/results";
 import { contendedResponsesMax } from "../../watch/bounds";

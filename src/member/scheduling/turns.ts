@@ -3,7 +3,7 @@
  * runs queued work only up to a cost budget.
  */
 import { sliceBudgetMs } from "../../base/limits";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { Delays } from "./delays";
 import type { Flow } from "./flow";
 import { FlowQueue, type Share } from "./flow-queue";

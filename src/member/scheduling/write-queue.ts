@@ -5,7 +5,7 @@
  */
 import { refuse } from "../../base/errors";
 import { sliceBudgetMs, uncommittedBytesMax } from "../../base/limits";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { ApplyResult } from "../../state/results";
 import type { Bystanders } from "./bystanders";
 import { resultCostUs } from "./costs";

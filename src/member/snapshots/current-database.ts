@@ -2,7 +2,8 @@
 import type { Database } from "bun:sqlite";
 import { dirname } from "node:path";
 import { retiredStateMs } from "../../base/limits";
-import type { CancelTimer, Ports } from "../../ports";
+import type { Ports } from "../ports";
+import type { CancelTimer } from "../../base/ports";
 import type { LoadingState, RetiredState } from "../../state/database/generation";
 import type { StateMachine } from "../../state/state-machine";
 import type { WatchHub } from "../../watch/hub";

@@ -4,7 +4,7 @@
  */
 import { snapshotPieceBytes } from "../../base/limits";
 import { decompress } from "../../base/compression/zstd";
-import type { Clock, DiskFile } from "../../ports";
+import type { Clock, DiskFile } from "../../base/ports";
 import { compressedName, dataName, type SnapshotManifest } from "./manifest";
 
 /**

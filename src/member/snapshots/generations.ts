@@ -13,7 +13,8 @@ import { sliceBudgetMs } from "../../base/limits";
 import { LoadingState } from "../../state/database/generation";
 import { StateMachine } from "../../state/state-machine";
 import type { RecoveredLog } from "../../storage/wal/types";
-import type { Clock, Disk, DiskFile, Ports } from "../../ports";
+import type { Ports } from "../ports";
+import type { Clock, Disk, DiskFile } from "../../base/ports";
 
 const folderPattern = /^state-([1-9]\d*)$/;
 export const databaseName = "state.db";

@@ -5,7 +5,7 @@
 import { dirname, join } from "node:path";
 import type { LogIndex } from "../../base/ids";
 import { diskReserveBytes, snapshotResumeMs } from "../../base/limits";
-import type { CancelTimer, Clock, Disk, DiskFile } from "../../ports";
+import type { CancelTimer, Clock, Disk, DiskFile } from "../../base/ports";
 import { databaseName } from "./generations";
 import type { SnapshotManifest } from "./manifest";
 

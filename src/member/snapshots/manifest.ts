@@ -9,7 +9,7 @@ import type { LogIndex, MemberId, Revision, Term } from "../../base/ids";
 import { snapshotPieceBytes, snapshotPieceBytesMax } from "../../base/limits";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import { decodeJson, encodeJson } from "../requests/peer-json";
-import type { DatabaseImage } from "../../ports";
+import type { DatabaseImage } from "../../storage/ports";
 
 /** The version of the manifest's format, and of the database that it describes. */
 const manifestVersion = 1;

@@ -1,6 +1,8 @@
 /** Makes snapshots for clients, in etcd's format. While a snapshot is open, compaction removes no database rows. */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import type { Clock, OnCancel, PinnedSnapshot, Ports } from "../../ports";
+import type { Ports } from "../ports";
+import type { PinnedSnapshot } from "../../storage/ports";
+import type { Clock, OnCancel } from "../../base/ports";
 import type { Pin } from "../../state/mvcc/pins";
 import type { StateMachine } from "../../state/state-machine";
 import type { WorkObserver } from "../work-observer";

@@ -19,7 +19,9 @@ import type { LogBatch } from "../../storage/wal/types";
 import { download, requestsAtOnceMax, unsyncedBytesMax } from "./download";
 import { databasePathOf, discardGeneration, loadInSlices } from "./generations";
 import { IncomingFile } from "./incoming-file";
-import type { Clock, Disk, Peers, SnapshotFile } from "../../ports";
+import type { Peers } from "../ports";
+import type { SnapshotFile } from "../../storage/ports";
+import type { Clock, Disk } from "../../base/ports";
 import type { WorkObserver } from "../work-observer";
 import {
   configurationIn,

@@ -15,7 +15,8 @@ import {
   snapshotSilenceMs,
 } from "../../base/limits";
 import type { Compress } from "../../base/compression/zstd";
-import type { Clock, DatabaseImage, Disk } from "../../ports";
+import type { DatabaseImage } from "../../storage/ports";
+import type { Clock, Disk } from "../../base/ports";
 import { CatchUps } from "./catch-ups";
 import { compressedName, configurationIn, dataName, encodeManifest, manifestName } from "./manifest";
 import { burstBytes, type TransferRate } from "./transfer-rate";

@@ -2,7 +2,7 @@
 import { assert } from "../../base/assert";
 import { snapshotPieceBytes } from "../../base/limits";
 import type { Raft } from "../../consensus/raft";
-import type { Ports } from "../../ports";
+import type { Ports } from "../ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import type { DurableLog } from "../../storage/wal/types";

@@ -14,7 +14,8 @@ import { type AlarmMember, AlarmMemberSchema, AlarmType } from "../../proto/gen/
 import type { LeaderTransfer } from "../membership/leader-transfer";
 import type { PeerCalls } from "../requests/peer-calls";
 import { decodeJson, encodeJson, HexId } from "../requests/peer-json";
-import type { Clock, Peers } from "../../ports";
+import type { Peers } from "../ports";
+import type { Clock } from "../../base/ports";
 
 interface ShortageParts {
   readonly self: MemberId;

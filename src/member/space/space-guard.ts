@@ -7,7 +7,7 @@ import type { Command } from "../../proto/gen/keelson/command_pb";
 import { needsWritableLog, spaceBytesOf } from "../../state/commands";
 import type { StateMachine } from "../../state/state-machine";
 import { emptyStateBytes } from "../../storage/sqlite";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import type { Shortage } from "./shortage";
 
 /** A write is stored three times: in the Raft log, in SQLite's WAL and, after a checkpoint, in the database file. */

@@ -4,7 +4,7 @@ import { messageOf } from "../../base/errors";
 import { type ClusterId, hexId } from "../../base/ids";
 import type { Logger } from "../../base/log";
 import type { Member } from "../../member/member";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 
 /**
  * They are accepted only while an existing cluster is being switched to managed mode. The replicated record alone cannot

@@ -1,11 +1,11 @@
 /** `--prevent-empty-start`. After a total loss, members often restart before anybody can ask for a restore. */
 import { basename, dirname, resolve } from "node:path";
-import { parseFileName } from "../../backup/manifest";
+import { parseFileName } from "../../destination/destination";
 import { openStore } from "../../destination/open-store";
 import type { Store } from "../../destination/store";
 import { messageOf } from "../../base/errors";
 import type { ServerOptions } from "../../config/server-options";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 
 const recheckMs = 5_000;
 /** The systemd unit of release 0.3.0 names this directory, but does not create it. */

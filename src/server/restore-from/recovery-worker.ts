@@ -13,7 +13,7 @@ import type { Identity } from "../../base/crypto/age/keys";
 import { DataKeys } from "../../base/crypto/data-keys";
 import type { Founding } from "../../member/membership/bootstrap";
 import { unfinishedName } from "../../member/snapshots/generations";
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import { createMember, type MemberPlaces } from "../../bootstrap/first-state";
 import { answerJobs } from "../../storage/jobs/job-thread";
 import type { Choice } from "./choice";

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from "node:fs";
 import type { RestoreSource } from "../../destination/options";
 import { messageOf } from "../../base/errors";
 import { parseRestoreFile } from "../../config/restore-settings";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import type { RestoreHook } from "../../bootstrap/managed/io";
 
 const rereadMs = 1_000;

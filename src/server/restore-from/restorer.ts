@@ -10,7 +10,7 @@ import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import type { Founding } from "../../member/membership/bootstrap";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { type MemberPlaces, revisionMax } from "../../bootstrap/first-state";
 import type { RestoreHook, RestoreProgress } from "../../bootstrap/managed/io";
 import type { KeyRing } from "../../storage/encryption/key-ring";

@@ -8,7 +8,7 @@ import { isDenial } from "../../api/audit";
 import type { Call } from "../../api/call";
 import { messageOf } from "../../base/errors";
 import type { Logger, LogOutput } from "../../base/log";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { printableJson } from "../../base/text/printable-json";
 import { hostOf } from "../auth/login-throttle";
 import { Allowance } from "./allowance";

@@ -6,7 +6,7 @@
 import { hash as digestOf, randomBytes } from "node:crypto";
 import { Gate } from "../../api/gate";
 import { refuse } from "../../base/errors";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { isPassword, passwordBytesMax } from "./passwords";
 import { remember } from "./remember";
 

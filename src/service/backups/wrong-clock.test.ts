@@ -13,7 +13,7 @@ import { TestCluster } from "../../backup/test-support";
 import { newestLevel } from "../../base/feature-level";
 import { silentLogger } from "../../base/log";
 import type { Member } from "../../member/member";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { SeededRng } from "../../base/rng";
 import { adoptStateDatabase } from "../../storage/sqlite";

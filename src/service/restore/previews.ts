@@ -11,7 +11,7 @@ import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import { previewsFolderName } from "../../member/encryption/files";
 import type { Member } from "../../member/member";
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { hardeningLevel } from "../../base/feature-level";
 import { protectedIn } from "../../state/safeguards/protected-prefixes";

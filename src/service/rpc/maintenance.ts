@@ -34,7 +34,7 @@ import {
 import { EncodedMessage } from "../../proto/encoded-message";
 import { encodeInt64 } from "../../proto/wire";
 import type { HashAnswer } from "../../state/mvcc/hash-kv";
-import type { PinnedSnapshot } from "../../ports";
+import type { PinnedSnapshot } from "../../storage/ports";
 import type { Call, ServerStream } from "../../api/call";
 import { etcdClusterVersion, etcdLevel } from "../../base/version";
 import { noteDownload } from "../status/last-backup";

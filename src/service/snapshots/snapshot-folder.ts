@@ -13,7 +13,7 @@ import { BadSnapshot } from "../../storage/bad-snapshot";
 import { ContentReader } from "../../storage/encryption/content-reader";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
-import type { PinnedSnapshot } from "../../ports";
+import type { PinnedSnapshot } from "../../storage/ports";
 import type { JobContext } from "../jobs";
 import { isSnapshotName, type SnapshotInfo, type SnapshotVerdict } from "./snapshot-info";
 

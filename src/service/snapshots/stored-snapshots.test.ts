@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { noKeys } from "../../base/crypto/data-keys";
-import type { OnCancel } from "../../ports";
+import type { OnCancel } from "../../base/ports";
 import type { Member } from "../../member/member";
 import { type JobContext, Jobs } from "../jobs";
 import { StoredSnapshots } from "./stored-snapshots";

@@ -7,7 +7,7 @@ import { GrpcCode, StoreError } from "../../base/errors";
 import type { Member } from "../../member/member";
 import type { JobContext } from "../jobs";
 import type { SnapshotInfo } from "./snapshot-info";
-import type { PinnedSnapshot } from "../../ports";
+import type { PinnedSnapshot } from "../../storage/ports";
 
 /** The maximum number of temporary snapshots. Physical compaction is paused while any of them exists. */
 const temporaryMax = 4;

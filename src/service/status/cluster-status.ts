@@ -11,7 +11,7 @@ import { isLoopbackUrl } from "../../base/net/loopback";
 import { RightsService } from "../auth/rights";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { labelIn } from "../../state/label-record";
 import {
   type Machine,

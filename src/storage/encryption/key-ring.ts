@@ -8,7 +8,7 @@ import {
   keyIdCount,
 } from "../../base/crypto/data-keys";
 import { firstKeyId, plainKeyId } from "../../base/crypto/seal";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import {
   DecryptRefusedError,
   type MasterKey,

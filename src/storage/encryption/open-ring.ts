@@ -1,7 +1,7 @@
 /** Opens the key ring of a data directory with the master keys that the flags name. */
 import type { MasterKeySource, MasterKeySources } from "../../base/crypto/master-key-source";
 import { socketPathOf } from "../../base/net/socket-url";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { commandMasterKey } from "./command-key";
 import { KeyRing, type MasterKeys } from "./key-ring";
 import { KmsKey } from "./kms-key";

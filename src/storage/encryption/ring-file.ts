@@ -5,7 +5,7 @@ import { Value } from "@sinclair/typebox/value";
 import { type Cipher, Place, positionOf } from "../../base/crypto/cipher";
 import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import type { WrappedKey } from "./master-key";
 
 export const keyRingFileName = "keyring.json";

@@ -10,7 +10,7 @@
 import { concatBytes } from "../../base/bytes";
 import { cipherOverheadBytes, namedPositionOf, Place } from "../../base/crypto/cipher";
 import { type DataKey, type DataKeys, fingerprintBytes } from "../../base/crypto/data-keys";
-import type { Disk, DiskFile } from "../../ports";
+import type { Disk, DiskFile } from "../../base/ports";
 import { BadSnapshot } from "../bad-snapshot";
 
 const magic = Buffer.from("KEELSEAL\x01");

@@ -4,7 +4,7 @@
  */
 import { lstatSync } from "node:fs";
 import { join } from "node:path";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 
 /**
  * etcd treats a data directory with an entry of this name as that of a v2 proxy. It exits, with or without a `member`

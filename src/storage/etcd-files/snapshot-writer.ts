@@ -2,7 +2,7 @@
 import type { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { type DataKeys, noKeys } from "../../base/crypto/data-keys";
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import { FileEncoder } from "../encryption/sealed-file";
 import type { FilePart } from "./bolt-writer";
 import { type ExportFacts, type MemberEntries, planExport } from "./export";

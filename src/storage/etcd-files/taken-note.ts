@@ -4,7 +4,7 @@
  */
 import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { BoltReader } from "./bolt-reader";
 
 export const takenNoteName = "taken-from-etcd";

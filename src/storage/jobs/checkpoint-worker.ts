@@ -4,7 +4,7 @@
  */
 import { constants, Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, fstatSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
-import type { DatabaseFacts } from "../../ports";
+import type { DatabaseFacts } from "../ports";
 import { systemDisk } from "../disk";
 import { isDiskFull } from "../disk-full";
 import { answerJobs, NoSpaceError } from "./job-thread";

@@ -6,7 +6,7 @@
 import { Database } from "bun:sqlite";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import type { KeyRange } from "../../state/mvcc/key-range";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import { parseRecord, RecordFields } from "../../state/mvcc/record";

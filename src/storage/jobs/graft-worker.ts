@@ -5,7 +5,7 @@
 import { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, openSync, writeFileSync } from "node:fs";
 import { DataKeys, EncryptionKeyError } from "../../base/crypto/data-keys";
-import type { GraftOutcome } from "../../ports";
+import type { GraftOutcome } from "../ports";
 import { withKeys } from "../../state/database/sealer";
 import { graftState, type RestoreEntry } from "../../state/restore/graft";
 import { BadSnapshot } from "../bad-snapshot";

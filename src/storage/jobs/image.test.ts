@@ -14,7 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../../test/tools/until";
-import type { DatabaseImage, DatabaseJobs } from "../../ports";
+import type { DatabaseImage, DatabaseJobs } from "../ports";
 import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../disk";

@@ -1,5 +1,6 @@
 /** A copy-on-write view of the database file at one checkpoint. It can be read while the database keeps changing. */
-import type { DatabaseImage, ReportProgress } from "../../ports";
+import type { DatabaseImage } from "../ports";
+import type { ReportProgress } from "../../base/ports";
 import type { HeldFile } from "./checkpoint-worker";
 import type { JobThread } from "./job-thread";
 import type { LowPriorityJob } from "./low-priority-worker";

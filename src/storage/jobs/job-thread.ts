@@ -1,5 +1,5 @@
 /** Runs jobs in a Worker, one after another. This file has both sides: the caller's and the Worker's. */
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import { isDamage } from "../../state/database/damage";
 
 /** A job has failed. If the job was a SQLite checkpoint, the state on disk is unknown and the process must end. */

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Scrub } from "../../member/integrity/scrub";
 import { systemClock } from "../../base/system";
-import type { DatabaseJobs } from "../../ports";
+import type { DatabaseJobs } from "../ports";
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { LoadingState } from "../../state/database/generation";

@@ -7,14 +7,8 @@ import { closeSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { LogIndex } from "../../base/ids";
 import { diskReserveBytes } from "../../base/limits";
-import type {
-  DatabaseImage,
-  DatabaseJobs,
-  GraftOutcome,
-  ReportProgress,
-  RowReader,
-  SnapshotFile,
-} from "../../ports";
+import type { DatabaseImage, DatabaseJobs, GraftOutcome, RowReader, SnapshotFile } from "../ports";
+import type { ReportProgress } from "../../base/ports";
 import { keysOf } from "../../state/database/sealer";
 import type { RestoreEntry } from "../../state/restore/graft";
 import type { StateMachine } from "../../state/state-machine";

@@ -4,7 +4,8 @@
  */
 import { Database } from "bun:sqlite";
 import { readSync } from "node:fs";
-import type { ReportProgress, SnapshotFile } from "../../ports";
+import type { SnapshotFile } from "../ports";
+import type { ReportProgress } from "../../base/ports";
 import { libc } from "../libc";
 import type { HeldFile } from "./checkpoint-worker";
 import { hashFile } from "./hash-file";

@@ -3,7 +3,7 @@
  * that it supports.
  */
 import type { DataKeys } from "../../base/crypto/data-keys";
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import type { SnapshotFacts } from "../snapshot-file";
 import type { Bounds, Difference, Level, LevelQuery } from "./comparison";
 import { JobThread } from "./job-thread";

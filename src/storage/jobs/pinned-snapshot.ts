@@ -1,6 +1,7 @@
 /** A snapshot in etcd's format that needs no temporary file: a Worker generates its bytes on demand. */
 import type { DataKeys } from "../../base/crypto/data-keys";
-import type { PinnedSnapshot, Ports } from "../../ports";
+import type { Ports } from "../../member/ports";
+import type { PinnedSnapshot } from "../ports";
 import type { WrittenFacts } from "../etcd-files/snapshot-writer";
 import { JobThread } from "./job-thread";
 import type { SnapshotJob } from "./snapshot-worker";

@@ -3,7 +3,7 @@ import { Database } from "bun:sqlite";
 import { rmSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { DataKeys } from "../../base/crypto/data-keys";
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import { Journal } from "../../state/database/position";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import { keysOf, neededKeysOf, withKeys } from "../../state/database/sealer";

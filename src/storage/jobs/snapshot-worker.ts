@@ -1,7 +1,7 @@
 /** The Worker that makes one snapshot in etcd's format, from a database that may be in use. */
 import { Database } from "bun:sqlite";
 import { DataKeys } from "../../base/crypto/data-keys";
-import type { ReportProgress } from "../../ports";
+import type { ReportProgress } from "../../base/ports";
 import { keysOf, withKeys } from "../../state/database/sealer";
 import { SnapshotWriter } from "../etcd-files/snapshot-writer";
 import { answerJobs, Moved } from "./job-thread";

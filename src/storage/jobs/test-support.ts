@@ -1,6 +1,6 @@
 /** Help for tests of database jobs. */
 import { writeFileSync } from "node:fs";
-import type { DatabaseJobs, SnapshotFile } from "../../ports";
+import type { DatabaseJobs, SnapshotFile } from "../ports";
 
 /** Saves an image of the database to a file, like a follower that receives a snapshot. */
 export async function saveImage(jobs: DatabaseJobs, path: string): Promise<SnapshotFile> {

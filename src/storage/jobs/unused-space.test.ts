@@ -4,7 +4,7 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync, statSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SeededRng } from "../../base/rng";
-import type { DatabaseJobs } from "../../ports";
+import type { DatabaseJobs } from "../ports";
 import { DamagedStateError } from "../../state/database/damage";
 import { StateMachine } from "../../state/state-machine";
 import { compactFully, hashOf, put, reopened } from "../../state/test-support";

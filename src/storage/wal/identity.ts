@@ -1,5 +1,5 @@
 /** Reads whose log a directory holds, without opening the log. */
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import {
   formatVersion,
   frameHeaderBytes,

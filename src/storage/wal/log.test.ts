@@ -2,7 +2,7 @@ import { afterAll, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { SeededRng } from "../../base/rng";
 import { SimulatedDisk } from "../../../test/sim/disk";
 import type { Entry } from "../../consensus/types";

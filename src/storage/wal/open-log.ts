@@ -4,7 +4,7 @@
 import { assert } from "../../base/assert";
 import type { HardState } from "../../consensus/types";
 import { noMember, type LogIndex } from "../../base/ids";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { EntryIndex } from "./entry-index";
 import { fullError, isFull, LogDamagedError } from "./errors";
 import { FrameBuilder, frameHeaderBytes, FrameType } from "./format";

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "bun:test";
 import type { Entry, HardState } from "../../consensus/types";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import { SeededRng } from "../../base/rng";
 import { PowerCutError, SimulatedDisk } from "../../../test/sim/disk";
 import { wrapSyncs } from "../disk-wrap";

@@ -4,7 +4,7 @@
  */
 import type { HardState } from "../../consensus/types";
 import type { LogIndex, Term } from "../../base/ids";
-import type { Disk, DiskFile } from "../../ports";
+import type { Disk, DiskFile } from "../../base/ports";
 import { blockTable } from "./block";
 import { EntryIndex } from "./entry-index";
 import { LogDamagedError, LogVersionError } from "./errors";

@@ -1,6 +1,6 @@
 /** Repairs the log's tail at startup, so that every recovered entry is durable. */
 import { assert } from "../../base/assert";
-import type { Disk, DiskFile } from "../../ports";
+import type { Disk, DiskFile } from "../../base/ports";
 import { isFull } from "./errors";
 import { FrameBuilder, frameHeaderBytes, FrameType, readFrameHeader, sealFrame, viewOf } from "./format";
 import { type Boundary, type Scan, scanLog } from "./recovery";

@@ -1,6 +1,6 @@
 /** One segment file of the log, and where its entries are. */
 import type { LogIndex, Term } from "../../base/ids";
-import type { DiskFile } from "../../ports";
+import type { DiskFile } from "../../base/ports";
 
 export interface Segment {
   readonly sequence: number;

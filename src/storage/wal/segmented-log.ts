@@ -2,7 +2,7 @@
 import { assert } from "../../base/assert";
 import type { Entry, HardState } from "../../consensus/types";
 import type { LogIndex, Term } from "../../base/ids";
-import type { Disk } from "../../ports";
+import type { Disk } from "../../base/ports";
 import type { EntryIndex } from "./entry-index";
 import { fullError, isFull, LogClosedError, LogFailedError, type LogFullError } from "./errors";
 import { EntryReader } from "./entry-reader";

@@ -1,5 +1,5 @@
 /** Checks that a segment of the open log is still on disk as it was written. */
-import type { Disk, DiskFile } from "../../ports";
+import type { Disk, DiskFile } from "../../base/ports";
 import { LogDamagedError } from "./errors";
 import { frameHeaderBytes, frameIsIntact, readFrameHeader, viewOf } from "./format";
 import type { Segment } from "./segment";

@@ -1,6 +1,6 @@
 /** What all parts of one member's peer transport share. */
 import type { OncePerMinute } from "../../base/log";
-import type { PeerHandler, PeerIdentity } from "../../ports";
+import type { PeerHandler, PeerIdentity } from "../../member/ports";
 import { OutputBudget } from "../../proto/http2/output";
 import { deadMsMin, dialTimeoutMsMin, checksPerDeadTime } from "./limits";
 import type { PeerTransportOptions } from "./options";

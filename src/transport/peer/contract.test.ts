@@ -8,7 +8,7 @@ import { VirtualClock } from "../../../test/sim/clock";
 import { Links } from "../../../test/sim/links";
 import { Network } from "../../../test/sim/network";
 import type { PeerMessage } from "../../member/requests/peer-message";
-import type { Peers } from "../../ports";
+import type { Peers } from "../../member/ports";
 import { SeededRng } from "../../base/rng";
 import { StubMember, type StubMemberOptions, TestMember } from "./test-support";
 import { ignorePausesInEachTest } from "../../../test/tools/pauses";

@@ -1,7 +1,7 @@
 /** Connects to peer URLs. */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import {
   isSecure,
   openSecureSocket,

@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { hexId, type MemberId } from "../../base/ids";
-import type { CancelTimer } from "../../ports";
+import type { CancelTimer } from "../../base/ports";
 import { Http2ClientSession } from "../../client/http2/client-session";
 import { type ClientReceiver, type ClientStream, ResponseHeaders } from "../../client/http2/client-stream";
 import { NodeSocket } from "../http2/node-socket";

@@ -1,6 +1,6 @@
 /** The format of the requests and responses with which a member downloads a file from a peer, piece by piece. */
 import type { MemberId } from "../../base/ids";
-import type { PeerHandler } from "../../ports";
+import type { PeerHandler } from "../../member/ports";
 import type { HeaderList } from "../http2/stream";
 import { fileNameBytesMax, pieceBytesMax } from "./limits";
 import { messageOf } from "../../base/errors";

@@ -4,7 +4,7 @@
  */
 import type { FeatureLevels } from "../../base/feature-level";
 import { type ClusterId, hexId, type MemberId } from "../../base/ids";
-import type { PeerIdentity } from "../../ports";
+import type { PeerIdentity } from "../../member/ports";
 import { keelsonVersion } from "../../base/version";
 import type { SentHeaders } from "../../client/http2/request-headers";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { OncePerMinute } from "../../base/log";
 import { CapturingLogger } from "../../base/test-support";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { SeededRng } from "../../base/rng";
 import { OutputBudget } from "../../proto/http2/output";
 import type { PeerContext } from "./context";

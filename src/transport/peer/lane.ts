@@ -7,7 +7,7 @@ import type { Run } from "../../base/compression/entry-compressor";
 import { hardeningLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";
-import type { CancelTimer } from "../../ports";
+import type { CancelTimer } from "../../base/ports";
 import { Http2ClientSession } from "../../client/http2/client-session";
 import { type ClientReceiver, type ClientStream, ResponseHeaders } from "../../client/http2/client-stream";
 import { NodeSocket } from "../http2/node-socket";

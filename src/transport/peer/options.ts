@@ -1,6 +1,8 @@
 /** The options of the peer transport, and its interface. */
 import type { Logger } from "../../base/log";
-import type { Clock, Peers, Rng } from "../../ports";
+import type { Rng } from "../../base/rng";
+import type { Peers } from "../../member/ports";
+import type { Clock } from "../../base/ports";
 import type { Metrics } from "../../metrics/metrics";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "./dial";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { createMetrics } from "../../metrics/metrics";
-import type { Clock } from "../../ports";
+import type { Clock } from "../../base/ports";
 import { helloHeaders, offerPath } from "./handshake";
 import { queueBytesMax, retryFirstMs, settledMs, sparesMax } from "./limits";
 import { systemClock } from "../../base/system";

@@ -13,7 +13,7 @@ import {
   Unreachable,
 } from "../../../src/client/grpc-client";
 import { sleep, type StoreClient } from "../../../src/command/migrate/ports";
-import type { Clock } from "../../../src/ports";
+import type { Clock } from "../../../src/base/ports";
 import { EncodedMessage } from "../../../src/proto/encoded-message";
 import {
   Auth,

@@ -3,7 +3,7 @@ import { noAudit } from "../../../src/api/audit";
 import { ownCall, PlainCall } from "../../../src/api/plain-call";
 import { isRefusal } from "../../../src/base/errors";
 import type { Rng } from "../../../src/base/rng";
-import type { Clock } from "../../../src/ports";
+import type { Clock } from "../../../src/base/ports";
 import { MigrationService } from "../../../src/service/rpc/migration";
 import type { SimulatedHost } from "../host";
 import { loggedIn } from "../users";

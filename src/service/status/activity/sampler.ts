@@ -3,7 +3,7 @@
  * comparisons. See `service/status/activity/README.md` for the sampling rules.
  */
 import type { TracedCall } from "../../../api/call";
-import type { Clock } from "../../../ports";
+import type { Clock } from "../../../base/ports";
 import { stagesOf } from "../../../base/trace";
 import { spanOfKeys } from "./key-span";
 import { Outcomes } from "./outcomes";
