@@ -51,7 +51,7 @@ test("a member reaches files, Workers, clocks and random numbers only through it
   const banned =
     /\bDate\.now|\bnew (?:Date\(\)|Worker\(|Database\()|\bMath\.random|\bperformance\.now|\bset(?:Timeout|Interval|Immediate)\(|\bBun\.(?:sleep|file|write|spawn|nanoseconds)|\b(?:randomBytes|randomUUID|getRandomValues|openStateDatabase)\b/;
   const modules = /^(?:node:)?(?:fs|net|tls|http2?|child_process|worker_threads|timers|os)(?:\/|$)/;
-  const realPorts = /^src\/(?:member\/system|storage\/(?:disk|commit-space|jobs\/(?!job-thread\.).*))\.ts$/;
+  const realPorts = /^src\/(?:base\/system|storage\/(?:disk|commit-space|jobs\/(?!job-thread\.).*))\.ts$/;
   const members = product.filter(({ path }) => path.startsWith("src/member/") && !realPorts.test(path));
   expect(members.length).toBeGreaterThan(50);
   const found = members.flatMap(({ path, text }) => [
@@ -96,22 +96,25 @@ test("folders import what the table in src/README.md lists, and never upwards", 
     listed.filter((one) => names.indexOf(one) <= at).map((one) => `${name} lists ${one}`),
   );
   expect(upwards).toEqual([]);
+  const chains = new Map<string, number>();
+  for (const { name, imports: listed } of folders.toReversed())
+    chains.set(name, 1 + Math.max(name === "base" ? 0 : 1, ...listed.map((one) => chains.get(one)!)));
+  expect(Math.max(...chains.values())).toBeLessThanOrEqual(13);
   const allowed = new Map(folders.map(({ name, imports: listed }) => [name, listed]));
   const found = product.flatMap(({ path, text }) => {
     const parts = path.split("/");
-    // The entry point starts everything; ports.ts has types alone, which a last check holds.
+    // The entry point starts everything.
     if (path === "src/main.ts") return [];
     const own = parts.length > 2 ? parts[1]! : undefined;
     return imports(text)
       .filter(({ from }) => from.startsWith("."))
-      .map(({ from, typeOnly }) => ({ target: normalize(join(dirname(path), from)).split("/"), typeOnly }))
-      .filter(({ target, typeOnly }) => {
+      .map(({ from }) => normalize(join(dirname(path), from)).split("/"))
+      .filter((target) => {
         if (target[0] !== "src" || target.length < 3 || target[1] === own) return false;
         if (target[1] === "base") return false;
-        if (path === "src/ports.ts") return !typeOnly;
         return own === undefined || !allowed.get(own)!.includes(target[1]!);
       })
-      .map(({ target }) => `${path} imports ${target.join("/")}`);
+      .map((target) => `${path} imports ${target.join("/")}`);
   });
   expect(found).toEqual([]);
 });

@@ -1,5 +1,5 @@
 /**
- * Memory that all clients share, by the rule of `shared-pool.ts`: one client may fill the budget, and a client that holds
+ * Memory that all clients share, by the rule of `domain/shared-pool.ts`: one client may fill the budget, and a client that holds
  * less than an eighth of it can then still draw on a reserve of the same size.
  */
 import { unreadRangeBytesMax } from "./limits";

@@ -10,7 +10,7 @@ import type { Precompressor } from "../state/mvcc/precompressor";
 import type { StateMachine } from "../state/state-machine";
 import type { PeerMessage } from "./requests/peer-message";
 import type { Clock, Disk } from "../base/ports";
-import type { PinnedSnapshot, DatabaseJobs } from "../storage/ports";
+import type { StartingSnapshot, DatabaseJobs } from "../storage/ports";
 
 /** The URLs at which another member accepts its peers. */
 export interface PeerAddress {
@@ -129,5 +129,5 @@ export interface Ports {
     closed: () => void,
     onDamage?: (error: Error) => void,
     keys?: DataKeys,
-  ): Pick<PinnedSnapshot, "close"> & { readonly ready: Promise<PinnedSnapshot> };
+  ): StartingSnapshot;
 }

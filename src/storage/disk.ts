@@ -1,4 +1,4 @@
-/** Implements the `Disk` interface of `ports.ts` on the real file system. */
+/** Implements the `Disk` interface of `base/ports.ts` on the real file system. */
 import {
   closeSync,
   fdatasync,

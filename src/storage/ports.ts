@@ -55,6 +55,8 @@ export interface PinnedSnapshot extends ExportFacts {
   close(reason?: string): void;
 }
 
+export type StartingSnapshot = Pick<PinnedSnapshot, "close"> & { readonly ready: Promise<PinnedSnapshot> };
+
 /** Reads the committed rows of the live database for a scrub. Calls reject if a row does not match its checksum. */
 export interface RowReader {
   /** Reads the first rows of `revisions` whose sequence numbers are in (`after`, `last`], for a few milliseconds. */

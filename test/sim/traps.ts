@@ -8,7 +8,7 @@ import { expect, spyOn } from "bun:test";
 
 function trap(name: string): () => never {
   return () => {
-    throw new Error(`${name} was used inside the virtual world; go through src/ports.ts`);
+    throw new Error(`${name} was used inside the virtual world; go through src/member/ports.ts`);
   };
 }
 

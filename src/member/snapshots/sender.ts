@@ -166,7 +166,7 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns a piece of the snapshot's manifest or data file; see `PeerHandler` in `ports.ts`. May wait, to enforce the
+   * Returns a piece of the snapshot's manifest or data file; see `PeerHandler` in `member/ports.ts`. May wait, to enforce the
    * follower's rate limit. Returns no bytes if the snapshot is no longer offered. The follower does not mistake that
    * for the end of the data file, because it knows the file's size from the manifest.
    */

@@ -1,6 +1,6 @@
 /** A snapshot in etcd's format that needs no temporary file: a Worker generates its bytes on demand. */
 import type { DataKeys } from "../../base/crypto/data-keys";
-import type { Ports } from "../../member/ports";
+import type { StartingSnapshot } from "../ports";
 import type { PinnedSnapshot } from "../ports";
 import type { WrittenFacts } from "../etcd-files/snapshot-writer";
 import { JobThread } from "./job-thread";
@@ -10,13 +10,13 @@ const pieceBytes = 1024 ** 2;
 /** Number of read-ahead buffers. While the reader consumes one, the Worker fills the others. */
 const pieceCount = 4;
 
-/** Implements {@link Ports.beginSnapshot}. */
+/** Implements `beginSnapshot` of `member/ports.ts`. */
 export function beginSnapshot(
   path: string,
   closed: () => void,
   onDamage?: (error: Error) => void,
   keys?: DataKeys,
-): ReturnType<Ports["beginSnapshot"]> {
+): StartingSnapshot {
   const worker = new JobThread<SnapshotJob>(
     new Worker(new URL("./snapshot-worker.ts", import.meta.url)),
     onDamage,
