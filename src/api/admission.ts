@@ -73,17 +73,12 @@ export class Admission {
   /**
    * Admits a change again, on state that is known to be current: a member that is behind may not know yet that
    * authentication is on, or that the caller has lost a role. Await this right before the change, after the request
-   * has been read. Returns undefined for changes that every member authorizes when it applies them.
+   * has been read. Returns undefined for calls that do not require root: their writes are authorized when they are
+   * applied.
    */
-  confirm(
-    rules: Rules,
-    call: Pick<Call, "caller">,
-    withoutQuorum: boolean | undefined,
-  ): Promise<void> | undefined {
-    if (rules.permission !== "root" && withoutQuorum === undefined) return undefined;
-    return this.member
-      .awaitCurrentState?.(withoutQuorum === true)
-      .then(() => this.#judgeCaller(rules, call.caller));
+  confirm(rules: Rules, call: Pick<Call, "caller">, withoutQuorum = false): Promise<void> | undefined {
+    if (rules.permission !== "root") return undefined;
+    return this.member.awaitCurrentState?.(withoutQuorum).then(() => this.#judgeCaller(rules, call.caller));
   }
 
   /** Throws if the member has not received the cluster's data, unless the rules allow that. */

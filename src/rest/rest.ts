@@ -185,8 +185,7 @@ export class RestApi {
   }
 
   async #answer(operation: Operation, exchange: Exchange): Promise<Answer> {
-    if (operation.write === "local" || operation.rules.permission === "root")
-      await this.#confirm(operation, exchange);
+    if (operation.rules.permission === "root") await this.#confirm(operation, exchange);
     const answer = await operation.handle(exchange, this.#options.services);
     if (isAudited(operation)) this.#report(exchange);
     if (typeof answer.body !== "function") return answer;

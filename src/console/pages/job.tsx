@@ -219,7 +219,6 @@ export const cancelJob: Action = {
   path: "/jobs/:id/cancel",
   section: "keys",
   permission: "user",
-  worksWithoutQuorum: true,
   run(request): Outcome {
     const { id } = jobOf(request);
     request.services.jobs.cancel(id);

@@ -313,7 +313,6 @@ export const maintenanceOperations: readonly Operation[] = [
       "the job finishes with the state `done`.",
     rules: { permission: "user", learner: "serve" },
     write: "local",
-    worksWithoutQuorum: true,
     audited: true,
     pathParameters: { id: jobId },
     answers: { 200: { description: "The job.", content: [{ kind: "json", schema: JobShape }] } },
