@@ -18,6 +18,7 @@ import {
   type RefusedConnection,
   type Rejections,
 } from "./rejections";
+import { RevocationWatch } from "./revocation-watch";
 import type { TlsFiles } from "./tls-files";
 
 /** A handshake that takes longer is given up. */
@@ -54,6 +55,7 @@ export class TlsAcceptor {
   readonly #server: Server;
   readonly #secured: (socket: Socket) => void;
   #content: ReturnType<TlsFiles["current"]>;
+  readonly #revocations: RevocationWatch;
   #isCovered = false;
   readonly #waiting: Socket[] = [];
   /**
@@ -68,6 +70,10 @@ export class TlsAcceptor {
     this.#options = options;
     this.#secured = secured;
     this.#content = files.current();
+    this.#revocations = new RevocationWatch(files, (socket, problem, certificate) => {
+      this.#report(socket, problem, certificate);
+      socket.destroy();
+    });
     this.#server = createServer({
       ...this.#contextOptions(),
       ALPNProtocols: [...protocols],
@@ -136,6 +142,7 @@ export class TlsAcceptor {
     }
     if (problem !== undefined) return this.#refuse(socket, problem, own);
     markVerified(socket, own);
+    if (settings.crlFile !== undefined) this.#revocations.add(socket, chain);
     this.#admit(socket);
   }
 

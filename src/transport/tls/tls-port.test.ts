@@ -237,6 +237,24 @@ describe("client certificates", () => {
   });
 });
 
+test("revoking a certificate closes its open connections, and no others", async () => {
+  const crlFile = join(directory, "later.crl");
+  writeFileSync(crlFile, revocationList());
+  const port = await open({ trustedCaFile: authority.caFile, crlFile });
+  const [lost, kept] = [client("lost"), client("kept")];
+  const sessions = [lost, kept].map((options) => connectHttp2(`https://127.0.0.1:${port.port}`, options));
+  const statusOn = async (at: number) =>
+    (await raw(sessions[at]!, grpcHeaders("/etcdserverpb.KV/Range"), [message(Buffer.from([0x0a, 1, 0x61]))]))
+      .status;
+  for (const session of sessions) closers.push(() => session.on("error", () => {}).destroy());
+  sessions[0]!.on("error", () => {});
+  expect([await statusOn(0), await statusOn(1)]).toEqual([0, 0]);
+  writeFileSync(crlFile, revocationList(lost.cert));
+  await until("the connection is closed", () => sessions[0]!.destroyed);
+  expect(await statusOn(1)).toBe(0);
+  expect(errors(port)).toEqual([expect.stringMatching(/^transport: certificate serial [0-9a-f]+ revoked$/)]);
+});
+
 test("every revocation list in a file counts, in PEM and in DER", async () => {
   const [first, second, kept] = [client("first"), client("second"), client("kept")];
   const lists = [first, second].map(({ cert }) => revocationList(cert));
