@@ -311,7 +311,7 @@ describe("the document", () => {
         expect([id, answer.status, answer.status < 400 ? "" : answer.text]).toEqual([id, example.status, ""]);
         expect(undeclared(route, answer)).toBeUndefined();
         if (id === "enableAuth") await disableAuth();
-        await ended();
+        await ended(serverFor(target));
       }
     };
     /** As `run`, but what is there already is fine. */
@@ -361,9 +361,9 @@ async function prepareAccess(id: string): Promise<void> {
 }
 
 /** Waits until no job runs. */
-async function ended(): Promise<void> {
+async function ended(server = store): Promise<void> {
   for (;;) {
-    const { json } = await store.ask("GET", "/jobs");
+    const { json } = await server.ask("GET", "/jobs");
     if (!JSON.stringify(json).includes('"running"')) return;
     await Bun.sleep(10);
   }
@@ -537,6 +537,7 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
       "compact",
       "giveSpaceBack",
       "compareHashes",
+      "rotateDataKeys",
       "acquireLock",
       "watch",
     ].includes(id);
@@ -614,11 +615,11 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     const seen = statuses.get(id) ?? new Set();
     statuses.set(id, seen.add(answer.status));
     if (answer.status === 202) {
-      await ended();
+      await ended(serverFor(full));
       // A preview names the job that opens it. What the walk uploads is no snapshot.
       const isPreview = at(answer.json, "job") !== "undefined";
       jobs.push(at(answer.json, isPreview ? "job" : "id"));
-      const job = await store.ask("GET", `/jobs/${jobs.at(-1)}`);
+      const job = await serverFor(full).ask("GET", `/jobs/${jobs.at(-1)}`);
       const end =
         id === "uploadPreview"
           ? ["failed", expect.stringMatching(/ is not a .*snapshot/)]
