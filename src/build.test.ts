@@ -45,7 +45,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 const sum = (path: string) => createHash("sha256").update(readFileSync(path)).digest("hex");
 
-test("flags that cannot be obeyed are one line", async () => {
+test("invalid flags produce a one-line error", async () => {
   for (const flags of [["--outfle=x"], ["--target=linux"], [`--outfile=${folder}`]]) {
     const { code, text } = await build(root, ...flags);
     expect([code, text.split("\n").length]).toEqual([2, 2]);
@@ -53,11 +53,11 @@ test("flags that cannot be obeyed are one line", async () => {
   }
 });
 
-test("the checksum beside the executable is its own", () => {
+test("the checksum file matches the executable", () => {
   expect(readFileSync(`${executable}.sha256`, "utf8")).toBe(`${sum(executable)}  keelson\n`);
 });
 
-test("another folder, another name and sources without tests and test support give the same bytes", async () => {
+test("the build is reproducible in another directory, under another name and without test files", async () => {
   const checkout = join(folder, "elsewhere");
   mkdirSync(checkout);
   for (const name of ["src", "web", "package.json", "tsconfig.json", "bunfig.toml"]) {
@@ -79,7 +79,7 @@ test("another folder, another name and sources without tests and test support gi
   expect(readFileSync(executable).includes(root)).toBe(false);
 });
 
-test.each([...deploymentKinds])("it contains all deployment files for %s", async (kind) => {
+test.each([...deploymentKinds])("the executable contains all deployment files for %s", async (kind) => {
   const directory = join(folder, kind);
   expect(await run([executable, "init", kind, directory], folder)).toMatchObject({ code: 0 });
   const expected = deploymentFiles(kind, undefined, directory);
@@ -87,7 +87,7 @@ test.each([...deploymentKinds])("it contains all deployment files for %s", async
   expect(written).toEqual([...expected.values()]);
 });
 
-test("it starts where its working directory was removed", async () => {
+test("the executable starts when its working directory has been deleted", async () => {
   const gone = join(folder, "gone");
   mkdirSync(gone);
   const script = 'rmdir "$1" && exec "$0" --check --data-dir /data --log-outputs stdout';
@@ -123,7 +123,7 @@ test.if(process.platform === "linux")(
   },
 );
 
-test("nothing that lies in the working directory is run or read", async () => {
+test("no file in the working directory is executed or read", async () => {
   const trap = join(folder, "trap");
   mkdirSync(trap);
   const code = `require("node:fs").writeFileSync(${JSON.stringify(join(folder, "ran"))}, "");\nconsole.log("ran");`;

@@ -116,7 +116,7 @@ test("no example listens on an ephemeral port, which an outgoing connection may 
   expect(urls.filter((url) => Number(url.split(":").at(-1)) >= firstEphemeralPort)).toEqual([]);
 });
 
-test("every command of the manual is understood", () => {
+test("every command in the manual parses", () => {
   const lines = manualPages.flatMap((page) => commandLines(page).map((words) => ({ page, words })));
   expect(lines.length).toBeGreaterThan(12);
   const folder = scratchDir("manual");
@@ -144,7 +144,7 @@ test("every command of the manual is understood", () => {
   expect(refused).toEqual([]);
 });
 
-test("rows of the benchmark that a page names exist", () => {
+test("benchmark rows cited in the manual exist", () => {
   const names = new Set(scenarios.map(({ name }) => name));
   const named = ["web/docs/performance.md", "test/bench/README.md"]
     .flatMap((page) => [...pageText(page).matchAll(/--rows ([\w,-]+)/g)])
@@ -158,7 +158,7 @@ test("the example of a file to import can be imported", async () => {
   expect(keys.length).toBe(2);
 });
 
-test("messages that the manual explains are the program's", () => {
+test("messages that the manual explains exist in the program", () => {
   const program = [...new Glob("{src,bin}/**/*.{ts,js}").scanSync(repositoryDir)]
     .filter((path) => !path.endsWith(".test.ts"))
     .map(pageText)

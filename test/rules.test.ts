@@ -70,7 +70,7 @@ test("a comment does not count as a check", () => {
   expect(checkedBy("test/sim/judge.ts", text)).toEqual(["R5", "R4"]);
 });
 
-test("every rule is named by the title of a test, or by what a judge of histories reports", () => {
+test("every rule is named by a test title or by a history checker's report", () => {
   const checked = new Set(texts.flatMap(({ path, text }) => checkedBy(path, text)));
   expect([...declared].filter((id) => !checked.has(id))).toEqual([]);
 });

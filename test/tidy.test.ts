@@ -85,7 +85,7 @@ function borders(): readonly Folder[] {
 }
 
 /** Why: a folder that knows only those below it can be read, tested and replaced alone. */
-test("folders import what the table in src/README.md lists, and never upwards", () => {
+test("folders import only what the table in src/README.md lists, and never upwards", () => {
   const folders = borders();
   const names = folders.map(({ name }) => name);
   const present = new Set(
@@ -210,7 +210,7 @@ test("product code imports no tests and no test support", () => {
 });
 
 /** Why: bun reads tsconfig.json where it is started, so that a server started elsewhere would not know our JSX. */
-test("every file with markup says whose JSX it is", () => {
+test("every file with markup declares its JSX import source", () => {
   const markup = sources.filter(({ path }) => path.endsWith(".tsx"));
   expect(markup.length).toBeGreaterThan(20);
   const pragma = "/** @jsxImportSource #console */\n";

@@ -21,7 +21,7 @@ function outcome(admit: () => void): string {
   }
 }
 
-test("the reasons come in etcd's order: learner, version, leader, and last what the caller may do", () => {
+test("checks run in etcd's order: learner, version, leader, then permission", () => {
   const state = { learner: true, leader: false, denied: true };
   const admission = new Admission({
     isLearner: () => state.learner,
@@ -43,7 +43,7 @@ test("the reasons come in etcd's order: learner, version, leader, and last what 
   expect(ask()).toBe("served");
 });
 
-test("what a caller may do is judged by the table's permission, and by who it is", () => {
+test("authorization uses the method's required permission and the caller's identity", () => {
   const asked: string[] = [];
   const admission = new Admission({
     isLearner: () => false,

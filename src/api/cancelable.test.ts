@@ -9,7 +9,7 @@ class Work extends Cancelable {
   }
 }
 
-test("every listener hears of a cancel once, also late ones and those after one that throws", () => {
+test("each listener is notified of cancellation once, even if added late or after one that throws", () => {
   const work = new Work();
   const heard: string[] = [];
   const failure = new Error("a listener failed");

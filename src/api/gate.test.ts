@@ -23,7 +23,7 @@ class Tasks {
   }
 }
 
-test("no more tasks run than allowed, in order, and a failing one gives its place on", async () => {
+test("tasks run in order within the concurrency limit, and a failed task releases its slot", async () => {
   const gate = new Gate(2);
   const tasks = new Tasks();
   const outcomes = [0, 1, 2, 3].map((id) => tasks.begin(gate, id));
@@ -41,7 +41,7 @@ test("no more tasks run than allowed, in order, and a failing one gives its plac
   expect(await outcomes[3]).toBe(3);
 });
 
-test("a caller that leaves gives up its place in the queue at once, and what it asked for is not begun", async () => {
+test("a cancelled caller leaves the queue immediately, and its task never starts", async () => {
   const gate = new Gate(1);
   const tasks = new Tasks();
   const first = tasks.begin(gate, 0);

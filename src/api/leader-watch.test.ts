@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { LeaderWatch } from "./leader-watch";
 
-test("a stream ends after three checks in a row without a leader, also one that began between two of them", () => {
+test("a stream closes after three consecutive checks without a leader, even if opened between checks", () => {
   let leader = true;
   const watch = new LeaderWatch({ leaderKnown: () => leader });
   const ended: string[] = [];

@@ -13,7 +13,7 @@ class Ranges {
 }
 
 describe("[E2] the method table", () => {
-  test("names every RPC of etcd's eight services once, with the path of the wire", () => {
+  test("lists every RPC of etcd's eight services once, with its gRPC path", () => {
     const etcd = methods.filter((method) => !/^(?:grpc|keelson)\./.test(method.labels.grpc_service));
     // 48 RPCs at the 3.6 level, and KV.RangeStream from 3.7.
     expect(etcd.length).toBe(49);
@@ -23,7 +23,7 @@ describe("[E2] the method table", () => {
     );
   });
 
-  test("gives every etcd RPC but RangeStream a gateway path, and no path twice", () => {
+  test("maps every etcd RPC except RangeStream to a unique gateway path", () => {
     const without = methods.filter((method) => method.gatewayPaths.length === 0);
     expect(without.map((method) => method.path).sort()).toEqual([
       "/etcdserverpb.KV/RangeStream",
@@ -38,7 +38,7 @@ describe("[E2] the method table", () => {
     expect(paths.every((path) => path.startsWith("/v3/"))).toBe(true);
   });
 
-  test("lets a learner serve status, snapshot and serializable ranges of etcd's calls", () => {
+  test("allows only Status, Snapshot and serializable Range of etcd's RPCs on a learner", () => {
     const served = methods.filter((method) => method.learner !== "refuse");
     expect(served.map((method) => [method.path, method.learner])).toEqual([
       ["/etcdserverpb.KV/Range", "serializable"],
@@ -48,7 +48,7 @@ describe("[E2] the method table", () => {
     ]);
   });
 
-  test("needs no login only for logging in, the auth status, health and reflection", () => {
+  test("requires authentication except for Authenticate, AuthStatus, health and reflection", () => {
     const open = methods.filter((method) => method.permission === "open");
     expect(open.map((method) => method.desc.name)).toEqual([
       "AuthStatus",
@@ -70,7 +70,7 @@ describe("bound methods", () => {
     expect(answer.count).toBe(7n);
   });
 
-  test("leave out what has no handler, and say so in the transport's words", () => {
+  test("omit methods without a handler, which fail as Unimplemented with gRPC's message", () => {
     const bound = bindMethods({ kv: new Ranges() });
     expect([...bound.keys()]).toEqual(["/etcdserverpb.KV/Range"]);
     expect(unimplemented(bound, "/etcdserverpb.KV/Put").message).toBe(

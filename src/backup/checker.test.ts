@@ -42,7 +42,7 @@ test.each([
   expect(planRestore("/memory", await cluster.contents(), {}).backup.revision).toBe(4);
 });
 
-test("an altered manifest is found although it was read before", async () => {
+test("a modified manifest is detected even if it was read before", async () => {
   const { cluster, runner } = await archived();
   const manifest = `${cluster.progress!.newest!.name}.json`;
   harms.altered(cluster.files, manifest);
@@ -60,7 +60,7 @@ test("a quorum that is slow to answer does not raise the alarm", async () => {
   expect(cluster.health()).toMatchObject({ overdue: false, problem: undefined });
 });
 
-test("a newer manifest without its snapshot raises the alarm, because it makes a restore refuse", async () => {
+test("a newer manifest without its snapshot raises the alarm, because it blocks a restore", async () => {
   const { cluster, runner } = await archived();
   cluster.nowMs += 60_000;
   // The leader stores the backup, but does not get to record it.
@@ -97,7 +97,7 @@ test("an unreachable destination raises the alarm as soon as archiving fails, an
   expect(cluster.health()).toMatchObject({ overdue: false, failing: false, newest });
 });
 
-test("a requested check at a new leader first replaces a missing end of the log", async () => {
+test("a manual check on a new leader first replaces the missing tail of the log", async () => {
   const { cluster } = await archived();
   for (const path of cluster.files.keys()) if (path.includes("-r4-")) cluster.files.delete(path);
   await cluster.elect({ logInterval: "1s" }).check(true);
@@ -136,7 +136,7 @@ test("a damaged backup that the previous leader did not record is not adopted", 
   expect(`${planRestore("/memory", await cluster.contents(), {}).backup.name}.db`).not.toBe(damaged);
 });
 
-test("a new backup does not end the alarm while a damaged manifest makes a restore refuse", async () => {
+test("a new backup does not clear the alarm while a damaged manifest blocks a restore", async () => {
   const { cluster, runner } = await archived();
   harms.altered(cluster.files, `${cluster.progress!.newest!.name}.json`);
   await runner.check(true);
@@ -151,7 +151,7 @@ test("a new backup does not end the alarm while a damaged manifest makes a resto
   expect(cluster.health().failing).toBe(false);
 });
 
-test("the newest snapshot is not removed for lack of its manifest before it is replaced", async () => {
+test("the newest snapshot is kept until it is replaced, even if its manifest is missing", async () => {
   const { cluster, runner } = await archived();
   const { name } = cluster.progress!.newest!;
   cluster.files.delete(`${name}.json`);
@@ -170,14 +170,14 @@ describe("a snapshot that is too large to be read by every check", () => {
     return { cluster, runner, path: `${(await runner.backUp()).name}.db` };
   }
 
-  test("is found truncated by the next check", async () => {
+  test("is reported as truncated by the next check", async () => {
     const { cluster, runner, path } = await large();
     cluster.files.set(path, cluster.files.get(path)!.subarray(0, -1));
     await runner.check(false);
     expect(cluster.health()).toMatchObject({ unrestorable: true, problem: expect.stringContaining(path) });
   });
 
-  test("is read in time although the leader changes", async () => {
+  test("is verified on schedule despite leader changes", async () => {
     const { cluster, path } = await large();
     harms.altered(cluster.files, path);
     cluster.nowMs += 2 * checkIntervalMs;

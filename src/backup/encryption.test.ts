@@ -132,7 +132,7 @@ test.each([
 );
 
 test.each(["its leader", "the next leader"])(
-  "a backup during which the recipients change and change back is repeated when %s records it",
+  "a backup is repeated if the recipients change and revert during it and %s records it",
   async (recorder) => {
     const { cluster, runner } = await backedUp();
     cluster.nowMs += 3_600_000;

@@ -63,7 +63,7 @@ test("every kind of point is restored from the previous backup and the log, with
   await expect(restored({})).rejects.toThrow("has no intact earlier backup");
 });
 
-test("a download creates its file before it can fail, so that none appears after the clean-up", async () => {
+test("a download creates its file before it can fail, so no file appears after cleanup", async () => {
   const { cluster, names, damage } = await history("off");
   const { backup } = planRestore("/memory", await cluster.contents(), {});
   damage(`${names[0]}.db`);
@@ -78,13 +78,13 @@ test("a download creates its file before it can fail, so that none appears after
   }
 });
 
-test("a damaged manifest is bridged by the log too", async () => {
+test("log replay also bypasses a damaged manifest", async () => {
   const { names, damage, restored } = await history("1s");
   damage(`${names[0]}.json`);
   expect(await restored({})).toMatchObject({ revision: 6, backup: names[1], warnings: { length: 1 } });
 });
 
-test("a deleted snapshot is bridged by the log, and refused without one", async () => {
+test("log replay bypasses a deleted snapshot, and the restore fails without a log", async () => {
   const [archived, plain] = [await history("1s"), await history("off")];
   for (const { cluster, names } of [archived, plain]) cluster.files.delete(`${names[0]}.db`);
   expect(await archived.restored({})).toMatchObject({ revision: 6, warnings: { length: 1 } });

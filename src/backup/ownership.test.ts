@@ -42,7 +42,7 @@ test.each(["off", "1s"])(
 );
 
 test.each(["backup", "archive", "check"])(
-  "an original that finds a clone's files leaves them at its next %s",
+  "the original cluster keeps a clone's files during its next %s",
   async (work) => {
     const { cluster, runner, schedule, series } = await started("1s");
     const clone = cluster.clone();

@@ -68,7 +68,7 @@ test("the newest series of a chain is chosen, also without a middle link", async
   expect(await chosenBy(cluster)).toBe(series);
 });
 
-test("the retention of a restored cluster leaves its parent's files", async () => {
+test("retention in a restored cluster keeps its parent's files", async () => {
   const parent = await running();
   const files = filesOf(parent.cluster, parent.series);
   const { cluster, runner, series } = await running(await restoredFrom(parent.cluster));
@@ -77,7 +77,7 @@ test("the retention of a restored cluster leaves its parent's files", async () =
   expect(filesOf(cluster, parent.series)).toEqual(files);
 });
 
-test("after a cluster that died before its first backup, the parent is restored at a higher revision", async () => {
+test("if a cluster fails before its first backup, its parent is restored at a higher revision", async () => {
   const { cluster, series } = await running();
   const { nowMs } = cluster;
   const { marks } = await planOf(cluster);
@@ -94,7 +94,7 @@ test("after a cluster that died before its first backup, the parent is restored 
   expect(revisionAbove(second.marks, Date.UTC(9999, 0))).toBeLessThan(1e14);
 });
 
-test("two series restored from one parent must be told apart, and the name then follows its chain", async () => {
+test("two series restored from one parent require an explicit name, which then follows its chain", async () => {
   const parent = await running();
   const restored = [await restoredFrom(parent.cluster), await restoredFrom(parent.cluster)];
   const [one, other] = [await running(restored[0]), await running(restored[1])];
@@ -213,7 +213,7 @@ test("a damaged newest backup is bypassed through the log, and a gap in the log 
   expect((await trialOf(cluster, { revision: 3 })).point.revision).toBe(3);
 });
 
-test("a chosen point ignores later files, and is refused if it gives another state", async () => {
+test("a restore point ignores later files, and is rejected if it yields a different state", async () => {
   const { cluster, write } = await running();
   const { point } = await trialOf(cluster);
   const build = () => buildExactPoint(new Catalog(cluster.store), point, newPath(), silent);

@@ -44,7 +44,7 @@ function noSpace(action: AlarmAction): CommandInit {
   return { operation: { case: "alarm", value: { action, alarm: AlarmType.NOSPACE, memberID: 1n } } };
 }
 
-test("each moment and revision of a random history comes back", async () => {
+test("every point in time and revision of a random history can be restored", async () => {
   const rng = new SeededRng(1);
   const cluster = new TestCluster();
   let runner = cluster.elect(archiving);
@@ -73,7 +73,7 @@ test("each moment and revision of a random history comes back", async () => {
     expect(await restored(cluster, { revision })).toMatchObject({ revision, keys });
 });
 
-test("a write that an alarm from before the backup has refused stays refused", async () => {
+test("a write rejected by an alarm raised before the backup is also rejected on replay", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect(archiving);
   cluster.apply(noSpace(AlarmAction.ACTIVATE));
@@ -85,7 +85,7 @@ test("a write that an alarm from before the backup has refused stays refused", a
   expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), revision: 2 });
 });
 
-test("a backlog is split into segments, and what lies outside the archive is refused", async () => {
+test("a backlog is split into segments, and points outside the archive are rejected", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect(archiving);
   const beganAtMs = cluster.nowMs;
@@ -107,7 +107,7 @@ test("a backlog is split into segments, and what lies outside the archive is ref
   await expect(restored(cluster, {})).rejects.toThrow("a segment of the archived log is missing");
 });
 
-test("writes are judged by the users and the auth revision of the backup", async () => {
+test("replayed writes are authorized against the backup's users and auth revision", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect(archiving);
   for (const change of [
@@ -134,7 +134,7 @@ test("writes are judged by the users and the auth revision of the backup", async
   expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), revision: 2 });
 });
 
-test("a revision inside a batch of a migration is refused, with the next one that can be restored", async () => {
+test("a revision inside a migration batch is rejected, naming the next restorable one", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect(archiving);
   await runner.tick();

@@ -7,7 +7,7 @@ import { TestCluster } from "./test-support";
 const hourMs = 3_600_000;
 const archiving = { logInterval: "1s" };
 
-test("a leader that stalls at any step and wakes up deposed neither skips nor doubles a run", async () => {
+test("a leader deposed while stalled at any step neither skips nor duplicates a run", async () => {
   for (let stallAt = 0; ; stallAt++) {
     const cluster = new TestCluster();
     const old = cluster.elect();
@@ -28,7 +28,7 @@ test("a leader that stalls at any step and wakes up deposed neither skips nor do
   }
 });
 
-test("one backup stands for all that were missed, and a clock that was years ahead stops none", async () => {
+test("one backup covers all missed runs, and a clock that was years ahead does not block backups", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect({ keep: "10" });
   for (const [at, hours] of [0, 50, 90_000, -90_000, 1].entries()) {
@@ -39,7 +39,7 @@ test("one backup stands for all that were missed, and a clock that was years ahe
   }
 });
 
-test("an upload that reads back differently is no backup, costs no old one, and is repeated with pauses", async () => {
+test("an upload that fails verification is retried with backoff, and no old backup is pruned", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect({ keep: "1" });
   await runner.tick();
@@ -60,7 +60,7 @@ test("an upload that reads back differently is no backup, costs no old one, and 
   expect(cluster.progress).toMatchObject({ backupProblem: undefined, doneUntilMs: cluster.nowMs });
 });
 
-test("retention removes old backups with their log, and nothing of others", async () => {
+test("retention removes old backups with their log, and keeps unrelated files", async () => {
   const cluster = new TestCluster();
   await cluster.elect().tick();
   cluster.files.set("notes.db", Buffer.from("mine"));
@@ -98,15 +98,15 @@ test("an idle cluster archives nothing, and an outage leaves no gap", async () =
 });
 
 test.each<[string, number, (cluster: TestCluster) => unknown]>([
-  ["the log was cut", 1, (cluster) => (cluster.log.firstIndex = cluster.entries.length + 1)],
+  ["the log was truncated", 1, (cluster) => (cluster.log.firstIndex = cluster.entries.length + 1)],
   [
     "the store was replaced",
     1,
     (cluster) => cluster.apply({ operation: { case: "restore", value: { id: "a" } } }),
   ],
   ["the log has forked", 2, (cluster) => cluster.entries.at(-2)!.data.fill(50, -1)],
-  ["its end is damaged", 2, (cluster) => [...cluster.files.values()].at(-1)!.fill(0)],
-])("the archive goes on from a new backup when %s", async (_, seriesCount, happen) => {
+  ["its tail is damaged", 2, (cluster) => [...cluster.files.values()].at(-1)!.fill(0)],
+])("archiving continues from a new backup when %s", async (_, seriesCount, happen) => {
   const cluster = new TestCluster();
   const first = cluster.elect(archiving);
   await first.tick();
@@ -126,7 +126,7 @@ test.each<[string, number, (cluster: TestCluster) => unknown]>([
   expect(new Set(spans.map(({ series }) => series)).size).toBe(seriesCount);
 });
 
-test("a cluster that was set back keeps its new backups, and those of the history that it has lost", async () => {
+test("a rolled-back cluster keeps its new backups and those of the lost history", async () => {
   const lost = new TestCluster();
   for (let at = 0; at < 10; at++) lost.put("a");
   const before = await lost.elect({ keep: "1" }).backUp();
@@ -140,7 +140,7 @@ test("a cluster that was set back keeps its new backups, and those of the histor
 });
 
 test.each([".json", ".gz"])(
-  "a deposed leader that cannot read its %s file back leaves it to the next, who builds on it",
+  "a deposed leader that cannot read back its %s file leaves it for the next leader to use",
   async (ending) => {
     const cluster = new TestCluster();
     const schedule = { keep: "1", ...archiving };

@@ -43,7 +43,7 @@ test("a segment that was archived with the clock ahead does not end the replay",
   await expect(revisionAt(cluster.nowMs + 10_000)).rejects.toThrow("after the end of the archived log");
 });
 
-test("0.2.0 kept log time ahead after a jump: the restore is refused and names revisions", async () => {
+test("if 0.2.0 left log time ahead after a clock jump, the restore fails and suggests revisions", async () => {
   const { cluster, archive, revisionAt } = await archiving();
   cluster.put("before");
   await archive();
@@ -67,7 +67,7 @@ test("timestamps that go back across the requested time are refused", async () =
   expect(await revisionAt(cluster.nowMs)).toBe(3);
 });
 
-test("a recorded jump after the cut refuses the restore, until the record is withdrawn", async () => {
+test("a clock jump recorded after the target time blocks the restore until the record is withdrawn", async () => {
   const { cluster, archive, record, revisionAt } = await archiving();
   const timeMs = (cluster.nowMs += 1_000);
   cluster.put("a");

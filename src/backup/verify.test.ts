@@ -40,7 +40,7 @@ test.each([
   expect([shares, shares.at(-1)]).toEqual([shares.toSorted((a, b) => a - b), 1]);
 });
 
-test("a log with valid checksums that replays to other data is found", async () => {
+test("a log with valid checksums that replays to different data is detected", async () => {
   const { cluster } = await backedUp("1s");
   const segment = (await cluster.contents()).segments.at(-1)!;
   const file = cluster.files.get(pathOf(segment))!;
@@ -68,7 +68,7 @@ test("writes after the newest hash are reported as not compared, until the leade
   expect(await verified(cluster.store)).toMatchObject({ revision: "5", comparedRevision: "5" });
 });
 
-test("a slow hash does not hold up the archive, and the next one waits a hundred times as long", async () => {
+test("a slow hash does not block archiving, and delays the next hash by 100 times its duration", async () => {
   let [nowMs, slices, hashes] = [0, 0, 0];
   const answer = { hash: 7, compactRevision: -1, hashRevision: 2, revision: 2 };
   const next = () => ((nowMs += 10), ++slices % 50 === 0 ? answer : undefined);

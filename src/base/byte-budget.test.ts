@@ -11,7 +11,7 @@ test("one client may fill a budget, and eight others then get a share each", () 
   expect([..."abcdefghij"].map(fill)).toEqual([800, 100, 100, 100, 100, 100, 100, 100, 100, 0]);
 });
 
-test("a list may exceed the budget, and leaves its client a share for small responses", () => {
+test("a list may exceed the budget, and its client keeps a share for small responses", () => {
   const budget = new ByteBudget(800);
   expect(budget.admits("a", 5_000, true)).toBe(true);
   const release = budget.hold("a", 5_000, true);
@@ -24,7 +24,7 @@ test("a list may exceed the budget, and leaves its client a share for small resp
   expect(budget.total).toBe(0);
 });
 
-test("the budgets of protocols count against a common one", () => {
+test("per-protocol budgets count against a shared budget", () => {
   const common = new ByteBudget(800);
   const [first, second] = [new ByteBudget(600, common), new ByteBudget(600, common)];
   first.add("a", 500);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { prefixRangeEnd } from "./bytes";
 
-test("the end of a prefix range follows etcd's rule and leaves the prefix alone, whatever holds it", () => {
+test("the prefix range end follows etcd's rule and does not modify the input buffer", () => {
   for (const prefix of [Buffer.from("a/"), Uint8Array.from([0x61, 0x2f])]) {
     expect([...prefixRangeEnd(prefix)]).toEqual([0x61, 0x30]);
     expect([...prefix]).toEqual([0x61, 0x2f]);

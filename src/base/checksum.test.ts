@@ -10,14 +10,14 @@ test("CRC-32C gives the published check values", () => {
   expect(crc32c(Uint8Array.from({ length: 32 }, (_, i) => i))).toBe(0x46dd794e);
 });
 
-test("CRC-32C of a whole is that of its parts in a row", () => {
+test("CRC-32C computed incrementally equals that of the whole input", () => {
   const bytes = Uint8Array.from({ length: 100 }, (_, i) => (i * 37) & 0xff);
   for (let cut = 0; cut <= bytes.length; cut++) {
     expect(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut)))).toBe(crc32c(bytes));
   }
 });
 
-test("the CRC-32C of a whole follows from those of its parts, each from the beginning", () => {
+test("the CRC-32C values of separate parts combine into that of the whole input", () => {
   const bytes = Uint8Array.from({ length: 5_000 }, (_, i) => (i * 37) & 0xff);
   for (const cut of [0, 1, 2, 700, 4_096, 4_999, 5_000]) {
     const [first, second] = [bytes.subarray(0, cut), bytes.subarray(cut)];

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { ChurnMap } from "./churn-map";
 import { SeededRng } from "./rng";
 
-test("it holds what a Map holds, in the same order", () => {
+test("behaves like a Map, including iteration order", () => {
   const rng = new SeededRng(1);
   const [map, model] = [new ChurnMap<number, number>(), new Map<number, number>()];
   for (let step = 0; step < 5_000; step++) {
@@ -25,7 +25,7 @@ test("an iteration skips deleted entries, also after a move to a new Map", () =>
   expect([...values]).toEqual([-1]);
 });
 
-test("deleted values do not wait for a full garbage collection", () => {
+test("deleted values are freed without a full garbage collection", () => {
   const map = new ChurnMap<number, Date>();
   const dates = () => heapStats().objectTypeCounts["Date"] ?? 0;
   map.set(-1, new Date());

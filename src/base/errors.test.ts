@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { afterEffect, isRefusal, refuse, StoreError } from "./errors";
 
-test("a refusal is known by its name, whatever its text and certainty", () => {
+test("an error is identified by its name, regardless of its message and outcome", () => {
   const error = refuse("timeout", true);
   expect([error.message, error.definite, refuse("timeout").definite]).toEqual([
     "etcdserver: request timed out",

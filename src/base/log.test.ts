@@ -74,7 +74,7 @@ test("text without colours is plain", () => {
   expect(output.text).toMatch(/^\d{4}-[\d-]+T[\d:.]+Z warn {2}slow path=\/a ids=\["1"\]\n$/);
 });
 
-test("a cause is logged once a minute, with the number held back", () => {
+test("a repeated message is logged once a minute, with the suppressed count", () => {
   let nowMs = 0;
   const once = new OncePerMinute(() => nowMs);
   const logged: number[] = [];
@@ -89,7 +89,7 @@ test("a cause is logged once a minute, with the number held back", () => {
   expect(logged).toEqual([0, 0, 2]);
 });
 
-test("what is said to a terminal reaches no file, and no terminal that shows JSON", () => {
+test("terminal-only messages are omitted from files and from JSON output", () => {
   const terminal = new Collecting(true);
   const file = new Collecting();
   loggerOver([terminal, file]).tellTerminal("hello\n");
@@ -100,7 +100,7 @@ test("what is said to a terminal reaches no file, and no terminal that shows JSO
   expect(json.text).toBe("");
 });
 
-test("a terminal is spared the list of all settings", () => {
+test("the full list of settings is omitted on a terminal", () => {
   const terminal = new Collecting(true);
   const file = new Collecting();
   loggerOver([terminal, file]).info("starting keelson", { pid: 7, flags: { name: "m1" } });

@@ -10,7 +10,7 @@ function pass(days: number): void {
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-test("a delay longer than the runtime's timers take is waited for in parts", () => {
+test("a delay beyond the runtime's timer limit is split into parts", () => {
   let calls = 0;
   systemClock.after(90 * dayMs, () => calls++);
   pass(89);

@@ -67,21 +67,21 @@ test("a rejected peer certificate is not blamed on the peer URL", async () => {
 });
 
 describe("a member's flags", () => {
-  test("are silent where they say what the cluster knows", async () => {
+  test("cause no warning if they match the cluster's record", async () => {
     const nothing = { published: [], said: [] };
     expect(await settled({ known: old, given: old, dialed: true })).toEqual(nothing);
     expect(await settled({ known: old, dialed: true })).toEqual(nothing);
     expect(await settled({ known: old, given: old, others: [] })).toEqual(nothing);
   });
 
-  test("replace an address that leads elsewhere, when they lead here", async () => {
+  test("replace a recorded address that no longer reaches the member, if they reach it", async () => {
     const moved = { published: now, said: ["info"] };
     expect(await settled({ known: old, given: now, here: now })).toEqual(moved);
     const others = ["http://10.0.0.256:1"];
     expect(await settled({ known: old, given: now, here: now, others })).toEqual(moved);
   });
 
-  test("that are old replace nothing: whoever is reached keeps its address, and the way to change it is named", async () => {
+  test("that are stale do not replace a working address, and the warning says how to change it", async () => {
     const kept = { published: [], said: ["info keelson ctl member update a --peer-urls=http://old:1"] };
     expect(await settled({ known: now, given: old, here: [...old, ...now] })).toEqual(kept);
     // Also when the member cannot reach itself at that URL, for example because a
@@ -89,7 +89,7 @@ describe("a member's flags", () => {
     expect(await settled({ known: now, given: old, here: old, dialed: true })).toEqual(kept);
   });
 
-  test("that lead elsewhere as well, or to whoever reads them, replace nothing", async () => {
+  test("replace nothing if they also point elsewhere, or to loopback", async () => {
     const unknown = "warn keelson ctl member update a --peer-urls=http://10.0.0.1:1";
     expect(await settled({ known: old, given: now })).toEqual({ published: [], said: [unknown] });
     expect(await settled({ known: old })).toEqual({ published: [], said: [unknown] });
@@ -103,7 +103,7 @@ describe("a member's flags", () => {
     expect(onOneMachine.published).toEqual(local);
   });
 
-  test("that the cluster refuses, or that nobody else needs, are named with the command", async () => {
+  test("that the cluster rejects or does not need are reported with the update command", async () => {
     const named = { published: [], said: ["warn keelson ctl member update a --peer-urls=http://now:1"] };
     expect(await settled({ known: old, given: now, here: now, refusals: ["peerURLExist"] })).toEqual(named);
     expect(await settled({ known: old, given: now, here: now, others: [] })).toEqual(named);

@@ -79,14 +79,14 @@ const known = (clientUrls: readonly string[]): KnownMember[] => [
   { id: founded.identity.memberId, name: "a", peerUrls: peerUrls("a"), clientUrls, isLearner: false },
 ];
 
-describe("a founder", () => {
-  test("begins when nobody answers", async () => {
+describe("a founding member", () => {
+  test("bootstraps when no peer responds", async () => {
     const io = new FakePeers([[]]);
     expect(await chooseBootstrap(optionsOf(), io)).toBeUndefined();
     expect(io.pauses).toBe(0);
   });
 
-  test("waits while most of the others still run the cluster before, and writes nothing", async () => {
+  test("waits without writing while most peers still run the previous cluster", async () => {
     const both = [answer("b", old), answer("c", old)];
     const io = new FakePeers([both, both, [answer("c", old)]]);
     expect(await chooseBootstrap(optionsOf(), io)).toBeUndefined();
@@ -98,7 +98,7 @@ describe("a founder", () => {
     expect(readdirSync(directory)).toEqual([]);
   });
 
-  test("waits for the others while they still run etcd, whatever their cluster's id", async () => {
+  test("waits while its peers still run etcd, regardless of their cluster id", async () => {
     const { clusterId } = founded.identity;
     const both = ["b", "c"].map((name) => ({
       ...answer(name, clusterId, known(["http://a:2379"])),
@@ -109,7 +109,7 @@ describe("a founder", () => {
     expect(io.pauses).toBe(1);
   });
 
-  test("is refused when the others know it as one that has lived, or was removed", async () => {
+  test("is rejected if its peers know that it has run before or was removed", async () => {
     const { clusterId } = founded.identity;
     const lived = new FakePeers([[answer("b", clusterId, known(["http://a:2379"])), answer("c", old)]]);
     expect(await chooseBootstrap(optionsOf(), lived).catch(String)).toContain(
@@ -119,7 +119,7 @@ describe("a founder", () => {
     expect(await chooseBootstrap(optionsOf(), removed).catch(String)).toContain("has been removed");
   });
 
-  test("is refused with what is wrong with its flags", async () => {
+  test("is rejected with an explanation of its invalid flags", async () => {
     const options = optionsOf({ bootstrapProblem: "--initial-cluster: no" });
     const refused = await chooseBootstrap(options, new FakePeers([[]])).catch((error: unknown) => error);
     expect(refused).toBeInstanceOf(BootstrapError);
@@ -134,7 +134,7 @@ const others = ["b", "c"].map((name, at) => ({
   isLearner: false,
 }));
 
-test("one that was added finds itself, whether by its name or its address", async () => {
+test("an added member finds its entry by name or by address", async () => {
   const options = optionsOf({ initialClusterState: "existing" });
   const added = { id: 9n, name: "", peerUrls: ["http://10.0.0.1:2380"], clientUrls: [], isLearner: false };
   const plan = await chooseBootstrap(options, new FakePeers([[answer("b", old, [...others, added])]]));
@@ -149,7 +149,7 @@ test("one that was added finds itself, whether by its name or its address", asyn
   expect(await refused.catch(String)).toContain("--initial-cluster has no member at http://10.0.0.2:2380");
 });
 
-test("one that was added is found by whoever knows of it, unless one of them saw it live", async () => {
+test("an added member joins through any peer that knows it, unless one has seen it running", async () => {
   const options = optionsOf({ initialClusterState: "existing" });
   const added = { id: 9n, name: "", peerUrls: peerUrls("a"), clientUrls: [], isLearner: false };
   const late = answer("b", old, others);
@@ -167,7 +167,7 @@ test("one that was added is found by whoever knows of it, unless one of them saw
   expect(await chooseBootstrap(options, etcd).catch(String)).toContain("cannot be mixed");
 });
 
-test("a member that joined once does not begin anew beside its database when its log lies elsewhere", async () => {
+test("a joined member does not bootstrap again if it has a database but its log is elsewhere", async () => {
   const plan = { clusterId: 7n, memberId: 9n, name: "a", members: [], promote: false };
   await writeJoinPlan(directory, systemDisk(), plan);
   const io = new FakePeers([[]]);
@@ -180,7 +180,7 @@ test("a member that joined once does not begin anew beside its database when its
   );
 });
 
-test("one that wants to join asks everybody but itself, and somebody at least", async () => {
+test("a joining member contacts all peers except itself, and requires at least one", async () => {
   const io = new FakePeers([[]]);
   const asked: string[] = [];
   io.call = (...[url]: readonly unknown[]) => {
@@ -202,7 +202,7 @@ test("one that wants to join asks everybody but itself, and somebody at least", 
   expect(asked).toEqual([]);
 });
 
-test("one that wants to join asks nobody while its disk is full", async () => {
+test("a joining member contacts no peers while its disk is full", async () => {
   const disk = systemDisk();
   const full: typeof disk = {
     ...disk,
@@ -235,7 +235,7 @@ describe("a member with data", () => {
     return io.waits.map(({ fields }) => fields["url"]);
   };
 
-  test("hears when its flags name another cluster, unless one member of its own answers", async () => {
+  test("is warned if its flags name another cluster, unless a member of its own cluster responds", async () => {
     expect(await told()).toEqual([]);
     expect(await told(answer("b", old), answer("c", old))).toEqual(["http://b:2380"]);
     expect(await told(answer("b", old), answer("c", founded.identity.clusterId))).toEqual([]);

@@ -46,7 +46,7 @@ describe("--discovery-srv", () => {
     }
   });
 
-  test("makes all founders begin with the same entries", async () => {
+  test("gives all founding members the same initial entries", async () => {
     const logs = await Promise.all(
       ["m1", "m2", "m3"].map(async (name) => {
         const peerUrls = [`http://${name}.example.com:2380`];
@@ -59,7 +59,7 @@ describe("--discovery-srv", () => {
     expect(logs[2]).toEqual(logs[0]!);
   });
 
-  test("asks for the service that --discovery-srv-name names", async () => {
+  test("queries the service named by --discovery-srv-name", async () => {
     const io = dnsWith({ "_etcd-server-blue._tcp.example.com": three });
     expect(await discoverMembers({ ...wish, serviceName: "blue" }, io)).toHaveLength(3);
     expect(await discoverMembers(wish, io).catch(String)).toContain(
@@ -67,7 +67,7 @@ describe("--discovery-srv", () => {
     );
   });
 
-  test("finds members with TLS under the name that is for them", async () => {
+  test("finds TLS members under the TLS service name", async () => {
     const secure = { ...wish, peerUrls: ["https://m1.example.com:2380"] };
     const found = await discoverMembers(secure, dnsWith({ "_etcd-server-ssl._tcp.example.com": three }));
     expect(found.map(({ peerUrls }) => peerUrls[0])).toEqual(
@@ -75,7 +75,7 @@ describe("--discovery-srv", () => {
     );
   });
 
-  test("takes a record whose host has no address yet for another member", async () => {
+  test("treats a record whose host does not resolve yet as another member", async () => {
     const records = [...three.slice(0, 1), { name: "later.example.com.", port: 2380 }];
     const found = await discoverMembers(wish, dnsWith({ "_etcd-server._tcp.example.com": records }));
     expect(found.map(({ peerUrls }) => peerUrls[0])).toEqual([
@@ -84,7 +84,7 @@ describe("--discovery-srv", () => {
     ]);
   });
 
-  test("is refused without a record of this member, and without records for its scheme", async () => {
+  test("fails without a record for this member, or without records for its scheme", async () => {
     const elsewhere = { ...wish, peerUrls: ["http://m1.example.com:2381"] };
     expect(await discoverMembers(elsewhere, dnsWith(plain)).catch(String)).toContain(
       'cannot find local etcd member "own" in SRV records',

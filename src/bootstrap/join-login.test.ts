@@ -33,7 +33,7 @@ const timeoutMs = 60_000;
 const list = (port: number) =>
   callsAs(undefined, {})(`http://127.0.0.1:${port}`, "memberList", {}, timeoutMs);
 
-test("every call logs in, and goes to the first address of the name that answers", async () => {
+test("every call authenticates, and uses the first resolved address that responds", async () => {
   const seen: unknown[] = [];
   const port = await serve((stream, headers) => {
     if (headers[":path"]!.endsWith("Authenticate"))

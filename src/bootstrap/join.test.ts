@@ -108,7 +108,7 @@ const gone = (): StoreError => new StoreError(GrpcCode.unavailable, "connect ECO
 const added = (cluster: FakeCluster): number =>
   cluster.members.filter(({ peerURLs }) => peerURLs.includes("http://new:2380")).length;
 
-describe("a member that joins by itself", () => {
+describe("a member that joins automatically", () => {
   test("is added as a learner and knows the others", async () => {
     const cluster = new FakeCluster();
     expect(await joinCluster(wish, cluster)).toEqual({
@@ -121,7 +121,7 @@ describe("a member that joins by itself", () => {
     expect(cluster.members[1]!.isLearner).toBe(true);
   });
 
-  test("asks another member when one cannot be reached", async () => {
+  test("tries another member when one is unreachable", async () => {
     const cluster = new FakeCluster();
     cluster.before = (method, count) => (method === "memberList" && count === 1 ? gone() : undefined);
     expect((await joinCluster(wish, cluster)).memberId).toBe(100n);
@@ -129,7 +129,7 @@ describe("a member that joins by itself", () => {
     expect(cluster.waits).toEqual(["waiting to join the cluster: connect ECONNREFUSED"]);
   });
 
-  test("is added once when the answer is lost, and when the request is", async () => {
+  test("is added only once if the request or the response is lost", async () => {
     for (const lost of [true, false]) {
       const cluster = new FakeCluster();
       const lose = (method: string, count: number) =>
@@ -141,7 +141,7 @@ describe("a member that joins by itself", () => {
     }
   });
 
-  test("waits while another learner is in the way, the cluster is unhealthy, or has no leader", async () => {
+  test("waits while another learner exists, or the cluster is unhealthy or has no leader", async () => {
     for (const name of ["tooManyLearners", "unhealthy", "noLeader", "memberNotEnoughStarted"] as const) {
       const cluster = new FakeCluster();
       cluster.before = (method, count) => (method === "memberAdd" && count < 4 ? refuse(name) : undefined);
@@ -150,21 +150,21 @@ describe("a member that joins by itself", () => {
     }
   });
 
-  test("takes the place of one that was added but never started, under a fresh id", async () => {
+  test("replaces a member that was added but never started, under a new id", async () => {
     const cluster = new FakeCluster();
     cluster.add({ ID: 50n, peerURLs: ["http://new:2380"], isLearner: true });
     expect((await joinCluster(wish, cluster)).memberId).toBe(100n);
     expect(cluster.members.map(({ ID }) => ID)).toEqual([1n, 100n]);
   });
 
-  test("takes the place of a voter that was added but never started: without it there may be no quorum", async () => {
+  test("takes over the entry of a voter that never started, which the quorum may need", async () => {
     const cluster = new FakeCluster();
     cluster.add({ ID: 50n, peerURLs: ["http://new:2380"] });
     expect((await joinCluster(wish, cluster)).memberId).toBe(50n);
     expect(added(cluster)).toBe(1);
   });
 
-  test("is refused the place of one that has been started", async () => {
+  test("cannot replace a member that has started", async () => {
     const cluster = new FakeCluster();
     cluster.add({ ID: 50n, name: "old", peerURLs: ["http://new:2380"], clientURLs: ["http://new:2379"] });
     const refused = await joinCluster(wish, cluster).catch(String);
@@ -181,7 +181,7 @@ describe("a member that joins by itself", () => {
     );
   });
 
-  test("changes nothing in a cluster of etcd, whose members could never reach it", async () => {
+  test("does not modify an etcd cluster, whose members could never reach it", async () => {
     const cluster = new FakeCluster();
     cluster.etcd = 7n;
     expect(await joinCluster(wish, cluster).catch(String)).toContain(
@@ -195,7 +195,7 @@ describe("a member that joins by itself", () => {
     expect((await joinCluster(wish, beside)).memberId).toBe(100n);
   });
 
-  test("changes nothing until a member with TLS lets it in", async () => {
+  test("changes nothing until a TLS member accepts it", async () => {
     const cluster = new FakeCluster();
     cluster.members[0]!.peerURLs = ["https://a:2380"];
     cluster.silent = 2;
@@ -212,7 +212,7 @@ describe("a member that joins by itself", () => {
     );
   });
 
-  test("gives up on what does not pass", async () => {
+  test("gives up on a permanent error", async () => {
     const cluster = new FakeCluster();
     cluster.before = () => refuse("permissionDenied");
     expect(await joinCluster(wish, cluster).catch(String)).toContain(

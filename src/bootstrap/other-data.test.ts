@@ -35,13 +35,13 @@ function refusal(walDirectory?: string): string {
 const segment = "0000000000000001-00000000000186a0.wal";
 
 describe("a member without data", () => {
-  test("begins in an empty directory, and beside files that are nobody's data", () => {
+  test("bootstraps in an empty directory, or next to unrelated files", () => {
     expect(refusal()).toBe("begins");
     put("data/LOCK", "data/config", "data/name", "data/tombstone", "data/snapshot.db", "data/member");
     expect(refusal()).toBe("begins");
   });
 
-  test("begins beside folders of etcd that hold nothing", () => {
+  test("bootstraps next to empty etcd directories", () => {
     for (const name of ["snap", "wal"]) mkdirSync(join(directory, "data/member", name), { recursive: true });
     expect(refusal()).toBe("begins");
   });
@@ -49,22 +49,22 @@ describe("a member without data", () => {
   for (const [where, name] of [
     ["a database", "data/member/snap/db"],
     ["a log", `data/member/wal/${segment}`],
-    ["a database where etcd puts it by itself", "default.etcd/member/snap/db"],
+    ["a database in the default location", "default.etcd/member/snap/db"],
   ] as const) {
-    test(`does not begin beside ${where} of etcd`, () => {
+    test(`does not bootstrap next to ${where} of etcd`, () => {
       put(name);
       expect(refusal()).toContain("contains etcd data");
       expect(refusal()).toContain(join(directory, name.split("/")[0]!, "member"));
     });
   }
 
-  test("does not begin where etcd's --wal-dir is", () => {
+  test("does not bootstrap in etcd's --wal-dir", () => {
     put(`wal/${segment}`);
     expect(refusal()).toBe("begins");
     expect(refusal(join(directory, "wal"))).toContain("contains etcd data");
   });
 
-  test("does not begin beside its own database, whose log lies elsewhere", () => {
+  test("does not bootstrap next to its own database if the log is elsewhere", () => {
     put("data/state-1/state.db");
     expect(refusal()).toContain("start it with its previous --wal-dir");
   });

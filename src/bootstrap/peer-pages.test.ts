@@ -22,7 +22,7 @@ afterAll(() => {
   for (const server of servers) void server.stop(true);
 });
 
-test("ids of 64 bits keep every digit", () => {
+test("64-bit ids keep their precision", () => {
   expect(readMembers(page)).toEqual([
     {
       id: 10276657743932975437n,
@@ -35,7 +35,7 @@ test("ids of 64 bits keep every digit", () => {
   ]);
 });
 
-test("members are found by name, and never asked through a proxy", async () => {
+test("members are resolved by name, and never contacted through a proxy", async () => {
   const before = process.env["http_proxy"];
   process.env["http_proxy"] = "http://127.0.0.1:1";
   try {
@@ -47,7 +47,7 @@ test("members are found by name, and never asked through a proxy", async () => {
   }
 });
 
-test("whoever does not answer as a member does counts as absent", async () => {
+test("a server that does not respond like a member is treated as absent", async () => {
   const nobody = ["http://127.0.0.1:1", "http://10.0.0.256:1", "unix://a%zz"];
   const urls = [...servers.map(({ port }) => `http://127.0.0.1:${port}`), ...nobody];
   const answers = await askPeers(urls, 2_000);

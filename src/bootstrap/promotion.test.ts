@@ -31,7 +31,7 @@ async function linesOf(refusal: RefusalName, minutes: number): Promise<string[]>
   return lines;
 }
 
-test("what a learner waits for is told once a minute, and at once where it is no matter of course", async () => {
+test("a learner logs what it is waiting for once a minute, and immediately if it is unexpected", async () => {
   const late = await linesOf("learnerNotReady", 3);
   expect(late.length).toBe(3);
   expect(late.at(-1)).toBe("this member is a voting member of the cluster");

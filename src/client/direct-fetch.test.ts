@@ -30,12 +30,12 @@ afterAll(async () => {
 
 const text = async (answer: Promise<Response>): Promise<string> => (await answer).text();
 
-test("a member is never asked through a proxy, by whichever kind of URL", async () => {
+test("requests to a member bypass the proxy for every kind of URL", async () => {
   expect(await text(fetchMember(`http://127.0.0.1:${server.port}/`, "/health"))).toBe("direct /health");
   expect(await text(fetchMember(`unix://${directory}/a.sock`, "/health"))).toBe("socket /health");
 });
 
-test("a server on this machine is asked directly, another one as the variables say", async () => {
+test("a local server is reached directly, and a remote one follows the proxy variables", async () => {
   for (const host of ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]"])
     expect(await text(fetchServer(`http://${host}:${server.port}`, "/x"))).toBe("direct /x");
   expect(await text(fetchServer(`unix://${directory}/a.sock`, "/x"))).toBe("socket /x");

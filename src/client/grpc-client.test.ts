@@ -45,7 +45,7 @@ function finish(stream: ServerHttp2Stream, bytes: Buffer, { code, text } = { cod
     .end(bytes);
 }
 
-test("after a lost connection a read is repeated, and a write is not", async () => {
+test("after a lost connection, a read is retried and a write is not", async () => {
   let calls = 0;
   const client = await clientOf((stream) =>
     ++calls < 3 ? stream.session!.destroy() : finish(stream, response("Range", { count: 7n })),
@@ -73,7 +73,7 @@ test("a token that has expired is replaced", async () => {
   expect(logins).toBe(2);
 });
 
-test("keys are handed out before the response is whole, and one that stays cut off is an error", async () => {
+test("keys are streamed before the response completes, and a truncated response is an error", async () => {
   const opened = Promise.withResolvers<ServerHttp2Stream>();
   const client = await clientOf((stream) => {
     stream.write(response("Range", { kvs: [{ key }, { key }] }).subarray(0, -1));
@@ -85,7 +85,7 @@ test("keys are handed out before the response is whole, and one that stays cut o
   await expect(parts.next()).rejects.toThrow("truncated");
 });
 
-test("a stream that is not read holds the server back, and other calls go on", async () => {
+test("an unread stream applies backpressure without blocking other calls", async () => {
   const piece = response("Snapshot", { blob: Buffer.alloc(1024 ** 2) });
   let sent = 0;
   const client = await clientOf((stream, headers) => {

@@ -33,8 +33,8 @@ const first = async (names: Names, host = "m1"): Promise<string> =>
   );
 const silence = () => new Promise<never>(() => {});
 
-describe("a name", () => {
-  test("is asked of DNS, once for all who ask at the same time, and an address of nobody", async () => {
+describe("name resolution", () => {
+  test("shares one DNS query among concurrent lookups, and skips DNS for IP addresses", async () => {
     const sources = new FakeSources();
     const names = new Names(sources);
     expect(await Promise.all([first(names), first(names)])).toEqual(["10.0.0.1", "10.0.0.1"]);
@@ -43,7 +43,7 @@ describe("a name", () => {
     expect([sources.asked, sources.systemAsked]).toEqual([1, 0]);
   });
 
-  test("keeps its addresses while DNS is silent or failing, and takes the next ones it is given", async () => {
+  test("keeps cached addresses while DNS times out or fails, and updates them on recovery", async () => {
     const sources = new FakeSources();
     const names = new Names(sources);
     await first(names);
@@ -58,7 +58,7 @@ describe("a name", () => {
     expect(sources.systemAsked).toBe(0);
   });
 
-  test("is asked of the system when DNS denies it, seldom and never two at a time", async () => {
+  test("falls back to the system resolver for names unknown to DNS, rarely and one at a time", async () => {
     const sources = new FakeSources();
     const names = new Names(sources);
     await first(names);
@@ -78,7 +78,7 @@ describe("a name", () => {
   });
 });
 
-test("localhost is found in /etc/hosts, and each of its addresses is tried", async () => {
+test("finds localhost in /etc/hosts, and tries each of its addresses", async () => {
   const server = createServer((socket) => socket.end());
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as AddressInfo;

@@ -33,7 +33,7 @@ test("neither an error response nor a page of another server is returned as a bo
   expect(await client.request("GET", "/x")).toMatchObject({ body: undefined, problem: { detail: "no" } });
 });
 
-test("a request without a response ends at its timeout, or when the client's signal is aborted", async () => {
+test("an unanswered request fails on timeout or when the client's signal is aborted", async () => {
   using server = serve(() => new Promise(() => {}));
   for (const options of [{ timeoutMs: 20 }, { signal: AbortSignal.timeout(20) }]) {
     const error = await clientOf(server, options)

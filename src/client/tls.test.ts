@@ -63,7 +63,7 @@ const tls = (more: ClientTls = {}): ClientTls => ({
 });
 const put = (url: string, settings: ClientTls) => callOnce(url, "put", {}, 5_000, settings);
 
-test("requests and calls show the client certificate and check the server's", async () => {
+test("HTTP and gRPC clients present the client certificate and verify the server's", async () => {
   expect(await (await fetchMember(`https://127.0.0.1:${port}`, "/", {}, tls())).text()).toBe("hello");
   expect((await put(`https://127.0.0.1:${port}`, tls())).header?.revision).toBe(7n);
   const other = tls({ caFile: file("client.crt") });
@@ -71,7 +71,7 @@ test("requests and calls show the client certificate and check the server's", as
   expect(put(`https://127.0.0.1:${port}`, other)).rejects.toThrow();
 });
 
-test("another name is accepted when it is the one asked for, or when nothing is checked", async () => {
+test("a different server name is accepted if configured or if verification is disabled", async () => {
   const url = `https://localhost:${port}`;
   expect(put(url, tls())).rejects.toThrow("is not valid for this host");
   expect((await put(url, tls({ serverName: "store.example" }))).header?.revision).toBe(7n);
@@ -89,7 +89,7 @@ test("files are read for each connection", () => {
   }
 });
 
-test("files are read as editors save them", () => {
+test("files are accepted in the encodings that editors produce", () => {
   const text = readFileSync(file("ca.crt"), "utf8");
   writeFileSync(file("marked.crt"), `\ufeff${text.replaceAll("\n", "\r\n")}`);
   writeFileSync(file("wide.crt"), Buffer.from(`\ufeff${text}`, "utf16le"));
@@ -97,7 +97,7 @@ test("files are read as editors save them", () => {
     expect(readClientTls({ caFile: file(name) })).toMatchObject({ ca: text });
 });
 
-test("unusable settings name the file", () => {
+test("errors for invalid settings name the file", () => {
   writeFileSync(file("binary"), Buffer.of(0x30, 0x82, 0x01, 0xff, 0x00));
   expect(() => readClientTls({ caFile: file("binary") })).toThrow("contains no PEM data");
   expect(() => readClientTls({ caFile: file("none") })).toThrow(`cannot read ${file("none")} (ENOENT)`);

@@ -21,7 +21,7 @@ function check(argv: readonly string[], environment: Record<string, string> = {}
   return { code, out, error };
 }
 
-test("names each setting in force with where it comes from, and touches nothing", () => {
+test("lists each effective setting with its source, and modifies nothing", () => {
   const dataDirectory = join(directory, "data");
   const { code, out, error } = check([`--data-dir=${dataDirectory}`, "--snapshot-count=0x10"], {
     ETCD_NAME: "m1",
@@ -36,7 +36,7 @@ test("names each setting in force with where it comes from, and touches nothing"
   expect(readdirSync(directory)).toEqual([]);
 });
 
-test("names the lines of a configuration file, as JSON when asked for", () => {
+test("reports configuration file line numbers, optionally as JSON", () => {
   const path = join(directory, "config.yaml");
   writeFileSync(path, "name: 1.10\npre-vote: off");
   const { out, error } = check(["--config-file", path, "--write-out=json"]);
@@ -46,7 +46,7 @@ test("names the lines of a configuration file, as JSON when asked for", () => {
   expect([warnings, error]).toEqual([[], ""]);
 });
 
-test("a setting that cannot be read is a problem in JSON, too", () => {
+test("an invalid setting is also reported in JSON output", () => {
   const problem = "unknown flag --nmae; did you mean --name?";
   const refused = { kind: "refused", line: `keelson: ${problem}`, exitCode: 2 } as const;
   const json = { settings: [], warnings: [], problem };
@@ -55,7 +55,7 @@ test("a setting that cannot be read is a problem in JSON, too", () => {
   expect(parseCommandLine(["--check", "--nmae=a"], {})).toEqual(refused);
 });
 
-test("finds files that a start would stumble over", () => {
+test("detects files that would prevent startup", () => {
   const tokens = join(directory, "tokens");
   writeFileSync(tokens, "s3cret-s3cret-s3cret\nother-s3cret-s3cret\n");
   const logs = join(directory, "none", "k.log");
@@ -72,7 +72,7 @@ test("finds files that a start would stumble over", () => {
   rmSync(tokens);
 });
 
-test("ends with the code of a refused start", () => {
+test("exits with the same code as a failed start", () => {
   // Uses its own directory, because the working directory may contain data of a member.
   const { code, error } = check([`--data-dir=${directory}`, "--initial-cluster=a=http://h:1"]);
   expect(code).toBe(2);

@@ -39,7 +39,7 @@ async function check(
 const address = `127.0.0.1:${server.port}`;
 const listens = (host: string): string => `http://${host}:${server.port}`;
 
-test("a healthy member gives code 0, with and without a scheme", async () => {
+test("exits with 0 for a healthy member, with or without a URL scheme", async () => {
   expect(await check([`http://${address}`])).toEqual({ code: 0, text: `http://${address} is healthy\n` });
   expect((await check([address])).code).toBe(0);
   expect((await check(["--endpoints", `unix://${directory}/k.sock,${address}`])).code).toBe(0);
@@ -50,14 +50,14 @@ test.each([
   [`{"health":"true"}`, 500, "HTTP status 500"],
   [`{}`, 200, "HTTP status 200"],
   ["<html>", 200, "is not healthy"],
-])("%s with status %d gives code 1 and the reason", async (body, status, reason) => {
+])("%s with status %d exits with 1 and prints the reason", async (body, status, reason) => {
   using sick = Bun.serve({ port: 0, hostname: "127.0.0.1", fetch: answer(body, status) });
   const { code, text } = await check([`http://127.0.0.1:${sick.port}`]);
   expect(code).toBe(1);
   expect(text).toContain(reason);
 });
 
-test("one of several that does not answer gives code 1, as JSON when asked for", async () => {
+test("exits with 1 if one of several members is unreachable, with optional JSON output", async () => {
   const { code, text } = await check(["--endpoints", `${address},127.0.0.1:1`, "-w", "json"]);
   expect(code).toBe(1);
   expect(JSON.parse(text)).toMatchObject([
@@ -66,7 +66,7 @@ test("one of several that does not answer gives code 1, as JSON when asked for",
   ]);
 });
 
-test("a URL may stand behind the command's own options", async () => {
+test("a URL may follow the command's options", async () => {
   const { code, text } = await check(["-w", "json", address]);
   expect([code, JSON.parse(text)]).toEqual([
     0,
@@ -81,7 +81,7 @@ test("a password in a URL is not printed", async () => {
   expect((await check([url(address)])).code).toBe(0);
 });
 
-test("without a URL the member is found where it serves", async () => {
+test("without a URL, the local member's listen address is used", async () => {
   const file = join(directory, "config.yaml");
   writeFileSync(file, `listen-client-urls: ${listens("127.0.0.1")}`);
   const advertised = { ETCD_ADVERTISE_CLIENT_URLS: "http://store.example:2379" };
@@ -100,7 +100,7 @@ test("without a URL the member is found where it serves", async () => {
   }
 });
 
-test("a member with TLS is asked with its own certificate, or at a port without TLS", async () => {
+test("a TLS member is checked with its own certificate, or on a plaintext port", async () => {
   const from = new Date(Date.now() - 1000);
   const until = new Date(Date.now() + 86_400_000);
   const { certificate: cert, key } = makeCertificate({
@@ -136,7 +136,7 @@ test.each([
   [["--write-out=xml"], 2, `"xml" is not one of text, json`],
   [["--listen-client-urls=http://127.0.0.1:0"], 2, "dynamically assigned port"],
   [["--listn-client-urls=x"], 2, "did you mean --listen-client-urls?"],
-])("%j ends with code %d", async (argv, code, text) => {
+])("%j exits with code %d", async (argv, code, text) => {
   const ended = await check(argv);
   expect(ended.code).toBe(code);
   expect(ended.text).toContain(text);
@@ -174,14 +174,14 @@ test("the running member is process 1, or the one child of it that runs this pro
   expect(findRunningServer(program, join(directory, "no-proc"))).toBeUndefined();
 });
 
-test("of a member that is run from its sources only its own flags count", () => {
+test("for a member run from source, only its own flags are parsed", () => {
   const bun = join(directory, "bun");
   writeFileSync(bun, "");
   const proc = processes({ executable: bun, argv: ["--no-install", "/k/src/main.ts", "--name", "m1"] });
   expect(findRunningServer(bun, proc, "/k/src/main.ts")?.argv).toEqual(["--name", "m1"]);
 });
 
-test("KEELSON_ENDPOINTS names whom to ask, except beside a member, which does not warn of it", async () => {
+test("KEELSON_ENDPOINTS selects the target, except next to a member, which does not warn about it", async () => {
   const environment = { KEELSON_ENDPOINTS: `unix://${directory}/k.sock` };
   expect((await check([], environment)).text).toStartWith("unix://");
   const argv = ["--listen-client-urls", listens("127.0.0.1")];

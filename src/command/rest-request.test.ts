@@ -23,7 +23,7 @@ test("a write that was not applied is sent to the next member", async () => {
 test.each([
   ["a member", unavailable("unknown")],
   ["a proxy", new Response("<h1>Gateway Timeout</h1>", { status: 504 })],
-])("a write whose outcome %s does not know is not repeated", async (_who, failure) => {
+])("a write is not retried if %s reports an unknown outcome", async (_who, failure) => {
   expect(await putAfter(failure)).toEqual({
     code: 1,
     error: expect.stringContaining("may have been applied"),

@@ -36,14 +36,14 @@ test("the help fits on one screen, with the prompt, and lists every command", ()
   expect(listed.toSorted()).toEqual(["server", ...commandNames, "version", "help"].toSorted());
 });
 
-test("help commands has each command with its summary on one line", () => {
+test("`help commands` lists each command with a one-line summary", () => {
   const rows = printed("help commands")
     .split("\n")
     .map((line) => line.trim().split(/ {2,}/));
   for (const name of commandNames) expect(rows).toContainEqual([name, commands[name].summary]);
 });
 
-test("every command has help, and the server's flags are where scripts for etcd look for them", () => {
+test("every command has help, and server flags are listed where etcd scripts expect them", () => {
   for (const help of [printed("help server"), printed("--help", "etcd"), printed("etcd --help")])
     expect(help).toContain("--listen-client-urls");
   expect(printed("--name m1 --help")).toBe(printed("help server"));
@@ -54,7 +54,7 @@ test("every command has help, and the server's flags are where scripts for etcd 
     expect(parseTopLevel(["help", name], {})).toEqual({ kind: "command", name, words: ["--help"] });
 });
 
-test("the version has etcd's line, which comes first when the program is called etcd", () => {
+test("the version output has etcd's line, which comes first when invoked as etcd", () => {
   const version = printed("--version", "keelson");
   expect(version).toStartWith("keelson Version: ");
   expect(version).toMatch(/^etcd Version: \d+\.\d+\.\d+$/m);
@@ -94,7 +94,7 @@ test.each([
   });
 });
 
-test("help and the compatibility list are made from the table of flags", () => {
+test("help and the compatibility list are generated from the flag table", () => {
   const help = serverHelp();
   const listing = compatibilityListing();
   for (const name of flagNames) {

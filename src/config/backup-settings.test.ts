@@ -47,7 +47,7 @@ test("--restore-from is normalized, and warns if later backups go elsewhere", ()
   });
 });
 
-test("repeated recipients add up, and a private key is refused without being printed", () => {
+test("repeated recipients accumulate, and a private key is rejected without being printed", () => {
   const keys = [generateIdentity(), generateIdentity()];
   const recipients = keys.map(({ recipient }) => recipient).sort();
   expect(

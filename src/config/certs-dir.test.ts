@@ -134,7 +134,7 @@ describe("client commands", () => {
     expect(filesOf(files, flags)).toBe(expected);
   });
 
-  test("several certificates are named, and explicit files take precedence", () => {
+  test("ambiguous certificates are reported, and explicit files take precedence", () => {
     expect(() => filesOf(clients("a", "b"), {})).toThrow("(a.crt, b.crt); choose one with --cert and --key");
     const own = directoryWith("x.crt", "x.key");
     const flags = { cert: join(own, "x.crt"), key: join(own, "x.key") };

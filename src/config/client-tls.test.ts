@@ -71,7 +71,7 @@ const at = (server: keyof typeof servers): string => `127.0.0.1:${servers[server
 const trusted = ["--cacert", file("ca.crt")];
 const own = [...trusted, `--cert=${file("client.crt")}`, "--key", file("client.key")];
 
-test("health takes etcdctl's flags and variables, and asks over TLS when a file is given", async () => {
+test("health accepts etcdctl's flags and variables, and uses TLS when a file is given", async () => {
   expect(await health([at("good"), ...trusted])).toEqual({
     code: 0,
     text: `https://${at("good")} is healthy\n`,
@@ -100,13 +100,13 @@ test.each([
   ["elsewhere", "is not valid for this host"],
   ["mutual", "may require a client certificate that it trusts (--cert and --key)"],
   ["plain", "may not use TLS (http://)"],
-] as const)("a server that is %s is not healthy, and why is said", async (server, why) => {
+] as const)("a server that is %s is reported as unhealthy, with the reason", async (server, why) => {
   const { code, text } = await health([at(server), ...trusted]);
   expect(text).toContain(why);
   expect(code).toBe(1);
 });
 
-test("plain text to a port with TLS is recognised", async () => {
+test("a plaintext connection to a TLS port is detected", async () => {
   expect((await health([`http://${at("good")}`])).text).toContain("use https://");
 });
 
@@ -143,7 +143,7 @@ describe("files", () => {
     expect(read).toThrow(part);
   });
 
-  test("a variable is named, and a flag counts more", () => {
+  test("errors name the environment variable, and a flag overrides it", () => {
     const variables = { ETCDCTL_CACERT: file("none"), ETCDCTL_KEY: "" };
     expect(() => settingsOf({}, variables)).toThrow("ETCDCTL_CACERT: cannot read");
     expect(settingsOf(flags("ca.crt"), variables).caFile).toBe(file("ca.crt"));
@@ -151,7 +151,7 @@ describe("files", () => {
     expect(new ClientTlsSettings({}, { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" }).prefersTls).toBe(false);
   });
 
-  test("an expired certificate and a key for everybody are warned about", () => {
+  test("an expired certificate and a world-readable key cause warnings", () => {
     const warnings: string[] = [];
     chmodSync(file("expired.key"), 0o644);
     settingsOf(flags(undefined, "expired.crt", "expired.key"), {}, warnings);

@@ -127,7 +127,7 @@ const deployments: Readonly<Record<string, Deployment>> = {
     },
     expected: { forceNewCluster: true, logOutputs: ["stdout"] },
   },
-  "k0s, which names keys of tokens that nobody asks for": {
+  "k0s, which configures unused token keys": {
     argv: `--name=k0s --data-dir=/var/lib/k0s/etcd --listen-client-urls=http://127.0.0.1:2379
       --advertise-client-urls=http://127.0.0.1:2379 --enable-pprof=false --tls-min-version=TLS1.2
       --cipher-suites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,TLS_CHACHA20_POLY1305_SHA256

@@ -10,7 +10,7 @@ function optionsOf(line: string, hostName = "Node-1.example.com"): ServerOptions
 
 const listeners = ({ listenPeerEndpoints }: ServerOptions) => listenPeerEndpoints.map(({ url }) => url);
 
-test("name and URLs come from the host name and the item with that name", () => {
+test("the name and URLs are derived from the host name and the matching peer entry", () => {
   const options = optionsOf(
     "--peers node-0.db,node-1.db:2390,node-2.db --listen-client-urls http://0.0.0.0:2379",
   );
@@ -30,7 +30,7 @@ test("the data directory does not depend on the host name, so existing data is f
   expect(optionsOf("--peers a,b,c --name b").dataDirectory).toBe("b.keelson");
 });
 
-test("clients stay on loopback, and so do peers if all of them are there", () => {
+test("clients stay on loopback, and so do peers if all are local", () => {
   expect(optionsOf("--peers a,b,c").advertiseClientUrls).toEqual(["http://localhost:2379"]);
   const alone = optionsOf("--peers 127.0.0.1:4000");
   expect(listeners(alone)).toEqual(["http://127.0.0.1:4000"]);
@@ -74,7 +74,7 @@ test("--cluster-size has the range of `keelson scale`", () => {
   expect(() => optionsOf(`--peers a,b --cluster-size ${clusterSizeMax + 1}`)).toThrow("too large");
 });
 
-describe("is refused", () => {
+describe("invalid flags are rejected", () => {
   test.each([
     ["--cluster-size 3", "--cluster-size: requires --peers"],
     ["--cluster-secret-file f", "--cluster-secret-file: requires --peers"],

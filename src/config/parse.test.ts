@@ -37,7 +37,7 @@ function configFile(content: string): string {
   return path;
 }
 
-test("without anything said, a member serves etcd's ports with etcd's defaults from <name>.keelson", () => {
+test("by default, a member uses etcd's ports and defaults, and stores data in <name>.keelson", () => {
   const { options, warnings } = serve("");
   expect(warnings).toEqual([]);
   const { effectiveFlags, settingOrigins, ...rest } = options;
@@ -145,12 +145,12 @@ test("without anything said, a member serves etcd's ports with etcd's defaults f
   } satisfies Omit<ServerOptions, "effectiveFlags" | "settingOrigins">);
 });
 
-test("where each setting was said is kept, as it was written", () => {
+test("the source and original spelling of each setting are recorded", () => {
   const { options } = serve("--name one -heartbeat-interval 50");
   expect(options.settingOrigins).toEqual({ name: "--name", "heartbeat-interval": "--heartbeat-interval" });
 });
 
-describe("a flag is understood", () => {
+describe("a flag is parsed", () => {
   const cases: [line: string, expected: Partial<ServerOptions>][] = [
     ["--name one", { name: "one", dataDirectory: "one.keelson" }],
     ["server --name=one", { name: "one" }],
@@ -357,21 +357,21 @@ describe("TLS settings", () => {
     maxVersion: "TLSv1.3",
   } as const;
 
-  test("a pair of files secures the client listeners alone", () => {
+  test("a certificate and key enable TLS only on the client listeners", () => {
     const { clientTls, peerTls } = serve(`--cert-file c --key-file k --listen-client-urls ${https}`).options;
     expect(clientTls).toEqual({ ...usual, certFile: "c", keyFile: "k", checksClientAddress: false });
     expect(peerTls).toBeUndefined();
     expect(serve("--cert-file c --key-file k").options.clientTls).toBeUndefined();
   });
 
-  test("authorities alone make client certificates mandatory", () => {
+  test("a trusted CA alone makes client certificates mandatory", () => {
     const { clientTls } = serve(
       `--cert-file c --key-file k --trusted-ca-file ca --listen-metrics-urls https://127.0.0.1:1`,
     ).options;
     expect(clientTls).toMatchObject({ needsClientCertificate: true, trustedCaFile: "ca" });
   });
 
-  test("self-signed certificates are kept in the data directory, and are for the hosts of the listeners", () => {
+  test("self-signed certificates are stored in the data directory and cover the listener hosts", () => {
     const { clientTls, peerTls } = serve(
       `--data-dir /d --auto-tls --peer-auto-tls --self-signed-cert-validity 3 --listen-client-urls ${https}`,
     ).options;
@@ -386,7 +386,7 @@ describe("TLS settings", () => {
     });
   });
 
-  test("cipher suites get OpenSSL's names; those of TLS 1.3 alone switch TLS 1.2 off", () => {
+  test("cipher suites map to OpenSSL names, and a TLS 1.3-only list disables TLS 1.2", () => {
     const tls = (more: string) =>
       serve(`--cert-file c --key-file k --listen-client-urls ${https} ${more}`).options.clientTls;
     const names =
@@ -402,7 +402,7 @@ describe("TLS settings", () => {
     expect(tls("--tls-max-version TLS1.2")).toMatchObject({ maxVersion: "TLSv1.2" });
   });
 
-  test("the blocks of the configuration file are those of etcd", () => {
+  test("the configuration file has the same blocks as etcd's", () => {
     const path = configFile(`
 listen-client-urls: ${https}
 client-transport-security:
@@ -435,7 +435,7 @@ peer-transport-security:
   });
 });
 
-describe("bad input gets one line that names the field and the problem", () => {
+describe("invalid input produces a one-line error that names the field and the problem", () => {
   const cases: [line: string, expected: string][] = [
     ["--elction-timeout 5", "keelson: unknown flag --elction-timeout; did you mean --election-timeout?"],
     [
@@ -579,7 +579,7 @@ describe("bad input gets one line that names the field and the problem", () => {
   });
 });
 
-describe("what only a member without data heeds", () => {
+describe("bootstrap-only settings", () => {
   const cases: [line: string, expected: string][] = [
     ["--initial-cluster a=http://h:1", `this member's name, "default", is not in the list`],
     ["--initial-cluster default", `"default" must have the form name=url`],
@@ -628,7 +628,7 @@ describe("what only a member without data heeds", () => {
       "--initial-advertise-peer-urls: is required",
     ],
   ];
-  test.each(cases)("%s is wrong for that one alone", (line, expected) => {
+  test.each(cases)("%s is an error only for a member without data", (line, expected) => {
     const { options } = serve(line);
     expect(options.bootstrapProblem).toContain(expected);
     expect(options.initialCluster.map(({ name }) => name)).toContain(options.name);
@@ -643,7 +643,7 @@ test("no password is printed", () => {
   expect([options.bootstrapProblem, ...warnings].join()).not.toContain("s3cret");
 });
 
-describe("what means nothing here is accepted, and the warning says so", () => {
+describe("flags without effect are accepted with a warning", () => {
   const cases: [line: string, expected: string][] = [
     ["--backend-bbolt-freelist-type map", "has no effect: Keelson uses SQLite"],
     ["--max-snapshots 3", "--max-snapshots has no effect"],
@@ -686,7 +686,7 @@ describe("what means nothing here is accepted, and the warning says so", () => {
 });
 
 describe("variables", () => {
-  test("a flag counts more than a variable, KEELSON_ more than ETCD_, and each loser is named", () => {
+  test("flags override variables, KEELSON_ overrides ETCD_, and overridden settings are reported", () => {
     const environment = { ETCD_NAME: "etcd", KEELSON_NAME: "keelson", ETCD_MAX_TXN_OPS: "7" };
     const first = serve("", environment);
     expect(first.options).toMatchObject({ name: "keelson", txnOpsMax: 7 });
@@ -696,7 +696,7 @@ describe("variables", () => {
     expect(second.warnings).toContain("KEELSON_NAME is overridden by --name");
   });
 
-  test("an unknown variable warns with the nearest name and changes nothing; foreign and empty ones are silent", () => {
+  test("an unknown variable is ignored with a suggestion; unrelated and empty ones cause no warning", () => {
     const { warnings, options } = serve("", {
       ETCD_LISTEN_CLIENT_URL: "http://127.0.0.1:1",
       ETCD_NAME: "",
@@ -711,7 +711,7 @@ describe("variables", () => {
     expect(options.listenClientEndpoints[0]?.url).toBe("http://localhost:2379");
   });
 
-  test("an environment file with Windows line ends leaves nothing behind", () => {
+  test("Windows line endings in an environment file are stripped", () => {
     const { options } = serve("", { ETCD_NAME: "m1\r", ETCD_SNAPSHOT_COUNT: "500\r", ETCD_WAL_DIR: "\r" });
     expect(options).toMatchObject({ name: "m1", snapshotEntries: 500, walDirectory: undefined });
   });
@@ -787,15 +787,15 @@ client-transport-security:
   const cases: [title: string, content: string, expected: string][] = [
     ["an unknown key", "listen-client-url: http://127.0.0.1:1", "did you mean listen-client-urls?"],
     ["a bad value", "max-txn-ops: lots", `"lots" is not a whole number`],
-    ["a block for a value", "name: {a: b}", "must be a single value"],
+    ["a block in place of a value", "name: {a: b}", "must be a single value"],
     [
-      "half a pair of files",
+      "an incomplete key pair",
       "peer-transport-security: {cert-file: c.pem}",
       "peer-transport-security.cert-file in",
     ],
     ["an unknown key in a block", "client-transport-security: {cert-fil: x}", "did you mean cert-file?"],
     ["broken YAML", "name: [", "config-"],
-    ["a list at the top", "- name", "expected key-value pairs"],
+    ["a top-level list", "- name", "expected key-value pairs"],
   ];
   test.each(cases)("refuses %s", (_, content, expected) => {
     const path = configFile(content);
@@ -855,7 +855,7 @@ const etcdFlags = `
 `;
 
 describe("the table of flags", () => {
-  test("holds every flag of etcd 3.6, under its present or an old name", () => {
+  test("contains every flag of etcd 3.6, under its current or former name", () => {
     const names = new Set<string>([...flagNames, ...oldNames.keys()]);
     for (const name of words(etcdFlags.trim().replaceAll(/\s+/g, " "))) expect(names).toContain(name);
   });
@@ -866,7 +866,7 @@ describe("the table of flags", () => {
     for (const name of flagNames.filter(isOwnFlag)) expect(flagOf(name).status.kind).toBe("implemented");
   });
 
-  test.each([...flagNames])("the default of %s is a value that it takes", (name) => {
+  test.each([...flagNames])("the default of %s is a valid value", (name) => {
     const { fallback, type } = flagOf(name);
     if (fallback !== undefined) type.parse(fallback);
     const given = parseCommandLine([`--${name}=${fallback ?? "http://localhost:2379"}`], {});

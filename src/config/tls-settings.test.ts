@@ -17,6 +17,6 @@ test.each([
   ],
   ["--peer-skip-client-san-verification", { peerTls: { checksClientAddress: false } }],
   ["--client-cert-auth", { namesUsers: true, peerTls: { checksClientAddress: true } }],
-])("%s reaches its listener", (flags, options) => {
+])("%s is applied to its listener", (flags, options) => {
   expect(parseCommandLine(`${secure} ${flags}`.split(/\s+/), {})).toMatchObject({ options });
 });

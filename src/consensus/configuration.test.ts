@@ -17,7 +17,7 @@ const smallChange = change.chain((any) =>
   })),
 );
 
-test("a change is read back as it was written", () => {
+test("a configuration change round-trips through its encoding", () => {
   fc.assert(
     fc.property(change, (written) => {
       expect(decodeConfigurationChange(encodeConfigurationChange(written))).toEqual(written);
@@ -25,7 +25,7 @@ test("a change is read back as it was written", () => {
   );
 });
 
-test("bytes that no version known here can have written are refused", () => {
+test("an encoding that no known version produces is rejected", () => {
   const good = encodeConfigurationChange({ type: "remove", memberId: 5n, context: new Uint8Array(2) });
   expect(() => decodeConfigurationChange(good.subarray(0, 9))).toThrow("too short");
   expect(() => decodeConfigurationChange(new Uint8Array([9, ...good.subarray(1)]))).toThrow(
@@ -36,7 +36,7 @@ test("bytes that no version known here can have written are refused", () => {
   );
 });
 
-test("legal changes move one member, keep ids sorted and unique, and leave a voter", () => {
+test("valid changes affect one member, keep ids sorted and unique, and leave a voter", () => {
   let legal = 0;
   fc.assert(
     fc.property(fc.array(smallChange, { maxLength: 30 }), (changes) => {

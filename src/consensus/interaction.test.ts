@@ -41,6 +41,6 @@ for (const name of files) {
   });
 }
 
-test("there are stories", () => {
+test("the story files are found", () => {
   expect(files.length).toBeGreaterThanOrEqual(12);
 });

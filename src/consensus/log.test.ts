@@ -26,7 +26,7 @@ const operation = fc.oneof(
 );
 
 describe("Log", () => {
-  test("agrees with a plain array whatever happens, and keeps its cursors in order and its tail bounded", () => {
+  test("matches an array model under random operations, with ordered cursors and a bounded tail", () => {
     fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 120 }),
@@ -111,14 +111,14 @@ describe("Log", () => {
     );
   });
 
-  test("what was committed cannot be replaced", () => {
+  test("committed entries cannot be overwritten", () => {
     const log = new Log(fresh, 1000);
     log.merge([entry(1, 1), entry(2, 1)]);
     log.commitTo(2);
     expect(() => log.merge([entry(2, 2)])).toThrow("committed");
   });
 
-  test("a start that contradicts itself is refused with the numbers", () => {
+  test("an inconsistent initial state is rejected, and the error includes the values", () => {
     const tail = [entry(1, 1), entry(2, 1)];
     expect(() => new Log({ ...fresh, tail, lastIndex: 3 }, 1000)).toThrow("does not end at 3");
     expect(() => new Log({ ...fresh, tail, lastIndex: 2, applied: 3 }, 1000)).toThrow(
@@ -128,7 +128,7 @@ describe("Log", () => {
     expect(() => new Log(late, 1000)).toThrow("gap after commit index 0");
   });
 
-  test("committed entries that are not in the first tail are asked for, once, and delivered in order", () => {
+  test("committed entries before the initial tail are requested once and delivered in order", () => {
     const all = Array.from({ length: 9 }, (_, i) => entry(i + 1, 1));
     const hardState = { term: 1, vote: 0n, commit: 8 };
     const log = new Log({ ...fresh, hardState, tail: all.slice(7), lastIndex: 9 }, 1000);
@@ -152,7 +152,7 @@ describe("Log", () => {
   });
 });
 
-test("term runs answer like the list of terms that they stand for", () => {
+test("run-length encoded terms match the plain list of terms", () => {
   const steps = fc.array(fc.nat(2), { minLength: 1, maxLength: 40 });
   fc.assert(
     fc.property(steps, fc.nat(40), fc.nat(80), fc.nat(40), (increments, at, term, dropped) => {
@@ -177,7 +177,7 @@ test("term runs answer like the list of terms that they stand for", () => {
   );
 });
 
-test("inflights count messages and bytes like a plain queue", () => {
+test("inflight message and byte counts match a plain queue", () => {
   const steps = fc.array(fc.oneof(fc.record({ bytes: fc.nat(30) }), fc.record({ free: fc.nat(3) })), {
     maxLength: 200,
   });

@@ -29,7 +29,7 @@ function append(
 
 describe("§5.1 Raft basics", () => {
   for (const role of ["follower", "candidate", "leader"] as const) {
-    test(`§5.1 a ${role} that sees a later term moves to it and becomes a follower`, () => {
+    test(`§5.1 a ${role} that sees a higher term adopts it and becomes a follower`, () => {
       const member = new LoneMember(3);
       if (role === "candidate") member.raft.campaign();
       if (role === "leader") member.lead(2n);
@@ -67,14 +67,14 @@ describe("§5.2 Leader election", () => {
     expect(kinds(member.tick())).toEqual(["heartbeat→2", "heartbeat→3"]);
   });
 
-  test("§5.2 a follower that hears nothing campaigns: next term, vote for itself, requests to all", () => {
+  test("§5.2 on election timeout, a follower increments its term, votes for itself and requests votes", () => {
     const member = new LoneMember(3);
     const sent = member.tick(20);
     expect(kinds(sent)).toEqual(["vote→2", "vote→3"]);
     expect(member.status).toMatchObject({ role: "candidate", term: 1, vote: 1n });
   });
 
-  test("§5.2 a heartbeat puts off the election", () => {
+  test("§5.2 a heartbeat resets the election timer", () => {
     const member = new LoneMember(3);
     for (let i = 0; i < 10; i++) {
       member.tick(9);
@@ -93,7 +93,7 @@ describe("§5.2 Leader election", () => {
     [5, 2, 2, "leader"],
     [5, 1, 3, "follower"],
   ] as const) {
-    test(`§5.2 of ${voters} voters, ${grants} more grant and ${refusals} refuse: ${role}`, () => {
+    test(`§5.2 with ${voters} voters, ${grants} more grants and ${refusals} rejections: ${role}`, () => {
       const member = new LoneMember(voters);
       member.raft.campaign();
       member.settle();
@@ -126,7 +126,7 @@ describe("§5.2 Leader election", () => {
     expect(member.status).toMatchObject({ role: "follower", term: 1, leader: 2n });
   });
 
-  test("§5.2 a candidate without a result campaigns again in a new term", () => {
+  test("§5.2 a candidate starts a new election after a split vote", () => {
     const member = new LoneMember(3);
     member.tick(20);
     member.tick(20);
@@ -181,13 +181,13 @@ describe("§5.3 Log replication", () => {
     });
   }
 
-  test("§5.3 committing an entry commits all before it, also of earlier leaders", () => {
+  test("§5.3 committing an entry commits all preceding entries, including those of earlier leaders", () => {
     const member = new LoneMember(3, { tail: [entry(1, 1, "a"), entry(2, 2, "b")] }).lead(2n);
     member.acknowledge(3, 2n);
     expect(member.applied.map((applied) => applied.index)).toEqual([1, 2, 3]);
   });
 
-  test("§5.3 the leader tells how far is committed, and a follower applies that, in log order", () => {
+  test("§5.3 a follower learns the commit index from the leader and applies entries in log order", () => {
     const member = new LoneMember(3);
     member.hear(append(1, [0, 0], [entry(1, 1, "a"), entry(2, 1, "b"), entry(3, 1, "c")], 2));
     expect(member.applied).toEqual([entry(1, 1, "a"), entry(2, 1, "b")]);
@@ -215,7 +215,7 @@ describe("§5.3 Log replication", () => {
     expect(member.log).toEqual([entry(1, 1), entry(2, 3, "x")]);
   });
 
-  test("§5.3 entries that are there already stay, and so do those behind them", () => {
+  test("§5.3 matching entries and those that follow them are retained", () => {
     const tail = [entry(1, 1), entry(2, 1), entry(3, 1)];
     const member = new LoneMember(3, { tail });
     const [answer] = member.hear(append(1, [0, 0], [entry(1, 1), entry(2, 1)]));
@@ -224,7 +224,7 @@ describe("§5.3 Log replication", () => {
     expect(member.readies.flatMap((ready) => ready.entries)).toEqual([]);
   });
 
-  test("§5.3 a refusal makes the leader go back, a whole term at a time", () => {
+  test("§5.3 a rejected append makes the leader backtrack one term at a time", () => {
     const tail = [1, 1, 1, 2, 2, 2, 3, 3].map((term, i) => entry(i + 1, term));
     const member = new LoneMember(3, { tail }).lead(2n);
     const refusal = { kind: "append-answer" as const, from: 3n, term: 4, accepted: false };
@@ -241,7 +241,7 @@ describe("§5.3 Log replication", () => {
 });
 
 describe("§5.4 Safety", () => {
-  test("§5.4.1 a voter refuses a candidate whose log is less complete than its own", () => {
+  test("§5.4.1 a voter rejects a candidate whose log is less up to date than its own", () => {
     const tail = [entry(1, 1), entry(2, 2), entry(3, 2)];
     for (const [lastIndex, lastTerm, granted] of [
       [3, 2, true],
@@ -257,7 +257,7 @@ describe("§5.4 Safety", () => {
     }
   });
 
-  test("§5.4.2 a leader does not commit entries of earlier terms by counting", () => {
+  test("§5.4.2 a leader does not commit entries of earlier terms by counting replicas", () => {
     const member = new LoneMember(3, { tail: [entry(1, 1), entry(2, 2)] }).lead(2n);
     member.acknowledge(2, 2n, 3n);
     expect(member.status.commit).toBe(0);
@@ -275,12 +275,12 @@ describe("§5.5 and §8 Crashes and clients", () => {
     expect(member.log).toEqual([entry(1, 1, "a")]);
   });
 
-  test("§8 a leader opens its term with an empty entry", () => {
+  test("§8 a leader starts its term with an empty entry", () => {
     const member = new LoneMember(3).lead(2n);
     expect(member.log).toEqual([entry(1, 1)]);
   });
 
-  test("§8 [R13] a read waits for a commit in the own term and for a quorum asked after it", () => {
+  test("§8 [R13] a read waits for a commit in the current term and a later quorum confirmation", () => {
     const member = new LoneMember(3, { tail: [entry(1, 1)] }).lead(2n);
     member.raft.readIndex(7);
     expect(kinds(member.settle())).toEqual([]);
@@ -292,7 +292,7 @@ describe("§5.5 and §8 Crashes and clients", () => {
     expect(member.reads).toEqual([{ context: 7, index: 2 }]);
   });
 
-  test("§8 [R13] an answer to an earlier round confirms nothing, and one to a round of the future neither", () => {
+  test("§8 [R13] a response to an earlier or future round does not confirm a read", () => {
     const member = new LoneMember(3).lead(2n);
     member.acknowledge(1, 2n);
     member.raft.readIndex(1);
@@ -307,7 +307,7 @@ describe("§5.5 and §8 Crashes and clients", () => {
     expect(member.reads.map((read) => read.context)).toEqual([1, 2]);
   });
 
-  test("thesis §6.4 one round serves every read that waits", () => {
+  test("thesis §6.4 one round serves all pending reads", () => {
     const member = new LoneMember(3).lead(2n);
     member.acknowledge(1, 2n);
     for (let context = 1; context <= 50; context++) member.raft.readIndex(context);
@@ -320,7 +320,7 @@ describe("§5.5 and §8 Crashes and clients", () => {
 describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
   const learner = { type: "add-learner", memberId: 4n, context: empty } as const;
 
-  test("thesis §4.1 [R9] one change at a time, and none before a commit in the own term", () => {
+  test("thesis §4.1 [R9] one change at a time, and none before a commit in the current term", () => {
     const member = new LoneMember(3).lead(2n);
     expect(member.raft.proposeConfigurationChange(learner)).toMatchObject({ reason: "not-ready" });
     member.acknowledge(1, 2n);
@@ -332,7 +332,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(member.raft.proposeConfigurationChange(other)).toMatchObject({ ok: true });
   });
 
-  test("thesis §4.1 changes that are no legal single step are refused", () => {
+  test("thesis §4.1 changes that are not a valid single step are rejected", () => {
     const member = new LoneMember(1);
     member.tick();
     const refused = (type: "add-voter" | "add-learner" | "remove", memberId: bigint): unknown =>
@@ -344,7 +344,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(refused("add-voter", 0n)).toMatchObject({ reason: "invalid" });
   });
 
-  test("[R10] nobody campaigns while a committed membership change is unapplied", () => {
+  test("[R10] a member does not campaign while a committed membership change is unapplied", () => {
     const change = encodeConfigurationChange(learner);
     const tail = [{ ...entry(1, 1), kind: "configuration" as const, data: change }];
     const member = new LoneMember(3, { tail, hardState: { term: 1, vote: 0n, commit: 1 } });
@@ -355,7 +355,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(member.status.role).toBe("candidate");
   });
 
-  test("[R10] a second change in the log proves the first committed, whatever the durable commit index says", () => {
+  test("[R10] a second change in the log proves the first committed, regardless of the stored commit index", () => {
     const add = (memberId: bigint): Uint8Array =>
       encodeConfigurationChange({ ...learner, type: "add-voter", memberId });
     const tail: Entry[] = [4n, 5n].map((id, i) => ({
@@ -372,7 +372,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(member.status.configuration.voters).toEqual([1n, 2n, 3n, 4n]);
   });
 
-  test("thesis §3.10 a handover brings the target up to date, stops proposals, and ends after an election timeout", () => {
+  test("thesis §3.10 a leader transfer catches the target up, blocks proposals, and ends on election timeout", () => {
     const member = new LoneMember(3).lead(2n);
     member.acknowledge(1, 2n);
     expect(member.raft.transferLeader(3n)).toEqual({ ok: true });
@@ -383,7 +383,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(member.raft.propose([empty])).toMatchObject({ ok: true });
   });
 
-  test("thesis §3.10 a member told to take over campaigns at once, without pre-vote", () => {
+  test("thesis §3.10 the transfer target campaigns immediately, without pre-vote", () => {
     const member = new LoneMember(3, {}, { preVote: true, checkQuorum: true });
     member.hear(append(1, [0, 0], []));
     const sent = member.hear({ kind: "timeout-now", from: 2n, term: 1 });
@@ -393,7 +393,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     ]);
   });
 
-  test("thesis §9.6 [R11] a pre-vote changes neither term nor vote, at the asker or the asked", () => {
+  test("thesis §9.6 [R11] a pre-vote changes neither term nor vote on the candidate or the voter", () => {
     const member = new LoneMember(3, {}, { preVote: true });
     const ask = { kind: "pre-vote" as const, from: 2n, term: 8, lastIndex: 0, lastTerm: 0, transfer: false };
     expect(member.hear(ask)[0]).toMatchObject({ granted: true, term: 8 });
@@ -402,7 +402,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(member.status).toMatchObject({ role: "pre-candidate", term: 0, vote: 0n });
   });
 
-  test("thesis §4.2.3 [R11] who hears a leader ignores vote requests, except in a handover", () => {
+  test("thesis §4.2.3 [R11] a member with an active leader ignores vote requests, except in a transfer", () => {
     const member = new LoneMember(3, {}, { checkQuorum: true });
     member.hear(append(1, [0, 0], []));
     const ask = { kind: "vote" as const, from: 3n, term: 2, lastIndex: 0, lastTerm: 0 };
@@ -411,7 +411,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(member.hear({ ...ask, transfer: true })[0]).toMatchObject({ granted: true });
   });
 
-  test("thesis §6.2 a leader that no quorum answers steps down, and says which reads it gives up", () => {
+  test("thesis §6.2 a leader without a quorum steps down and reports the aborted reads", () => {
     const member = new LoneMember(3, {}, { checkQuorum: true }).lead(2n);
     member.acknowledge(1, 2n);
     member.raft.readIndex(5);
@@ -420,7 +420,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
     expect(member.abandoned).toEqual([5]);
   });
 
-  test("[P19] learners count neither for commits nor for votes nor for reads", () => {
+  test("[P19] learners do not count towards commit, vote or read quorums", () => {
     const configuration = { voters: [1n, 2n, 3n], learners: [4n, 5n] };
     const member = new LoneMember(3, { configuration });
     member.raft.campaign();
@@ -440,7 +440,7 @@ describe("Thesis: membership, transfer, pre-vote, check-quorum", () => {
 });
 
 describe("Thesis §10.2.1 Writing to disk", () => {
-  test("[R8] a leader sends while its own write is under way, and counts itself only when it is done", () => {
+  test("[R8] a leader replicates in parallel with its own write, and counts itself only once it is durable", () => {
     const member = new LoneMember(3).lead(2n);
     member.acknowledge(1, 2n, 3n);
     member.raft.propose([empty]);
@@ -461,7 +461,7 @@ describe("Thesis §10.2.1 Writing to disk", () => {
     expect(member.status.commit).toBe(2);
   });
 
-  test("[R8] a single voter commits when its disk has it, not before (etcd #14370)", () => {
+  test("[R8] a single voter commits only after the entry is durable (etcd #14370)", () => {
     const member = new LoneMember(1);
     member.tick();
     member.raft.propose([empty, empty]);
@@ -471,7 +471,7 @@ describe("Thesis §10.2.1 Writing to disk", () => {
     expect(member.status.commit).toBe(3);
   });
 
-  test("[R7] a vote leaves only after the persist, and the own vote counts only then", () => {
+  test("[R7] a vote is sent, and a candidate's own vote counted, only after it is persisted", () => {
     const member = new LoneMember(3);
     member.raft.campaign();
     const campaign = member.take();
@@ -494,7 +494,7 @@ describe("Thesis §10.2.1 Writing to disk", () => {
     expect(answer.sendAfterPersist).toMatchObject([{ kind: "vote-answer", granted: true }]);
   });
 
-  test("[R7] a heartbeat is answered once its term is on disk, whatever entries wait for theirs", () => {
+  test("[R7] a heartbeat is answered once its term is persisted, without waiting for pending entries", () => {
     const member = new LoneMember(3);
     const heartbeat = { kind: "heartbeat" as const, from: 2n, to: 1n, term: 1, commit: 0, readRound: 4 };
     member.raft.step(heartbeat);
@@ -509,7 +509,7 @@ describe("Thesis §10.2.1 Writing to disk", () => {
     expect(kinds(second.sendAfterPersist)).toEqual(["append-answer→2"]);
   });
 
-  test("[R8] an old completion does not vouch for entries that came back after being overwritten", () => {
+  test("[R8] a stale write completion does not mark overwritten and re-appended entries as durable", () => {
     const member = new LoneMember(3);
     const hear = (message: ReturnType<typeof append>) => {
       member.raft.step({ ...message, to: 1n });
@@ -546,7 +546,7 @@ describe("Thesis §10.2.1 Writing to disk", () => {
 });
 
 describe("Bounds", () => {
-  test("proposals beyond uncommittedBytesMax are refused, but never when nothing waits", () => {
+  test("proposals beyond uncommittedBytesMax are rejected unless nothing is uncommitted", () => {
     const member = new LoneMember(3).lead(2n);
     member.acknowledge(1, 2n);
     expect(member.raft.propose([new Uint8Array(5000)])).toMatchObject({ ok: true });
@@ -556,14 +556,14 @@ describe("Bounds", () => {
     expect(member.raft.propose([empty])).toMatchObject({ ok: true });
   });
 
-  test("what is in flight to a follower is bounded in messages and in bytes", () => {
+  test("in-flight appends to a follower are limited by count and by bytes", () => {
     const member = new LoneMember(3, {}, { inflightMessagesMax: 4, appendBytesMax: 40 }).lead(2n);
     member.acknowledge(1, 2n);
     member.propose(..."abcdefghij");
     expect(member.status.progress[0]).toMatchObject({ state: "replicate", inflightMessages: 4, next: 6 });
   });
 
-  test("[R8] a member whose log ends before what it acknowledged to this leader says that its disk lost it", () => {
+  test("[R8] a member reports data loss if its log lacks entries that it acknowledged to this leader", () => {
     const heartbeat = (commit: number) =>
       ({ kind: "heartbeat", from: 2n, term: 1, commit, readRound: 0 }) as const;
     const member = new LoneMember(3);

@@ -37,7 +37,7 @@ describe("quorum", () => {
     );
   });
 
-  test("a vote is decided exactly when those who are silent cannot change it", () => {
+  test("a vote is decided exactly when the missing votes cannot change the result", () => {
     const answers = fc.array(fc.option(fc.boolean(), { nil: undefined }), { minLength: 8, maxLength: 8 });
     fc.assert(
       fc.property(sets, answers, (voters, all) => {
@@ -63,7 +63,7 @@ describe("quorum", () => {
       expect(majority(count) + majority(count + 1)).toBeGreaterThan(count + 1);
   });
 
-  test("nobody wins among no voters, and nothing is committed by them", () => {
+  test("an empty voter set wins no election and commits nothing", () => {
     const nobody: Voters = [];
     expect(voteResult(nobody, () => true)).not.toBe("won");
     expect(quorumIndex(nobody, () => 9)).toBe(0);

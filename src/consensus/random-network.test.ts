@@ -32,6 +32,6 @@ test("[R1–R9, R13–R15] hold at every step under random schedules, and a heal
     for (const value of Object.values(totals)) expect(value).toBeGreaterThan(count / 10);
 });
 
-test("a seed repeats exactly", () => {
+test("a seed reproduces the same run", () => {
   expect(run(7)).toEqual(run(7));
 });

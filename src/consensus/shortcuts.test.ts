@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { entry, LoneMember } from "./test-support/lone-member";
 
-describe("R13: a follower's question for a read index", () => {
+describe("R13: a follower's ReadIndex request", () => {
   function leaderOf(voters: bigint[], learners: bigint[] = []): LoneMember {
     const leader = new LoneMember(0, { configuration: { voters, learners } }).lead(2n, 3n);
     expect(leader.raft.readIndexWith(2n, 1)).toBeUndefined();
@@ -10,12 +10,12 @@ describe("R13: a follower's question for a read index", () => {
     return leader;
   }
 
-  test("is answered at once among three voters, in the leader's term only", () => {
+  test("is answered immediately with three voters, only in the leader's term", () => {
     const { raft } = leaderOf([1n, 2n, 3n]);
     expect([0, 1, 2].map((term) => raft.readIndexWith(2n, term))).toEqual([undefined, 1, undefined]);
   });
 
-  test("proves nothing from a learner, or among four voters", () => {
+  test("does not confirm leadership if sent by a learner, or with four voters", () => {
     expect(leaderOf([1n, 2n, 3n], [4n]).raft.readIndexWith(4n, 1)).toBeUndefined();
     expect(leaderOf([1n, 2n, 3n, 4n]).raft.readIndexWith(2n, 1)).toBeUndefined();
   });
@@ -37,19 +37,19 @@ describe("a commit notice", () => {
     return member;
   }
 
-  test("gets no answer, unless the leader asks again", () => {
+  test("is not acknowledged unless the leader requests it again", () => {
     const member = follower();
     expect(member.hear(notice)).toEqual([]);
     expect(member.status.commit).toBe(1);
     expect(member.hear(notice)).toMatchObject([{ kind: "append-answer", accepted: true, index: 1 }]);
   });
 
-  test("of a new leader is answered", () => {
+  test("from a new leader is acknowledged", () => {
     expect(follower().hear({ ...notice, from: 3n, term: 2 })).toMatchObject([{ accepted: true, index: 1 }]);
   });
 });
 
-describe("R17: after the leader's end", () => {
+describe("R17: after the leader exits", () => {
   const heartbeat = { kind: "heartbeat", from: 2n, term: 1, commit: 0, readRound: 0 } as const;
   function orphan(id: bigint, preVote = true): LoneMember {
     const member = new LoneMember(3, {}, { id, preVote, checkQuorum: true });
@@ -80,14 +80,14 @@ describe("R17: after the leader's end", () => {
     expect(orphan(1n).hear(request)).toMatchObject([{ granted: true }]);
   });
 
-  test("a leader that is heard again has the whole timeout", () => {
+  test("a message from the leader restores the full election timeout", () => {
     const member = orphan(1n);
     member.hear(heartbeat);
     expect(member.status.leader).toBe(2n);
     expect(ticksUntilCampaign(member)).toBeGreaterThanOrEqual(10);
   });
 
-  test("nothing changes without pre-votes, where a wrong report would depose the leader", () => {
+  test("nothing changes without pre-vote, where a false report would depose the leader", () => {
     expect(ticksUntilCampaign(orphan(1n, false))).toBeGreaterThanOrEqual(10);
   });
 });

@@ -6,7 +6,7 @@ function run(clicks: Clicks) {
   return [stdout.toString(), exitCode];
 }
 
-test("names cannot leave their comment, and the script stops where a step has no command", () => {
+test("names cannot escape their comment, and the script stops at a step without a command", () => {
   const clicks = new Clicks();
   clicks.add({ atMs: 0, text: "key a\necho injected", command: "echo one" });
   expect(run(clicks)).toEqual(["one\n", 0]);
@@ -15,7 +15,7 @@ test("names cannot leave their comment, and the script stops where a step has no
   expect(run(clicks)).toEqual(["one\n", 1]);
 });
 
-test("a script whose first steps were not kept runs none", () => {
+test("a script whose first steps were discarded runs no steps", () => {
   const clicks = new Clicks();
   for (let step = 0; step < 501; step++) clicks.add({ atMs: 0, text: "", command: "echo" });
   expect(run(clicks)).toEqual(["", 1]);

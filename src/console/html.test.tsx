@@ -16,7 +16,7 @@ test("text is escaped between tags and in attributes, markup is not escaped twic
   expect(text).toBe(`<p><b title="${escaped}">${escaped}</b> &amp; 3</p>`);
 });
 
-test("no text leaves an element or an attribute, whatever it is", () => {
+test("no text can escape its element or attribute", () => {
   fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       const markup = (
@@ -32,7 +32,7 @@ test("no text leaves an element or an attribute, whatever it is", () => {
   );
 });
 
-test("attributes that a strict policy blocks, and addresses that run scripts, are refused", () => {
+test("attributes blocked by a strict CSP and script URLs are rejected", () => {
   expect(() => jsx("p", { onclick: "x()" })).toThrow();
   expect(() => jsx("p", { style: "color:red" })).toThrow();
   expect(() => jsx("p", { "hx-on:click": "x()" })).toThrow();
@@ -50,7 +50,7 @@ test("attributes that a strict policy blocks, and addresses that run scripts, ar
   expect((<a href="/ui/key?k=%00">x</a>).text).toBe('<a href="/ui/key?k=%00">x</a>');
 });
 
-test("keys show every byte: nothing hides, nothing is lost", () => {
+test("every byte of a key is displayed", () => {
   const key = Buffer.concat([Buffer.from("a\u{202e}b\0\u{200b}\u{e0001}c d"), Buffer.from([0xff, 0xc3])]);
   const pieces = piecesOf(key);
   expect(pieces.filter(({ named }) => named).map(({ text }) => text)).toEqual([
@@ -65,7 +65,7 @@ test("keys show every byte: nothing hides, nothing is lost", () => {
   expect((<Bytes of={Buffer.from("<b>")} />).text).toBe('<bdi class="bytes">&lt;b&gt;</bdi>');
 });
 
-test("live cells are collected from wherever they stand", () => {
+test("live cells are collected from anywhere in the tree", () => {
   const page = (
     <main>
       <Live id="a">{"<1>"}</Live>

@@ -34,8 +34,8 @@ function world(keys: string[]) {
 describe.each([
   ["in memory", []],
   ["signed", ["key"]],
-])("a login %s", (_name, keys) => {
-  test("ends after half an hour without a click, and after eight hours with them", async () => {
+])("a session %s", (_name, keys) => {
+  test("expires after 30 idle minutes, or after eight hours of activity", async () => {
     const { now, sessions, userOf } = world(keys);
     const idle = await sessions.ofToken(origin);
     let cookie = (await sessions.ofUser(origin, "alice")).cookie!;
@@ -46,7 +46,7 @@ describe.each([
     expect(userOf({ cookie })).toBeUndefined();
   });
 
-  test("is worth nothing at another origin, under any name, or after signing out", async () => {
+  test("is invalid on another origin, under any name, or after sign-out", async () => {
     const { sessions, userOf } = world(keys);
     const session = await sessions.ofUser(origin, "alice");
     expect(session.cookie).toEndWith("; HttpOnly; SameSite=Strict; Secure");
@@ -60,7 +60,7 @@ describe.each([
     expect(userOf(session)).toBeUndefined();
   });
 
-  test.each(["another hash", undefined])("ends when the password becomes %p", async (stamp) => {
+  test.each(["another hash", undefined])("is invalidated when the password changes to %p", async (stamp) => {
     const { logins, sessions, userOf } = world(keys);
     const session = await sessions.ofUser(origin, "alice");
     logins.stampOf = () => stamp;
@@ -83,7 +83,7 @@ describe.each([
   });
 });
 
-test("no part of a signed cookie can be changed", async () => {
+test("any change to a signed cookie invalidates it", async () => {
   const { sessions, userOf } = world(["key"]);
   const [name, value] = (await sessions.ofUser(origin, "alice")).cookie!.split(/[=;]/);
   const parts = value!.split(".");
@@ -100,7 +100,7 @@ test("no part of a signed cookie can be changed", async () => {
     expect(userOf({ cookie: `${name}=${parts.with(at, part).join(".")}` })).toBeUndefined();
 });
 
-test("a long session of the admin token does not outlast turning authentication on", async () => {
+test("a long admin-token session is invalidated when authentication is enabled", async () => {
   const { logins, sessions, userOf } = world([]);
   logins.enabled = false;
   const session = await sessions.ofToken(origin);

@@ -23,7 +23,7 @@ test("a user with all live pages open does not lock out another user", async () 
   }
 });
 
-test("many plans of one user push out only that user's plans", () => {
+test("one user's plans evict only that user's plans", () => {
   const plans = new Plans("m1");
   const counts = {
     revision: 1,

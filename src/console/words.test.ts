@@ -4,7 +4,7 @@ import { joinCommand, localPeerUrl, shortName } from "./words";
 
 const bare = { name: "n1", settings: [] };
 
-test("a member with loopback peer URLs alone is out of other machines' reach", () => {
+test("a member with only loopback peer URLs is unreachable from other machines", () => {
   for (const url of ["http://localhost:2380", "http://127.0.0.1:2380", "http://[::1]:2380"]) {
     expect(localPeerUrl({ peerUrls: [url] })).toBe(url);
   }
@@ -18,7 +18,7 @@ test("a member with loopback peer URLs alone is out of other machines' reach", (
   expect(localPeerUrl({ peerUrls: ["http://127.0.0.1:2380", "http://m1.example.com:2380"] })).toBeUndefined();
 });
 
-test("the command of a new member has certificates where the cluster has TLS", () => {
+test("the command for a new member includes certificates if the cluster uses TLS", () => {
   const view = (clientUrl: string, peerUrl: string) =>
     ({
       self: "1",
@@ -39,7 +39,7 @@ test("the command of a new member has certificates where the cluster has TLS", (
   expect(secure).toEndWith("--peer-trusted-ca-file certs/n2/peer-ca.crt");
 });
 
-test("the command works where it is run: no loopback of another machine, no listener on a name", () => {
+test("the generated command uses no remote loopback address and listens on no host name", () => {
   const members = [{ id: "1", clientUrls: ["http://127.0.0.1:2379"], peerUrls: ["http://127.0.0.1:2380"] }];
   const view = { self: "1", members } as unknown as ClusterView;
   const on = (host: string) =>
@@ -51,7 +51,7 @@ test("the command works where it is run: no loopback of another machine, no list
   );
 });
 
-test("short names keep what tells members apart", () => {
+test("shortened member names stay distinct", () => {
   const names = ["default", "etcd-1.example.com", "ip-10-0-1-23.ec2.internal", "10.0.1.23"];
   expect(names.map((name) => shortName(name, 7))).toEqual(["default", "etcd-1", "ip-…-23", "10.….23"]);
 });

@@ -61,7 +61,7 @@ test("AWS_CA_BUNDLE names the CA of the server", async () => {
   expect(await listed).toEqual([]);
 });
 
-test("a list is read to its last page, and an answer that is not a whole list is an error", async () => {
+test("a listing reads every page, and an incomplete response is an error", async () => {
   let answer: Response | undefined;
   using s3 = startS3Mock({ intercept: () => answer });
   const store = storeAt(s3.endpoint);
@@ -118,7 +118,7 @@ test("a multipart upload that fails is aborted, also after the status 200", asyn
   }
 });
 
-test("the snapshot commands use an instance role only if the flag or its variable asks for it", async () => {
+test("snapshot commands use an instance role only if enabled by flag or environment variable", async () => {
   using s3 = startS3Mock({
     intercept(_request, { pathname }) {
       if (!pathname.startsWith("/latest/")) return undefined;

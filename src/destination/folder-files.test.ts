@@ -42,22 +42,18 @@ test.each([
     (path: string) => `# x /none\n/dev/sda1 / ext4\nnas:/b ${path.replace(" ", "\\040")}/ nfs ro 0 0\n`,
   ],
   ["systemd/system/share.mount", (path: string) => `[Mount]\nWhat=nas:/b\nWhere=${path}\n`],
-])(
-  "a mount point in %s without its file system is not used, unless it holds backups",
-  async (file, textOf) => {
-    const etc = mkdtempSync(join(folder, "etc"));
-    const share = join(etc, "the share");
-    for (const path of [join(etc, "systemd/system"), share, `${share} 2`])
-      mkdirSync(path, { recursive: true });
-    writeFileSync(join(etc, file), textOf(share));
-    const problem = `${share} is not mounted; mount it, or remove it from ${join(etc, file)}`;
-    for (const root of [share, join(share, "below")]) {
-      await expect(new FolderFiles(root, etc).locate(true)).rejects.toThrow(problem);
-      await expect(new FolderFiles(root, etc).list("")).rejects.toThrow(problem);
-    }
-    expect(existsSync(join(share, "below"))).toBe(false);
-    expect(await new FolderFiles(`${share} 2`, etc).list("")).toEqual([]);
-    writeFileSync(join(share, "20300102T030405Z-1a2b3c4d-5e6f70.db"), "");
-    expect(await new FolderFiles(share, etc).list("")).toHaveLength(1);
-  },
-);
+])("an unmounted mount point in %s is not used unless it contains backups", async (file, textOf) => {
+  const etc = mkdtempSync(join(folder, "etc"));
+  const share = join(etc, "the share");
+  for (const path of [join(etc, "systemd/system"), share, `${share} 2`]) mkdirSync(path, { recursive: true });
+  writeFileSync(join(etc, file), textOf(share));
+  const problem = `${share} is not mounted; mount it, or remove it from ${join(etc, file)}`;
+  for (const root of [share, join(share, "below")]) {
+    await expect(new FolderFiles(root, etc).locate(true)).rejects.toThrow(problem);
+    await expect(new FolderFiles(root, etc).list("")).rejects.toThrow(problem);
+  }
+  expect(existsSync(join(share, "below"))).toBe(false);
+  expect(await new FolderFiles(`${share} 2`, etc).list("")).toEqual([]);
+  writeFileSync(join(share, "20300102T030405Z-1a2b3c4d-5e6f70.db"), "");
+  expect(await new FolderFiles(share, etc).list("")).toHaveLength(1);
+});

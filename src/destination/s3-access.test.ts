@@ -29,7 +29,7 @@ test.each([
   Buffer.from(profiles),
   Buffer.from(`\ufeff${profiles}`, "utf16le"),
   Buffer.from(`# keys\nexport AWS_ACCESS_KEY_ID="a"\nAWS_SECRET_ACCESS_KEY='b/+='`),
-])("the file wins over the variables (%#)", async (content) => {
+])("the file takes precedence over environment variables (%#)", async (content) => {
   const environment = { AWS_ACCESS_KEY_ID: "x", AWS_SESSION_TOKEN: "of other keys", AWS_REGION: "here" };
   expect(await s3AccessProvider(withFile(content), environment)()).toEqual({
     endpoint: "http://127.0.0.1:9000",
@@ -163,7 +163,7 @@ describe("temporary credentials", () => {
     await expect(accessWith({})).rejects.toThrow(/container agent .*Http401/);
   });
 
-  test("come from an instance role only if the flag asks for it", async () => {
+  test("come from an instance role only if the flag enables it", async () => {
     let requests = 0;
     using metadata = mock(({ method, headers, url }) => {
       requests++;

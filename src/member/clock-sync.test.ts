@@ -55,7 +55,7 @@ test.each([
   [1, -8 * dayMs],
   [3, 8 * dayMs],
   [3, -30_000],
-])("%d members: a short jump by %d ms destroys nothing and misdates nothing", (size, skewMs) => {
+])("%d members: a brief clock jump of %d ms causes no data loss or wrong timestamps", (size, skewMs) => {
   const { cluster, clock, write, setSkew, protect, pending, revisionAt } = started(size);
   const first = protect();
   const history = new Map<number, number>();
@@ -71,7 +71,7 @@ test.each([
   expect(storedClockJumps(cluster.leader().state.namedRecords)).toEqual([]);
 });
 
-test("a member whose clock is wrong from its start leads with the cluster's time", () => {
+test("a member that starts with a wrong clock uses the cluster's time as leader", () => {
   const { cluster, clock, write, protect, pending } = started(3, [0, 0, 8 * dayMs]);
   const first = protect();
   const wrong = cluster.running()[2]!;
@@ -104,7 +104,7 @@ test("a write through a follower whose clock is slightly ahead gets the leader's
   expect(cluster.leader().state.timeMs).toBeLessThanOrEqual(clock.wallMs());
 });
 
-test("a lasting change of most clocks is followed, and the times in doubt are refused", () => {
+test("a lasting change of most clocks is adopted, and ambiguous times are rejected", () => {
   const { cluster, clock, write, setSkew, protect, pending, revisionAt } = started(3);
   const before = protect();
   for (const member of cluster.running()) setSkew(member, 8 * dayMs);

@@ -55,7 +55,7 @@ function sameKeys(cluster: Cluster, count: number): void {
   expect(cluster.fatal()).toEqual([]);
 }
 
-test("three members elect one leader, and each of them takes writes and linearizable reads", () => {
+test("three members elect one leader, and each serves writes and linearizable reads", () => {
   const cluster = new Cluster(3).start();
   cluster.leader();
   let written = 0;
@@ -72,7 +72,7 @@ test("three members elect one leader, and each of them takes writes and lineariz
 });
 
 describe("when the leader is lost", () => {
-  test("writes that come while nobody leads wait for the next leader, on every member", () => {
+  test("writes received during an election wait for the next leader, on every member", () => {
     const cluster = new Cluster(3).start();
     const followers = cluster.followers();
     cluster.crash(cluster.node(cluster.leader().id));
@@ -84,7 +84,7 @@ describe("when the leader is lost", () => {
     sameKeys(cluster, 2);
   });
 
-  test("forwarded writes that it took down with it are done by the next one, once", () => {
+  test("forwarded writes lost with it are applied once by the next leader", () => {
     const cluster = new Cluster(3).start();
     const leader = cluster.leader();
     const followers = cluster.followers();
@@ -99,7 +99,7 @@ describe("when the leader is lost", () => {
     sameKeys(cluster, 2);
   });
 
-  test("forwarded writes that it replicated and never answered for are done once", () => {
+  test("forwarded writes that it replicated but never acknowledged are applied once", () => {
     const cluster = new Cluster(3).start();
     const leader = cluster.leader();
     const [asked, other] = cluster.followers();
@@ -113,7 +113,7 @@ describe("when the leader is lost", () => {
     sameKeys(cluster, 1);
   });
 
-  test("its own writes, cut off with it, are done by the next leader when the network heals in time", () => {
+  test("its own writes are applied by the next leader if the partition heals in time", () => {
     const cluster = new Cluster(3).start();
     const old = cluster.leader();
     isolate(cluster, old);
@@ -133,7 +133,7 @@ describe("when the leader is lost", () => {
     sameKeys(cluster, 4);
   });
 
-  test("[P18] cut off for longer, it says that its writes may happen, and what never left it will not", () => {
+  test("[P18] after a long partition, proposed writes have an unknown outcome and unsent ones fail", () => {
     const cluster = new Cluster(3).start();
     const old = cluster.leader();
     isolate(cluster, old);
@@ -149,7 +149,7 @@ describe("when the leader is lost", () => {
     sameKeys(cluster, 0);
   });
 
-  test("a read that the old leader cannot confirm is answered by the next one, with all that was written", () => {
+  test("a read that it cannot confirm is served by the next leader and sees all writes", () => {
     const cluster = new Cluster(3).start();
     const old = cluster.leader();
     isolate(cluster, old);
@@ -164,8 +164,8 @@ describe("when the leader is lost", () => {
   });
 });
 
-describe("which timeout is told", () => {
-  test("that of a previous leader, when the request came while it was being replaced", () => {
+describe("the timeout error", () => {
+  test("reports a previous leader failure if the request arrived during a leader change", () => {
     const cluster = new Cluster(3).start();
     const leader = cluster.leader();
     const [asked] = cluster.followers();
@@ -179,7 +179,7 @@ describe("which timeout is told", () => {
     expect(outcome.what).toBe(unknown("timeoutDueToLeaderFail"));
   });
 
-  test("that of a lost connection, when the leader was out of reach meanwhile", () => {
+  test("reports a lost connection if the leader was unreachable", () => {
     const cluster = new Cluster(3).start();
     cluster.clock.run(10_000);
     const [asked] = cluster.followers();
@@ -191,7 +191,7 @@ describe("which timeout is told", () => {
     expect(outcome.what).toBe(unknown("timeoutDueToConnectionLost"));
   });
 
-  test("the plain one, when nothing is known to have been wrong", () => {
+  test("is generic if no cause is known", () => {
     const cluster = new Cluster(3).start();
     cluster.clock.run(10_000);
     const [asked] = cluster.followers();
@@ -203,7 +203,7 @@ describe("which timeout is told", () => {
   });
 });
 
-test("a member that restarts answers nobody for its former life", () => {
+test("a restarted member does not match old entries to new requests", () => {
   const cluster = new Cluster(3).start();
   const [asked] = cluster.followers();
   const node = cluster.node(asked!.id);
@@ -221,7 +221,7 @@ test("a member that restarts answers nobody for its former life", () => {
   expect(before.every(({ what }) => what === "waiting")).toBeTrue();
 });
 
-test("batches that arrive twice, late and out of order are written once", () => {
+test("duplicated, delayed and reordered batches are applied once", () => {
   const cluster = new Cluster(3, 4).start();
   cluster.network.weather = {
     delayMinMs: 0.2,
@@ -241,7 +241,7 @@ test("batches that arrive twice, late and out of order are written once", () => 
   expect(cluster.running().map(({ revision }) => revision)).toEqual([101, 101, 101]);
 });
 
-test("reads of a follower share rounds: a thousand cost a handful of questions", () => {
+test("a thousand reads on a follower share a few ReadIndex requests", () => {
   const cluster = new Cluster(3).start();
   const [reader] = cluster.followers();
   let questions = 0;
@@ -258,7 +258,7 @@ test("reads of a follower share rounds: a thousand cost a handful of questions",
   expect(questions).toBeLessThan(12);
 });
 
-test("a leader that cannot write keeps forwarded writes for its heir, or says that they will not happen", () => {
+test("a leader that cannot write holds forwarded writes for its successor, or rejects them", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const [asked, heir] = cluster.followers();
@@ -275,7 +275,7 @@ test("a leader that cannot write keeps forwarded writes for its heir, or says th
   sameKeys(cluster, 1);
 });
 
-test("[P6] a member that starts alone has replayed what its log knows as committed before it serves", () => {
+test("[P6] a member that starts alone replays its committed entries before serving", () => {
   const cluster = new Cluster(3, 1, { applyCommitIntervalMs: 60_000 }).start();
   const { id } = cluster.leader();
   for (let i = 0; i < 500; i++) cluster.clock.settle(cluster.leader().write(put(`k${i}`)));
@@ -292,8 +292,8 @@ test("[P6] a member that starts alone has replayed what its log knows as committ
   expect(member.leader).toBe(0n);
 });
 
-describe("a founder whose data were lost", () => {
-  test("is turned away by those who know that it has lived, whoever leads, and ends", () => {
+describe("a founding member that lost its data", () => {
+  test("is rejected by members that knew it, regardless of the leader, and exits", () => {
     const cluster = new Cluster(3).start();
     const former = cluster.leader();
     const lost = cluster.node(cluster.followers()[0]!.id);
@@ -314,7 +314,7 @@ describe("a founder whose data were lost", () => {
     expect(cluster.clock.settle(one!.member!.write(put("b"), "put")).revision).toBe(3);
   });
 
-  test("is none of which only unsynced entries were lost: it is not known before it has synced some", () => {
+  test("may rejoin if it lost only unsynced entries, because peers record it only after a sync", () => {
     const cluster = new Cluster(3);
     for (const node of cluster.nodes) cluster.open(node);
     const slow = cluster.nodes[2]!;

@@ -11,12 +11,12 @@ import { raiseAlarm } from "./operations";
 const hash = (id: bigint, value: number, compactRevision = 5) => ({ id, hash: value, compactRevision });
 
 describe("the verdict", () => {
-  test("equal hashes are equal, whoever did not answer", () => {
+  test("equal hashes pass, even if some members do not respond", () => {
     expect(compareHashes([hash(1n, 7), hash(2n, 7), hash(3n, 7)], 3)).toEqual({ kind: "equal" });
     expect(compareHashes([hash(1n, 7)], 3)).toEqual({ kind: "equal" });
   });
 
-  test("whoever differs from more than half of all members is wrong, the one that asks not excepted", () => {
+  test("a member that differs from the majority is corrupt, even if it runs the check", () => {
     expect(compareHashes([hash(1n, 8), hash(2n, 7), hash(3n, 7)], 3)).toEqual({
       kind: "deviants",
       ids: [1n],
@@ -25,7 +25,7 @@ describe("the verdict", () => {
     expect(compareHashes(five, 5)).toEqual({ kind: "deviants", ids: [2n, 4n] });
   });
 
-  test("without a majority nobody is called wrong alone", () => {
+  test("no single member is blamed without a majority", () => {
     expect(compareHashes([hash(1n, 7), hash(2n, 8)], 2)).toEqual({ kind: "unclear", ids: [1n, 2n] });
     // Only two of five members agree. The others may still outvote them.
     expect(compareHashes([hash(1n, 7), hash(2n, 7), hash(3n, 8)], 5).kind).toBe("unclear");
@@ -80,7 +80,7 @@ const compared = "compared this member's data with the other members";
 describe("the periodic comparison", () => {
   const checking = { corruptCheckIntervalMs: 10_000 };
 
-  test("equal members stay without an alarm, while they write and compact", () => {
+  test("consistent members raise no alarm during writes and compactions", () => {
     const { cluster, leader } = clusterOf(3, { ...checking, compactHashCheckIntervalMs: 5_000 });
     for (let round = 0; round < 30; round++) {
       cluster.clock.settle(leader.write(put(`k${round % 7}`)));
@@ -110,7 +110,7 @@ describe("the periodic comparison", () => {
     expect(cluster.fatal()).toEqual([]);
   });
 
-  test("[P20] a follower with other rows is named, writes end, and it no longer answers from its data", () => {
+  test("[P20] a divergent follower is identified, writes stop, and it no longer serves its data", () => {
     const { cluster, leader } = clusterOf(3, checking);
     const wrong = cluster.followers()[0]!;
     falsify(wrong);
@@ -125,14 +125,14 @@ describe("the periodic comparison", () => {
     expect(corruptAlarms(leader)).toEqual([wrong.id]);
   });
 
-  test("[P20] a leader that is wrong itself is named by its own comparison", () => {
+  test("[P20] a divergent leader is identified by its own check", () => {
     const { cluster, leader } = clusterOf(3, checking);
     falsify(leader);
     cluster.until(() => corruptAlarms(leader).length > 0);
     expect(corruptAlarms(leader)).toEqual([leader.id]);
   });
 
-  test("two members that differ: the alarm names nobody", () => {
+  test("if the members of a two-member cluster differ, the alarm names neither", () => {
     const { cluster, leader } = clusterOf(2, checking);
     falsify(leader);
     cluster.until(() => corruptAlarms(leader).length > 0);
@@ -172,7 +172,7 @@ describe("the comparison before serving", () => {
     return cluster.open(node);
   }
 
-  test("a member that is like the others serves", () => {
+  test("a consistent member starts serving", () => {
     const { cluster, node } = clusterOf(3);
     const place = node(cluster.followers()[0]!);
     const again = restart(cluster, place);
@@ -180,7 +180,7 @@ describe("the comparison before serving", () => {
     expect(lines(place, compared)).toBe(1);
   });
 
-  test("a member that differs from the majority refuses to serve, and says what to do; the majority serves", () => {
+  test("a member that differs from the majority refuses to serve and prints the fix; the majority serves", () => {
     const { cluster, leader, node } = clusterOf(3);
     const wrong = cluster.followers()[0]!;
     falsify(wrong);
@@ -189,7 +189,7 @@ describe("the comparison before serving", () => {
     cluster.clock.settle(leader.consistency.checkBeforeServing());
   });
 
-  test("when all start at once, each hashes its data once, and not for everybody who asks", () => {
+  test("when all members start together, each hashes its data only once", () => {
     const { cluster, node } = clusterOf(3);
     const again = cluster.running().map((member) => restart(cluster, node(member)));
     cluster.until(() => again.every(({ revision }) => revision === again[0]!.revision && revision > 20));
@@ -219,7 +219,7 @@ describe("the comparison before serving", () => {
     return cluster.clock.monotonicMs() - startedAtMs;
   }
 
-  test("nobody is waited for who is not there, or who could change nothing, and no silent one for long", () => {
+  test("does not wait for absent or irrelevant members, and only briefly for unresponsive ones", () => {
     const gone = (cluster: Cluster, members: readonly Member[]) => {
       for (const { id } of members) cluster.crash(cluster.node(id));
     };
@@ -242,7 +242,7 @@ describe("the comparison before serving", () => {
     expect(cluster.clock.monotonicMs() - startedAtMs).toBeLessThan(200);
   });
 
-  test("an alarm survives, and a lowered one lets the cluster write again", () => {
+  test("a CORRUPT alarm marks the member as damaged, and disarming it allows writes again", () => {
     const { cluster, leader } = clusterOf(3);
     cluster.clock.settle(leader.propose(raiseAlarm(leader.id, AlarmType.CORRUPT)));
     expect(leader.consistency.damaged).toBe(true);

@@ -6,7 +6,7 @@ import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { recordValue } from "../state/mvcc/record";
 import { bulkBytes, bytes, type Operation, rangeOf } from "../state/test-support";
 
-test("a new leader rolls back and ends moments on time, and not before", () => {
+test("a new leader runs rollbacks and expires moments on time, not earlier", () => {
   const cluster = new Cluster(3).start();
   const { clock } = cluster;
   const leader = cluster.leader();

@@ -54,7 +54,7 @@ function stopAtSync({ world: { disk } }: Node, limit: number, effective: boolean
 const alone = (member: Member) => member.state.members().map(({ ID }) => ID);
 
 for (const seed of [1, 2, 3, 4, 5, 6]) {
-  test(`a survivor goes on alone with everything, also after a restart without the flag (seed ${seed})`, () => {
+  test(`a survivor continues alone with all data, also after a restart without the flag (seed ${seed})`, () => {
     const { cluster, survivor } = disaster(seed);
     let member = force(survivor);
     cluster.clock.settle(member.ready());
@@ -69,7 +69,7 @@ for (const seed of [1, 2, 3, 4, 5, 6]) {
     expect(survivor.world.fatal).toEqual([]);
   });
 
-  test(`the power may go at any sync of it, before or after it took effect (seed ${seed})`, () => {
+  test(`survives a power failure at any sync, before or after it takes effect (seed ${seed})`, () => {
     /**
      * The log messages of the second starts, which show whether they rewrote the
      * membership or found it rewritten.
@@ -105,7 +105,7 @@ for (const seed of [1, 2, 3, 4, 5, 6]) {
   });
 }
 
-test("founders without data begin as without the flag, and are not parted when it stays", () => {
+test("new founding members ignore the flag, and do not split if it stays set", () => {
   const cluster = new Cluster(3, 1, { forceNewCluster: true }).start();
   cluster.clock.settle(cluster.leader().write(put("first")));
   for (const node of cluster.nodes) cluster.crash(node);
@@ -116,7 +116,7 @@ test("founders without data begin as without the flag, and are not parted when i
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("it works after an attempt to remove the lost member, which could not be committed", () => {
+test("works after an uncommitted attempt to remove the lost member", () => {
   const cluster = new Cluster(2).start();
   const leader = cluster.leader();
   const lost = cluster.followers()[0]!;

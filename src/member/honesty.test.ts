@@ -186,7 +186,7 @@ function run(seed: number, size: number): Run {
   return run;
 }
 
-test.each([3, 5])("[P1] [P18] %i members under faults tell the truth", (size) => {
+test.each([3, 5])("[P1] [P18] %i members report correct outcomes under faults", (size) => {
   const told = { done: 0, never: 0, unknown: 0, pending: 0 };
   let reads = 0;
   const seeds = Number(process.env.KEELSON_SEEDS ?? 20);

@@ -40,7 +40,7 @@ test("a forward step does not make history older", () => {
   ]);
 });
 
-test("a new leader goes on from where the log is", () => {
+test("a new leader continues from the latest log time", () => {
   const { log } = machine();
   log.lead(startMs + 60_000);
   expect(log.nowMs()).toBe(startMs + 60_000);

@@ -26,7 +26,7 @@ const nothing: Ready = {
 test.each([
   ["take long to apply", 2, 1],
   ["are large", 0, 50_000],
-])("entries that %s let other work in after a few", (_name, applyMs, bytes) => {
+])("entries that %s yield to other work every few entries", (_name, applyMs, bytes) => {
   const committed = Array.from({ length: 40 }, (_, i): Entry => {
     return { term: 1, index: i + 1, kind: "command", data: new Uint8Array(bytes) };
   });
@@ -62,7 +62,7 @@ test.each([
   expect(loop.backlog).toBe(0);
 });
 
-test("the write of new entries begins before committed ones are applied", async () => {
+test("new entries start being written before committed ones are applied", async () => {
   const entry = (index: number): Entry => ({ term: 1, index, kind: "command", data: new Uint8Array(1) });
   const readies = [{ ...nothing, committed: [entry(1)], entries: [entry(2)], persist: {} }];
   const raft = { hasReady: () => readies.length > 0, ready: () => readies.shift(), appliedTo() {} };

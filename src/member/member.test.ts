@@ -71,14 +71,14 @@ function outcomeOf(promise: Promise<unknown>): { error?: unknown; done: boolean 
   return outcome;
 }
 
-describe("a whole member reaches the world only through its ports", () => {
+describe("a member performs I/O only through its ports", () => {
   let release = (): void => {};
   beforeAll(() => {
     release = setTraps();
   });
   afterAll(() => release());
 
-  test("it starts, takes writes, reads linearizably, and stops, with real time and files trapped", () => {
+  test("starts, writes, reads linearizably and stops without using the real clock or file system", () => {
     const world = new World();
     const member = world.start();
     expect(member.isLeader).toBeTrue();
@@ -94,7 +94,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(world.fatal).toEqual([]);
   });
 
-  test("[P1] every acknowledged write survives a power cut at any time, and the revision never falls", () => {
+  test("[P1] every acknowledged write survives a power failure, and the revision never decreases", () => {
     for (let seed = 1; seed <= 40; seed++) {
       const world = new World(seed);
       let acknowledged = 0;
@@ -143,7 +143,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(keys(member)).toBe(1);
   });
 
-  test("[P18] a write that waits too long is told that its outcome is unknown, and may still happen", () => {
+  test("[P18] a write that times out reports an unknown outcome, and may still be applied", () => {
     const world = new World();
     const member = world.start();
     const release = world.holdSyncs();
@@ -155,7 +155,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(keys(member)).toBe(1);
   });
 
-  test("a failed sync ends the process, and acknowledges nothing", () => {
+  test("a failed sync exits the process without acknowledging the write", () => {
     const world = new World();
     const member = world.start();
     world.disk.failSyncs(1);
@@ -172,7 +172,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(acknowledged).toBeFalse();
   });
 
-  test("[P15] a lease ends no sooner than its time after the last renewal, and its keys go in one revision", () => {
+  test("[P15] a lease lasts its full TTL after a renewal, and its keys are deleted in one revision", () => {
     const world = new World();
     const member = world.start();
     world.clock.settle(
@@ -195,7 +195,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(member.state.lease(7n)).toBeUndefined();
   });
 
-  test("after a restart a lease has its full time again, and still ends", () => {
+  test("after a restart, a lease gets its full TTL again and still expires", () => {
     const world = new World();
     const first = world.start();
     world.clock.settle(
@@ -243,7 +243,7 @@ describe("a whole member reaches the world only through its ports", () => {
     );
   });
 
-  test("the quota counts from the size of an empty database", () => {
+  test("quota usage excludes the size of an empty database", () => {
     const world = new World();
     const member = world.start({ quotaBytes: 20_000 });
     expect(member.state.fileBytes).toBe(emptyStateBytes);
@@ -253,7 +253,7 @@ describe("a whole member reaches the world only through its ports", () => {
     );
   });
 
-  test("a disk that cannot be looked at for a while is said once, and writes go on", () => {
+  test("a temporary failure to check free space is logged once, and writes continue", () => {
     const world = new World();
     const member = world.start();
     const { freeBytes } = world.disk;
@@ -270,7 +270,7 @@ describe("a whole member reaches the world only through its ports", () => {
     );
   });
 
-  test("a full disk refuses writes with a clear reason, reads go on, and space brings writes back", () => {
+  test("a full disk rejects writes with a clear error and serves reads until space is freed", () => {
     const world = new World(3, { budgetBytes: 200 * 1024 ** 2 });
     // The log is never truncated, so that it fills the disk.
     const member = world.start({ catchupEntries: 1_000_000 });
@@ -301,7 +301,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(keys(member)).toBe(acknowledged + 1);
   });
 
-  test("a full data disk ends nothing: reads and deletes go on in memory, puts are refused, room ends it by itself", () => {
+  test("a full data disk allows reads and in-memory deletes, rejects puts, and recovers automatically", () => {
     const world = new World();
     const member = world.start();
     for (let i = 0; i < 40; i++) world.clock.settle(member.write(put(`key-${i}`)));
@@ -346,7 +346,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(texts.filter((text) => text.includes("the database disk has free space again"))).toHaveLength(1);
   });
 
-  test("no more waits for a full data disk than memory is given to it", () => {
+  test("changes buffered for a full data disk stay within the memory limit", () => {
     const world = new World();
     const member = world.start();
     world.fillDataDisk(true);
@@ -360,7 +360,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(world.fatal).toEqual([]);
   });
 
-  test("a stop in the moment when the log has room again ends in good order", () => {
+  test("a shutdown just as the log regains free space is clean", () => {
     const world = new World();
     const member = world.start({ logSegmentBytes: 16 * 1024 });
     world.disk.budgetBytes = world.disk.usedBytes;
@@ -398,7 +398,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(world.fatal).toEqual([]);
   });
 
-  test("a txn as deep as the wire lets in survives the replay of the log", () => {
+  test("a txn of the maximum nesting depth survives log replay", () => {
     const world = new World();
     const member = world.start();
     let txn = create(TxnRequestSchema, { compare: [{ key: encoder.encode("absent") }] });
@@ -422,7 +422,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(keys(world.start())).toBe(1);
   });
 
-  test("the log is cut behind checkpoints, and a restart still finds everything", () => {
+  test("the log is truncated after checkpoints, and a restart recovers all data", () => {
     const world = new World();
     const first = world.start();
     for (let i = 0; i < 200; i++) world.clock.settle(first.write(put(`key-${i}`)));
@@ -433,7 +433,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(second.revision).toBe(201);
   });
 
-  test("a lease that ends while too much waits for apply is revoked later, and the member goes on", () => {
+  test("a lease that expires during an apply backlog is revoked later, and the member keeps running", () => {
     const world = new World();
     const member = world.start();
     world.clock.settle(member.write(grant(7n, 5)));
@@ -449,7 +449,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(world.fatal).toEqual([]);
   });
 
-  test("a member that cannot make itself known tries again now and then, and still stops", () => {
+  test("a member that cannot publish its attributes retries periodically, and can still stop", () => {
     const world = new World();
     const member = world.open({ requestBytesMax: 8 });
     const ready = outcomeOf(member.ready());
@@ -469,7 +469,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(ready).toMatchObject({ done: true, error: { message: refuse("stopped").message } });
   });
 
-  test("files that a crash left in the middle of their use are removed at the start", () => {
+  test("temporary files left by a crash are removed at startup", () => {
     const world = new World();
     const left = ["snapshot-1.tmp", "snapshot-1.tmp-wal", "snapshot-12.tmp-shm"];
     for (const name of [...left, "snapshot-1.tmp.mine"]) {
@@ -488,7 +488,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(world.start().leases.renew(7n)).toBe(5);
   });
 
-  test("an alarm that was lowered without making room is raised again by the next write", () => {
+  test("an alarm disarmed without freeing space is raised again by the next write", () => {
     const world = new World();
     const member = world.start({ quotaBytes: 100_000 });
     const refused = (value: string) =>
@@ -506,7 +506,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(member.activeAlarm()).toBe("corrupt");
   });
 
-  test("an alarm of an unknown type stands in nobody's way", () => {
+  test("an alarm of an unknown type blocks no requests", () => {
     const world = new World();
     const member = world.start();
     const unknown = 99 as AlarmType;
@@ -516,7 +516,7 @@ describe("a whole member reaches the world only through its ports", () => {
     world.clock.settle(member.write(put("a")));
   });
 
-  test("who waits for a compaction, a defragmentation or a long delete learns that the member stops", () => {
+  test("a shutdown fails requests that wait for a compaction, a defragmentation or a long delete", () => {
     const world = new World();
     const member = world.start();
     for (let i = 0; i < 3_000; i++) member.write(put(`key-${i}`)).catch(() => {});
@@ -538,7 +538,7 @@ describe("a whole member reaches the world only through its ports", () => {
     expect(world.fatal).toEqual([]);
   });
 
-  test("a commit that fails while a snapshot is taken ends the process", () => {
+  test("a commit failure during a snapshot exits the process", () => {
     const world = new World();
     const member = world.start();
     world.clock.run(1_000);

@@ -7,7 +7,7 @@ import { type CompressionQueue, drain } from "../storage/jobs/compression-queue"
 import { WorkerPrecompressor } from "../storage/jobs/precompressor";
 import { precompress } from "./precompression";
 
-test("the rows of a large transaction are stored as the other thread has compressed them", async () => {
+test("the rows of a large transaction are stored as compressed by the background thread", async () => {
   const world = new World();
   const member = world.start({ compression: true });
   world.clock.run(2_000);

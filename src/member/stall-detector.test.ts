@@ -26,7 +26,7 @@ test.each<[Partial<WriteProgress>, Stall["cause"] | undefined]>([
   [{ applied: 99 }, "apply"],
   [{ applied: 99, hasPendingRestore: true }, "restore"],
   [{ hasPendingRestore: true }, undefined],
-])("%j for 6 s is the stall %p", (change, cause) => {
+])("%j for 6 s is reported as stall %p", (change, cause) => {
   expect(after(7, () => change)).toEqual(cause && { cause, seconds: 6 });
 });
 

@@ -75,7 +75,7 @@ describe("the exposition", () => {
     expect(text).not.toContain("grpc_server_handling_seconds");
   });
 
-  test("has the latency of calls when it is asked to be extensive", async () => {
+  test("includes call latency in extensive mode", async () => {
     const metrics = createMetrics({ extensive: true });
     const put = methods.find((method) => method.path === "/etcdserverpb.KV/Put")!;
     metrics.grpc.handled(put, GrpcCode.ok, 7);
@@ -86,7 +86,7 @@ describe("the exposition", () => {
     expect(text).toContain(`grpc_server_handling_seconds_count{${labels}} 1\n`);
   });
 
-  test("shows what was counted", async () => {
+  test("reports the recorded counts", async () => {
     const metrics = createMetrics();
     const put = methods.find((method) => method.path === "/etcdserverpb.KV/Put")!;
     metrics.grpc.started(put);
@@ -117,7 +117,7 @@ describe("the exposition", () => {
     expect(series.length).toBeLessThanOrEqual(65);
   });
 
-  test("tells memory and CPU time of this process", async () => {
+  test("reports the memory and CPU time of the process", async () => {
     const text = await createMetrics().text();
     const value = (name: string): number => Number(new RegExp(`^${name} (\\S+)$`, "m").exec(text)![1]);
     expect(value("process_resident_memory_bytes")).toBeGreaterThan(10_000_000);
@@ -132,19 +132,19 @@ describe("the exposition", () => {
 });
 
 describe("instruments", () => {
-  test("a bucket's upper end belongs to it", () => {
+  test("a bucket's upper bound is inclusive", () => {
     const histogram = new Histogram(doublingBounds(1, 3));
     for (const value of [0.5, 1, 1.5, 4, 5]) histogram.observe(value);
     expect([...histogram.counts]).toEqual([2, 1, 1, 1]);
     expect(histogram.sum).toBe(12);
   });
 
-  test("numbers in labels are Go's", () => {
+  test("numbers in labels are formatted as in Go", () => {
     const texts = [0.0001, 0.00001, 0.5, 1, 524_288, 1_048_576, 16_777_216].map(goNumber);
     expect(texts).toEqual(["0.0001", "1e-05", "0.5", "1", "524288", "1.048576e+06", "1.6777216e+07"]);
   });
 
-  test("labels are looked up for the first call, and never for those that follow", async () => {
+  test("labels are resolved only on the first call", async () => {
     const metrics = createMetrics({ extensive: true });
     const put = methods.find((method) => method.path === "/etcdserverpb.KV/Put")!;
     using lookups = spyOn(Labelled.prototype, "of");
@@ -182,7 +182,7 @@ test("the files of the operating system are read", () => {
   expect(parseStat(stat)).toEqual({ cpuSeconds: 3, startTicks: 777, virtualBytes: 123456 });
 });
 
-test("the stall monitor sees a stall of its length and nothing in an idle loop", async () => {
+test("the stall monitor measures a stall, and reports none in an idle loop", async () => {
   const metrics = createMetrics();
   const reported: number[] = [];
   const monitor = startStallMonitor({

@@ -25,7 +25,7 @@ const ran = (succeeded: boolean, responses: ResponseOp[] = []): ResponseOp =>
   create(ResponseOpSchema, { response: { case: "responseTxn", value: { succeeded, responses } } });
 
 describe("a member's work", () => {
-  test("of a transaction only what ran is counted, nested or not", () => {
+  test("only the executed operations of a transaction are counted, including nested ones", () => {
     const metrics = createMetrics();
     const request = create(TxnRequestSchema, {
       compare: [create(CompareSchema), create(CompareSchema)],
@@ -41,14 +41,14 @@ describe("a member's work", () => {
     expect([puts.value, putBytes.value, ranges.value, txns.value]).toEqual([1, 3, 4, 1]);
   });
 
-  test("one operation is no transaction, as with etcd", () => {
+  test("a single operation is not counted as a transaction, as in etcd", () => {
     const metrics = createMetrics();
     const request = create(TxnRequestSchema, { success: [get] });
     workObserver(metrics).txnRead(request, create(TxnResponseSchema, { succeeded: true }));
     expect([metrics.mvcc.ranges.value, metrics.mvcc.txns.value]).toEqual([1, 0]);
   });
 
-  test("a defragmentation is seen while it runs, and timed", async () => {
+  test("a defragmentation is reported while it runs, and timed", async () => {
     const metrics = createMetrics();
     const ended = workObserver(metrics).defragmentationBegins();
     expect(await metrics.text()).toContain("etcd_disk_defrag_inflight 1\n");
@@ -58,7 +58,7 @@ describe("a member's work", () => {
     expect(text).toContain("etcd_disk_backend_defrag_duration_seconds_count 1\n");
   });
 
-  test("a lease that ran out counts once in a cluster: where the leader had it revoked", () => {
+  test("an expired lease is counted once per cluster, on the leader that revoked it", () => {
     const metrics = createMetrics();
     const revoked = (expiredInTerm: bigint): Command =>
       create(CommandSchema, { operation: { case: "leaseRevoke", value: { id: 5n, expiredInTerm } } });

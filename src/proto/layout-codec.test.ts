@@ -39,7 +39,7 @@ function messageOf(schema: DescMessage, depth = 0): fc.Arbitrary<Message> {
   return fc.record(Object.fromEntries(members), { requiredKeys: [] }).map((fields) => create(schema, fields));
 }
 
-test("every message is written and read as by the protobuf library", () => {
+test("every message is encoded and decoded as by the protobuf library", () => {
   const schemas = [...describeApi().messages];
   expect(schemas.length).toBeGreaterThan(50);
   for (const schema of schemas) {
@@ -52,7 +52,7 @@ test("every message is written and read as by the protobuf library", () => {
   }
 });
 
-test("a message in pieces of any size gives the same keys", () => {
+test("a message yields the same keys with any chunk size", () => {
   const { typeName } = RangeResponseSchema;
   const agrees = fc.property(
     messageOf(RangeResponseSchema),
@@ -72,7 +72,7 @@ test("a message in pieces of any size gives the same keys", () => {
   fc.assert(agrees, { seed: 1 });
 });
 
-test("unknown fields are skipped, and a message that is cut off is refused", () => {
+test("unknown fields are skipped, and a truncated message is rejected", () => {
   const read = (hex: string) =>
     decodeMessage<RangeResponse>(RangeResponseSchema.typeName, Buffer.from(hex, "hex"));
   expect(read("7a02010278012007").count).toBe(7n);

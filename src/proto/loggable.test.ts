@@ -15,7 +15,7 @@ function shown<Schema extends DescMessage>(schema: Schema, shape: MessageInitSha
   return loggable(schema, create(schema, shape));
 }
 
-test("requests are shown as in the log of an etcd 3.6, without values", () => {
+test("requests are formatted as in the etcd 3.6 log, without values", () => {
   expect(
     shown(PutRequestSchema, { key: bytes("fruit/apple"), value: bytes("secretvalue2"), prevKv: true }),
   ).toBe('key:"fruit/apple" value_size:12 prev_kv:true ');
@@ -40,7 +40,7 @@ test("requests are shown as in the log of an etcd 3.6, without values", () => {
   );
 });
 
-test("what is long is cut off", () => {
+test("long requests are truncated", () => {
   const long = shown(RangeRequestSchema, { key: Buffer.alloc(1_500_000), rangeEnd: bytes("z") });
   expect(long.endsWith('…" range_end:"z" ')).toBe(true);
   const range = { request: { case: "requestRange" as const, value: { key: Buffer.alloc(400) } } };
@@ -49,7 +49,7 @@ test("what is long is cut off", () => {
   );
 });
 
-test("durations are those of Go", () => {
+test("durations are formatted as in Go", () => {
   expect([0, 0.0005, 0.606081, 3.387969, 201.5, 1_500, 60_500, 3_723_000].map(formatGoDuration)).toEqual([
     "0s",
     "500ns",

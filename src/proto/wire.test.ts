@@ -26,7 +26,7 @@ test("64-bit varints equal the library's, signed and unsigned", () => {
   }
 });
 
-test("a truncated varint ends beyond the limit", () => {
+test("reading a truncated varint advances past the limit", () => {
   const bytes = Uint8Array.of(0x81, 0x81, 0x01, 0x81);
   expect(varintEnd(bytes, 0, 3)).toBe(3);
   expect(varintEnd(bytes, 0, 2)).toBeGreaterThan(2);

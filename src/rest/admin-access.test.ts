@@ -18,7 +18,7 @@ function statusOf(
 }
 
 describe("without a token", () => {
-  test("callers on this machine are let in, others are not", () => {
+  test("local callers are accepted, and remote ones are rejected", () => {
     const access = new AdminAccess(undefined);
     for (const address of ["127.0.0.1", "127.8.9.10", "::1", "::ffff:127.0.0.1", undefined]) {
       expect([address, statusOf(access, address)]).toEqual([address, 200]);
@@ -28,14 +28,14 @@ describe("without a token", () => {
     }
   });
 
-  test("what was passed on comes from elsewhere, whoever passed it on", () => {
+  test("a forwarded request is treated as remote, whichever proxy forwarded it", () => {
     const access = new AdminAccess(undefined);
     for (const name of ["forwarded", "x-forwarded-for", "x-real-ip", "via", "cf-connecting-ip"]) {
       expect([name, statusOf(access, "127.0.0.1", { [name]: "" })]).toEqual([name, 403]);
     }
   });
 
-  test("HTTP/1.0 that closes is a proxy's, neither alone", () => {
+  test("only HTTP/1.0 combined with Connection: close indicates a proxy", () => {
     const access = new AdminAccess(undefined);
     for (const connection of ["close", "Close", "x, close"]) {
       expect(statusOf(access, "127.0.0.1", { connection }, "1.0")).toBe(403);
@@ -49,7 +49,7 @@ describe("without a token", () => {
 describe("with a token", () => {
   const token = "a-token-of-some-length";
 
-  test("whoever holds it is let in, from anywhere, and nobody else", () => {
+  test("only callers with the token are accepted, from any address", () => {
     const access = new AdminAccess(token);
     expect(statusOf(access, "10.0.0.1", { authorization: `Bearer ${token}` })).toBe(200);
     expect(
@@ -69,7 +69,7 @@ describe("with a token", () => {
     }
   });
 
-  test("guessing is slowed down", () => {
+  test("guessing is throttled", () => {
     const access = new AdminAccess(token);
     const statuses = Array.from({ length: 20 }, (_, at) =>
       statusOf(access, "10.0.0.1", { authorization: `Bearer guess-${at}` }),
@@ -79,7 +79,7 @@ describe("with a token", () => {
     expect(statusOf(access, "10.0.0.1", { authorization: `Bearer ${token}` })).toBe(200);
   });
 
-  test("a token has to be one, and long enough to be none that is guessed", () => {
+  test("a token must be well-formed and long enough to resist guessing", () => {
     const file = (text: string): Buffer => Buffer.from(text);
     expect(tokenOf(file(`${token}\n`))).toBe(token);
     for (const [text, cause] of [
@@ -94,7 +94,7 @@ describe("with a token", () => {
     }
   });
 
-  test("however its file was saved, the token is the same", () => {
+  test("the token is the same however its file was saved", () => {
     for (const text of [`\ufeff${token}\r\n`, `\n${token}\n\n`, `# For scripts\n${token}\n`]) {
       expect(tokenOf(Buffer.from(text))).toBe(token);
       expect(tokenOf(Buffer.from(text, "utf16le"))).toBe(token);

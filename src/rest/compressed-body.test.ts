@@ -15,9 +15,9 @@ async function refusal(bytes: Uint8Array, coding: string, bytesMax: number): Pro
   throw new Error("it was taken");
 }
 
-describe("a packed body", () => {
+describe("a compressed body", () => {
   for (const [coding, pack] of Object.entries(packings)) {
-    test(`${coding} is read, up to the limit of plain bodies`, async () => {
+    test(`${coding} is decoded, up to the size limit for plain bodies`, async () => {
       const packed = pack(text);
       expect(
         Buffer.from(await decompressed(packed, ` ${coding.toUpperCase()} `, text.length)).toString(),
@@ -28,7 +28,7 @@ describe("a packed body", () => {
     });
   }
 
-  test("what is not known is refused with what is", async () => {
+  test("an unknown encoding is rejected with the list of supported ones", async () => {
     for (const coding of ["zstd", "gzip, br", "utf-8"]) {
       const problem = await refusal(gzipSync(text), coding, 10_000);
       expect([problem.status, problem.details.headers]).toEqual([

@@ -34,7 +34,7 @@ test("the size of a request body is reported", async () => {
   expect(await reported({})).toEqual([{ status: 201, requestBytes: 1_000 }]);
 });
 
-test("a compressed body counts with the size that was sent", async () => {
+test("a compressed body is counted at its compressed size", async () => {
   const compressed = Bun.gzipSync(value);
   const reports = await reported({
     header: (name) => (name === "content-encoding" ? "gzip" : undefined),
@@ -43,7 +43,7 @@ test("a compressed body counts with the size that was sent", async () => {
   expect(reports).toEqual([{ status: 201, requestBytes: compressed.length }]);
 });
 
-test("a streamed body counts with all its pieces", async () => {
+test("a streamed body is counted across all its chunks", async () => {
   const reports = await reported({
     method: "POST",
     target: "/api/v1/preview-uploads",

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { jsonFault } from "../base/text/json-fault";
 
-describe("where a text stops being JSON", () => {
+describe("the position of a JSON syntax error", () => {
   test.each([
     ['{\n "a": 1,\n}', 3, "trailing comma before }"],
     ["[1, 2,]", 1, "trailing comma before ]"],
@@ -32,7 +32,7 @@ describe("where a text stops being JSON", () => {
     expect(jsonFault(text)).toMatchObject({ line, cause: expect.stringContaining(cause) as string });
   });
 
-  test("is found exactly when JSON.parse refuses it", () => {
+  test("is reported exactly when JSON.parse fails", () => {
     const refuses = (text: string): boolean => {
       try {
         JSON.parse(text);

@@ -4,7 +4,7 @@ import { CapturingLogger } from "../base/test-support";
 import { RestApi } from "./rest";
 import type { ApiServices } from "../service/services";
 
-test("a learner answers from its own state, however a program writes yes", async () => {
+test("a learner serves serializable reads for every spelling of true", async () => {
   const kv = { getKey: () => Promise.resolve({ revision: 5, kv: undefined }) };
   const rights = { of: () => ({ read: () => false }) };
   const api = new RestApi({

@@ -40,7 +40,7 @@ const granted = { leaseGrant: () => Promise.resolve({ ID: 5n, TTL: 60n, header }
 const acquired = { lock: () => Promise.resolve({ key: Buffer.from("a/5"), header }) };
 
 describe("the outcome of a failed write", () => {
-  test("a compaction that finds no room for its job is not begun", async () => {
+  test("a compaction does not start if no job slot is free", async () => {
     const jobs = new Jobs("j", () => 0);
     for (let at = 0; at < 4; at++) jobs.start("long", ownCall, () => new Promise(() => {}));
     let compactions = 0;
@@ -65,7 +65,7 @@ describe("the outcome of a failed write", () => {
     });
   });
 
-  test("a released lock whose lease could not be revoked is not unreleased", async () => {
+  test("the outcome is unknown if a lock was released but its lease could not be revoked", async () => {
     const lease = { leaseRevoke: noLeader };
     const released = { deleteRange: () => Promise.resolve({ header, deleted: 1n }) };
     const nothing = { deleteRange: () => Promise.resolve({ header, deleted: 0n }) };
@@ -74,7 +74,7 @@ describe("the outcome of a failed write", () => {
     expect((await ask({ kv: nothing, lease }, "DELETE", path)).document.outcome).toBe("not-applied");
   });
 
-  test("a lock that was acquired and not described may be held, unless its own lease was ended again", async () => {
+  test("after a failure to describe an acquired lock, it may be held unless its lease was revoked", async () => {
     const kv = { range: noLeader };
     const ended = { ...granted, leaseRevoke: () => Promise.resolve({ header }) };
     const kept = { ...granted, leaseRevoke: noLeader };
@@ -85,13 +85,13 @@ describe("the outcome of a failed write", () => {
     expect(await outcome(ended, { lease: "5" })).toBe("unknown");
   });
 
-  test("a caller whose lease ended while it waited is told so, and not of a fault of the server", async () => {
+  test("a lease that expires while its caller waits is reported as such, not as a server error", async () => {
     const lock = { lock: () => Promise.reject(lockError("mutex: session is expired", "leaseNotFound")) };
     const expired = await ask({ lock, lease: granted }, "POST", "/locks/a", { lease: "5" });
     expect(expired).toMatchObject({ status: 404, document: { outcome: "not-applied" } });
   });
 
-  test("a transaction of too many operations is refused before it is put together", async () => {
+  test("a transaction with too many operations is rejected before it is built", async () => {
     let asked = 0;
     const kv = {
       txnOpsMax: 128,
@@ -116,7 +116,7 @@ describe("the outcome of a failed write", () => {
     expect(asked).toBe(1);
   });
 
-  test("an alarm that was disarmed before another could not be is disarmed", async () => {
+  test("the outcome is unknown if only some of the alarms were disarmed", async () => {
     let asked = 0;
     const alarms = [
       { alarm: 1, memberID: 1n },
@@ -127,7 +127,7 @@ describe("the outcome of a failed write", () => {
   });
 });
 
-describe("a stream that breaks off", () => {
+describe("an aborted stream", () => {
   const listing = (failure: Error): object => ({
     kv: {
       range: () => Promise.resolve({ header, count: 2n, kvs: [] }),
@@ -164,7 +164,7 @@ describe("a stream that breaks off", () => {
     return { logged: log.lines.length, fatal, failed };
   };
 
-  test("says why in the log, and ends the process when an invariant is broken", async () => {
+  test("logs the reason, and exits the process on a broken invariant", async () => {
     expect(await streamed(new Error("a file is gone"))).toEqual({ logged: 1, fatal: 0, failed: true });
     expect(await streamed(new InvariantError("impossible"))).toEqual({ logged: 1, fatal: 1, failed: true });
     expect(await streamed(refuse("compacted"))).toEqual({ logged: 0, fatal: 0, failed: true });

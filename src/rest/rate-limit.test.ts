@@ -19,7 +19,7 @@ function letIn(limit: RateLimit, address: string | undefined, requests: number) 
   return { count, retryAfter };
 }
 
-test("an address has two seconds at once, then its rate", () => {
+test("an address may burst for two seconds, and is then limited to its rate", () => {
   let nowMs = 0;
   const limit = new RateLimit({ requestsPerSecond: 5, monotonicMs: () => nowMs });
   expect(letIn(limit, "192.0.2.1", 20)).toEqual({ count: 10, retryAfter: "1" });
@@ -30,7 +30,7 @@ test("an address has two seconds at once, then its rate", () => {
   expect(letIn(limit, "::ffff:192.0.2.1", 20).count).toBe(10);
 });
 
-test("callers on this machine count only when a limit was given, and 0 is none", () => {
+test("local callers are limited only by an explicit limit, and 0 disables it", () => {
   const byDefault = new RateLimit({ monotonicMs: () => 0 });
   const many = requestsPerSecondDefault * 3;
   for (const own of ["127.0.0.1", "::1", "::ffff:127.0.0.1", undefined])
@@ -41,14 +41,14 @@ test("callers on this machine count only when a limit was given, and 0 is none",
   expect(letIn(new RateLimit({ requestsPerSecond: 0 }), "192.0.2.1", many).count).toBe(many);
 });
 
-test("a /64 of IPv6 is one client", () => {
+test("an IPv6 /64 counts as one client", () => {
   const limit = new RateLimit({ requestsPerSecond: 1, monotonicMs: () => 0 });
   expect(letIn(limit, "2001:db8::1", 5).count).toBe(2);
   expect(letIn(limit, "2001:db8:0:0:ffff::2", 5).count).toBe(0);
   expect(letIn(limit, "2001:db8:0:1::1", 5).count).toBe(2);
 });
 
-test("what is remembered is bounded", () => {
+test("the number of tracked clients is bounded", () => {
   let nowMs = 0;
   const limit = new RateLimit({ requestsPerSecond: 1, monotonicMs: () => nowMs });
   for (let at = 0; at < 30_000; at++) limit.count(`192.${at >> 16}.${(at >> 8) & 255}.${at & 255}`);

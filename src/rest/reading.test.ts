@@ -15,8 +15,8 @@ import {
 const text = (bytes: Uint8Array | undefined): string | undefined =>
   bytes === undefined ? undefined : Buffer.from(bytes).toString("latin1");
 
-describe("targets", () => {
-  test("are cut at the first question mark, in either form", () => {
+describe("request targets", () => {
+  test("are split at the first question mark, in origin and absolute form", () => {
     expect(rawTarget("/a?b?c")).toEqual({ path: "/a", query: "b?c" });
     expect(rawTarget("http://h:1/a%2F?x")).toEqual({ path: "/a%2F", query: "x" });
     expect(rawTarget("https://h")).toEqual({ path: "/", query: "" });
@@ -24,7 +24,7 @@ describe("targets", () => {
     expect(rawTarget("h:1")).toBeUndefined();
   });
 
-  test("any bytes survive percent-encoding, and what is no escape is refused", () => {
+  test("any bytes round-trip through percent-encoding, and invalid escapes are rejected", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, upper) => {
         const encoded = [...bytes]
@@ -43,7 +43,7 @@ describe("targets", () => {
     expect(text(percentDecode("a+b%2B", false))).toBe("a+b+");
   });
 
-  test("one key has one base64url text", () => {
+  test("each key has exactly one base64url encoding", () => {
     for (const bad of ["a", "YR", "YQ=", "YQ===", "Y Q", "a+b=", "a/b="])
       expect(base64UrlDecode(bad)).toBeUndefined();
     expect(text(base64UrlDecode("YQ=="))).toBe("a");
@@ -51,13 +51,13 @@ describe("targets", () => {
     expect(() => keyOfPath64("")).toThrow("does not include a key");
   });
 
-  test("dot segments are refused however they are written, and dots elsewhere are dots", () => {
+  test("dot segments are rejected in any spelling, and other dots are literal", () => {
     for (const bad of [".", "..", "a/./b", "a/%2e%2E/b", "..%2Fa", "a%2f.", "%2E"])
       expect(() => keyOfPath(bad)).toThrow();
     for (const good of ["...", ".a", "a.", "a/.b/c..", "..a"]) expect(text(keyOfPath(good))).toBe(good);
   });
 
-  test("queries keep order, repetition and bytes", () => {
+  test("queries preserve order, duplicates and bytes", () => {
     const parameters = queryParameters("a=1&b&a=%ff&&c==");
     expect([...parameters].map(([name, values]) => [name, values.map(text)])).toEqual([
       ["a", ["1", "\xff"]],
@@ -69,7 +69,7 @@ describe("targets", () => {
 });
 
 describe("entity tags", () => {
-  test("lists, weak ones and the star are read; what no revision can be matches nothing", () => {
+  test("lists, weak tags and * are parsed, and a tag that is not a revision matches nothing", () => {
     expect(tagList(undefined, "If-Match")).toBeUndefined();
     expect(tagList(" * ", "If-Match")).toBe("*");
     expect(tagList('"5", W/"7" ,,"5"', "If-Match")).toEqual([5n, 7n]);
@@ -85,7 +85,7 @@ describe("entity tags", () => {
 describe("JSON bodies", () => {
   const parse = (body: string): unknown => parseJson(Buffer.from(body));
 
-  test("whatever JSON.parse takes is taken, but for names given twice", () => {
+  test("anything that JSON.parse accepts is accepted, except duplicate keys", () => {
     fc.assert(
       fc.property(fc.json(), (body) => expect(parse(body)).toEqual(JSON.parse(body))),
       { numRuns: 300 },
@@ -103,7 +103,7 @@ describe("JSON bodies", () => {
     }
   });
 
-  test("the same text saved another way is the same body", () => {
+  test("a body parses the same however the text was saved", () => {
     const body = '{"key":"K\u00f6ln",\r\n"value":"10"}';
     const little = Buffer.from(body, "utf16le");
     for (const saved of [
@@ -116,7 +116,7 @@ describe("JSON bodies", () => {
     }
   });
 
-  test("what cannot be read names the line and the cause", () => {
+  test("a parse error names the line and the cause", () => {
     for (const [body, message] of [
       [Buffer.from('{"a":\n"K\xf6ln"}', "latin1"), "line 2: the input is not UTF-8"],
       [Buffer.alloc(64), "line 1: the input contains only zero bytes"],
@@ -128,7 +128,7 @@ describe("JSON bodies", () => {
     }
   });
 
-  test("what is no UTF-8, no JSON or without end is refused", () => {
+  test("invalid UTF-8, invalid JSON and unbounded bodies are rejected", () => {
     for (const bad of ["", "{", "{a:1}", "[1,]", "nul"]) expect(() => parse(bad)).toThrow("Invalid JSON");
     expect(() => parseJson(Buffer.from([0x22, 0xff, 0x22]))).toThrow("UTF-8");
     expect(() => parse("[".repeat(100) + "]".repeat(100))).toThrow("nesting exceeds");

@@ -29,7 +29,7 @@ function ask(method: string, target: string, headers: Record<string, string> = {
   });
 }
 
-test("a key arrives as it was written, also in a target with a host", async () => {
+test("a key arrives unchanged, also in an absolute-form target", async () => {
   for (const [written, key] of [
     ["a//b/", "a//b/"],
     ["/a", "/a"],
@@ -44,7 +44,7 @@ test("a key arrives as it was written, also in a target with a host", async () =
   }
 });
 
-test("a repeated write is the same one for members of every version", async () => {
+test("members of every version identify a retried write in the same way", async () => {
   await ask("PUT", "/api/v1/kv/a%2Fb/c?lease=5", { "idempotency-key": "k" });
   const hashed = "putKey\n/kv/_\na%2Fb/c\nlease=5\nif-match:\nif-none-match:\nvalue";
   expect(Buffer.from(puts.at(-1)!.idempotency!.requestHash).toString("hex")).toBe(
@@ -52,7 +52,7 @@ test("a repeated write is the same one for members of every version", async () =
   );
 });
 
-test("a method that a path does not take is refused with those that it takes", async () => {
+test("an unsupported method is rejected with the list of allowed methods", async () => {
   for (const [target, allow] of [
     ["/kv/a", "GET, HEAD, PUT, DELETE"],
     ["/keys", "GET, HEAD, DELETE"],
@@ -71,7 +71,7 @@ test("a method that a path does not take is refused with those that it takes", a
   }
 });
 
-test("a path is not normalized on its way to an operation", async () => {
+test("a path is not normalized during routing", async () => {
   for (const [path, status, type] of [
     ["/history/a/../../openapi.json", 400, "dot-segment"],
     ["/history/%2e%2E/openapi.json", 400, "dot-segment"],

@@ -36,7 +36,7 @@ async function asked(path: string, init: RequestInit = {}): Promise<string> {
   return `${status} ${judged.splice(0).join(", ")}`;
 }
 
-test("every API asks the same admission, and says who calls", async () => {
+test("every API uses the same admission check, and passes the caller's identity", async () => {
   const put = callOnce(server.url, "put", { key: Buffer.from("a") }, 5_000);
   const refused = await put.catch((error: unknown) => error as StoreError);
   expect(refused).toMatchObject({ message: refuse("permissionDenied").message });

@@ -33,13 +33,13 @@ function collectionsAfter(
 
 const load = Array.from({ length: 15 }, () => 90);
 
-test("two collections follow a load, and none another one without a load", () => {
+test("two collections follow a load, and no more run until the next load", () => {
   const rest = Array.from({ length: 20 }, () => 5);
   expect(collectionsAfter([...load, ...rest])).toEqual([18, 26]);
   expect(collectionsAfter([...load, ...rest, ...load, ...rest])).toEqual([18, 26, 53, 61]);
 });
 
-test("the second collection is left out when work comes in between", () => {
+test("the second collection is skipped if work arrives in between", () => {
   expect(collectionsAfter([...load, 5, 5, 5, 5, 90, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5, 5])).toEqual([18]);
 });
 
@@ -53,7 +53,7 @@ test("a steady light load is not interrupted by collections", () => {
   expect(collectionsAfter(Array.from({ length: 3_000 }, (_, at) => (at % 50 === 0 ? 30 : 12)))).toEqual([]);
 });
 
-test("a full collection follows only a load that grew the heap, and only in a quiet moment", () => {
+test("a full collection runs only after a load that grew the heap, and only when idle", () => {
   const grownOnce = (at: number) => (at < 10 ? 100 : 200);
   const twice = (restMs: number) => [1, 2].flatMap(() => [...load, ...Array<number>(40).fill(restMs)]);
   expect(collectionsAfter(twice(5), "full")).toEqual([]);

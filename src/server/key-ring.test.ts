@@ -38,7 +38,7 @@ test("a plugin with a new key counts as wrong only if Decrypt fails repeatedly",
   await expect(open()).rejects.toThrow("provides key kms:c (Decrypt failed: try again)");
 });
 
-test("the remedy for a damaged key ring does not ask for another key", async () => {
+test("the advice for a damaged key ring does not suggest another key", async () => {
   writeFileSync(join(dataDirectory, "keyring.json"), "");
   const error = await open().catch((thrown: unknown) => thrown);
   expect(exitReasonOf(error, options)?.remedy).toStartWith("restore this file from a recent copy");

@@ -75,7 +75,7 @@ const revocations: [string, RefusalName, (client: GrpcClient, root: Login) => Pr
 ];
 
 describe("keep-alives, observers, and waiting locks and campaigns", () => {
-  test.each(revocations)("end and leave their queue after %s", async (_what, reason, revoke) => {
+  test.each(revocations)("are closed and dequeued after %s", async (_what, reason, revoke) => {
     const { client } = await start();
     await enableUsers(client, alice);
     const root = await loggedIn(client, "root");
@@ -90,7 +90,7 @@ describe("keep-alives, observers, and waiting locks and campaigns", () => {
     expect(await open.keepAlive.ended()).toEqual(refusal(reason));
   });
 
-  test("end when authentication is enabled, if they have no login", async () => {
+  test("are closed when authentication is enabled, if they are unauthenticated", async () => {
     const { client } = await start();
     const open = await openCalls(client, {}, {});
     await enableUsers(client);

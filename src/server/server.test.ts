@@ -45,7 +45,7 @@ function startWith(log: Logger, ...flags: string[]) {
   });
 }
 
-test("a log's directory serves one member at a time, whatever the data directory", async () => {
+test("a log directory is locked by one member at a time, regardless of the data directory", async () => {
   const log = `--wal-dir=${join(directory, "log")}`;
   const first = await start(`--data-dir=${join(directory, "first")}`, log);
   const second = start(`--data-dir=${join(directory, "second")}`, log);
@@ -57,7 +57,7 @@ test("a log's directory serves one member at a time, whatever the data directory
   await (await start(`--data-dir=${join(directory, "first")}`, log)).stop();
 });
 
-test("a client port that is taken is known before anything is written", async () => {
+test("a client port in use is detected before anything is written", async () => {
   const other = createServer().listen(0, "127.0.0.1");
   await new Promise((resolve) => other.once("listening", resolve));
   const taken = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;
@@ -71,7 +71,7 @@ test("a client port that is taken is known before anything is written", async ()
   await (await start(`--data-dir=${data}`)).stop();
 });
 
-test("a member does not begin in the data directory of an etcd, and goes on there with data of its own", async () => {
+test("a member does not bootstrap in an etcd data directory, but restarts there if it has its own data", async () => {
   const data = join(directory, "data");
   await (await start(`--data-dir=${data}`)).stop();
   const etcd = join(directory, "etcd");
@@ -84,7 +84,7 @@ test("a member does not begin in the data directory of an etcd, and goes on ther
   await (await start(`--data-dir=${data}`)).stop();
 });
 
-test("a member with data heeds no flag of a first start", async () => {
+test("a member with data ignores bootstrap flags", async () => {
   const data = `--data-dir=${join(directory, "data")}`;
   const first = await start(data);
   const { id, clusterId } = first.member;
@@ -104,14 +104,14 @@ test("a member with data heeds no flag of a first start", async () => {
   }
 });
 
-test("a mistyped token file is known before anything is written", async () => {
+test("a wrong token file path is detected before anything is written", async () => {
   const data = join(directory, "data");
   const token = join(directory, "token");
   expect(await start(`--data-dir=${data}`, `--admin-token-file=${token}`).catch(String)).toContain(token);
   expect(readdirSync(data).filter((name) => name !== "LOCK")).toEqual([]);
 });
 
-test("probes are answered before there is a leader, clients once it is clear that none comes soon", async () => {
+test("probes are served before there is a leader, and clients once no election is imminent", async () => {
   using _pauses = ignorePauses();
   const [client = 0, metrics = 0] = await freePorts(2);
   const url = "http://127.0.0.1:0";
@@ -215,7 +215,7 @@ test("a member joins over Unix sockets, and is a voter once it serves", async ()
   await Promise.all([first.stop(), second.stop()]);
 });
 
-test("a member that joined serves on when it cannot write down that it is a voter", async () => {
+test("a joined member keeps serving if it cannot record its promotion", async () => {
   const data = join(directory, "m2.keelson");
   const first = await start(
     `--data-dir=${join(directory, "first")}`,
@@ -242,7 +242,7 @@ test("a member that joined serves on when it cannot write down that it is a vote
   await first.stop();
 });
 
-test("founders that DNS names find each other", async () => {
+test("founding members discover each other through DNS", async () => {
   const ports = await freePorts(2);
   const hosts = ["m1.cluster.test", "m2.cluster.test"];
   const zone = await startDns({

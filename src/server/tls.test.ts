@@ -21,7 +21,7 @@ function optionsOf(...flags: string[]): ServerOptions {
   return command.options;
 }
 
-test("a certificate that ends within 30 days is named once, and its days are a metric", async () => {
+test("a certificate that expires within 30 days is logged once, and its days left are a metric", async () => {
   const authority = new TestCa(directory);
   const until = (days: number) => ({ until: new Date(Date.now() + days * dayMs + 60_000) });
   const soon = authority.issue("soon", until(7));

@@ -11,7 +11,7 @@ function byHand() {
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe("jobs", () => {
-  test("tell their progress and their end", async () => {
+  test("report their progress and completion", async () => {
     let nowMs = 1_000;
     const jobs = new Jobs("p", () => nowMs++);
     const work = byHand();
@@ -36,7 +36,7 @@ describe("jobs", () => {
     expect(jobs.get("other")).toBeUndefined();
   });
 
-  test("that are given up say so, unless they came to their end all the same", async () => {
+  test("report cancellation, unless they completed anyway", async () => {
     const jobs = new Jobs("p", () => 0);
     const [obeys, finishes] = [byHand(), byHand()];
     const first = jobs.start("a", ownCall, async (context) => {
@@ -55,7 +55,7 @@ describe("jobs", () => {
     expect(jobs.cancel("none")).toBeUndefined();
   });
 
-  test("are bounded: a fifth waits for nobody, and old ones are forgotten", async () => {
+  test("are limited: a fifth is rejected immediately, and old ones are evicted", async () => {
     const jobs = new Jobs("p", () => 0);
     const works = Array.from({ length: 4 }, byHand);
     const [first] = works.map(({ promise }) => jobs.start("x", ownCall, () => promise));
@@ -71,7 +71,7 @@ describe("jobs", () => {
   });
 });
 
-describe("a change of membership that is thought about", () => {
+describe("a membership change preview", () => {
   const members = [1n, 2n, 3n].map((ID) => ({ ID, isLearner: false }));
   const learner = { ID: 4n, isLearner: true };
   const all = new Set([1n, 2n, 3n, 4n]);
@@ -91,7 +91,7 @@ describe("a change of membership that is thought about", () => {
     });
   });
 
-  test("and what would break", () => {
+  test("shows what would break", () => {
     const twoAnswer = new Set([1n, 2n]);
     expect(previewOf({ kind: "remove", id: 1n }, members, twoAnswer).problems.join()).toContain(
       "would lose quorum",
@@ -113,7 +113,7 @@ describe("a change of membership that is thought about", () => {
     );
   });
 
-  test("and what to do where the leader would refuse", () => {
+  test("suggests a fix if the leader would reject the change", () => {
     const named = [1n, 2n, 3n].map((ID) => ({ ID, name: `m${ID}`, isLearner: false }));
     const twoAnswer = new Set([1n, 2n]);
     expect(adviceFor("unhealthy", "add", named, twoAnswer)).toContain(
@@ -135,7 +135,7 @@ describe("a change of membership that is thought about", () => {
   });
 });
 
-test("a user who runs all jobs does not lock out another user", () => {
+test("a user who occupies all job slots does not lock out another user", () => {
   const jobs = new Jobs("p", () => 0);
   const start = (user: string) =>
     jobs.start("x", new PlainCall({ kind: "user", user }), () => new Promise(() => {}));

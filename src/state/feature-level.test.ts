@@ -47,7 +47,7 @@ const addMember = (memberId: bigint) => ({
   context: new Uint8Array(0),
 });
 
-test("an entry of a newer level is never skipped: it ends the member with advice, and has changed nothing", () => {
+test("an entry of a newer level is never skipped: it stops the member with advice and changes nothing", () => {
   expect(() => apply(newestLevel + 1, put)).toThrow(
     `log entry 1 has feature level ${newestLevel + 1}, but this release supports levels up to ${newestLevel}`,
   );
@@ -61,7 +61,7 @@ test.each([
   // The first release: after a clock was a year ahead, later writes count as written at that time.
   [firstLevel, [0, yearMs, yearMs, yearMs], 3],
   [timeGoesBackLevel, [0, 0, 10_000, 10_000], 4],
-])("entries of level %d are applied as members of that level do it", (level, times, repeatedAt) => {
+])("entries of level %d are applied with the semantics of that level", (level, times, repeatedAt) => {
   apply(level, put);
   apply(level, put, startMs + yearMs, "once");
   apply(level, put, startMs + 10_000, "once");
@@ -73,7 +73,7 @@ test.each([
   expect(apply(level, put, startMs + 10_000, "once").revision).toBe(repeatedAt);
 });
 
-test("the level rises with the entry that says so, stays over restarts, and never falls", () => {
+test("the level is raised by a log entry, persists across restarts and never decreases", () => {
   state.applyConfiguration(1, 1, addMember(7n));
   expect(state.featureLevel).toBe(firstLevel);
   apply(firstLevel, raise(0));
@@ -87,7 +87,7 @@ test("the level rises with the entry that says so, stays over restarts, and neve
   expect([state.featureLevel, state.clusterVersion]).toEqual([newestLevel, "3.6.0"]);
 });
 
-test("a restored snapshot begins at the first level: whoever restores it may run the release from before", () => {
+test("a restored snapshot starts at the first level, so that an older release can run it", () => {
   state.applyConfiguration(1, 1, addMember(7n));
   apply(newestLevel, raise(newestLevel));
   state.flush();

@@ -38,7 +38,7 @@ function restarted(state: StateMachine): StateMachine {
   return StateMachine.open(state.database);
 }
 
-test("a history arrives in parts across a restart, and only then the store takes writes", () => {
+test("a history is imported in batches across a restart, and only then are writes accepted", () => {
   const source = open();
   put(source, "a");
   put(source, "b");
@@ -55,7 +55,7 @@ test("a history arrives in parts across a restart, and only then the store takes
   expect(put(restarted(state), "c")).toMatchObject({ kind: "put", revision: 5 });
 });
 
-test("the last step may come twice; others, and those of another source, are refused", () => {
+test("the last step may be repeated; other steps and those from another source are rejected", () => {
   const state = open();
   const empty = encoded({ fromRevision: 4n, revision: 4n });
   expect([0n, 0n, 1n].map((step) => send(state, encoded(first), { step }))).toEqual([
@@ -70,7 +70,7 @@ test("the last step may come twice; others, and those of another source, are ref
   expect([send(state, empty, { step: 1n }), state.isMigrating]).toEqual(["moveOutOfStep", false]);
 });
 
-test("readers see nothing of a batch until all of it is there", () => {
+test("a batch becomes visible to readers atomically", () => {
   const state = open();
   const records = Array.from({ length: 100 }, (_, at) => record(`k${at}`, at + 2));
   const data = encoded({ fromRevision: 1n, revision: 101n, records, subs: records.map(() => 0) });
@@ -86,7 +86,7 @@ test("readers see nothing of a batch until all of it is there", () => {
   expect(state.range(rangeOf("k", "l"))).toMatchObject({ revision: 101, count: 100 });
 });
 
-test("a lease keeps its keys when its TTL comes later, and is not removed under them", () => {
+test("a lease keeps its keys if its TTL arrives later, and is not removed while it has keys", () => {
   const state = open();
   send(
     state,
@@ -98,7 +98,7 @@ test("a lease keeps its keys when its TTL comes later, and is not removed under 
     expect([one.lease(5n)?.grantedTtlSeconds, one.leases.keysOf(5n)]).toEqual([30, ["a"]]);
 });
 
-test("an altered batch is refused, or leaves a store that opens again", () => {
+test("a modified batch is rejected, or leaves a store that can be reopened", () => {
   const whole = encoded({ ...first, compactedRevision: 3n, leases: [{ id: 1n, ttlSeconds: 5n }] });
   const outcomes = new Set<string>();
   const property = fc.property(fc.nat(whole.length - 1), fc.nat(255), (at, byte) => {

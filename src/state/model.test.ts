@@ -417,7 +417,7 @@ class Twins {
   }
 }
 
-test("every answer is the model's, over random histories, slices, compactions, conversions, crashes and full disks", () => {
+test("responses match the model across random histories, compactions, conversions, crashes and full disks", () => {
   fc.assert(
     fc.property(
       fc.array(actions, { maxLength: 60, size: "max" }),

@@ -36,24 +36,24 @@ function get(key: string, revision = 0) {
 }
 
 describe("[E7–E10] [E12] conformance probes", () => {
-  test("1: a fresh store is at revision 1 and has no keys", () => {
+  test("1: a new store is at revision 1 and has no keys", () => {
     expect(state.range(rangeOf("a"))).toEqual({ revision: 1, count: 0, more: false, records: [] });
   });
 
-  test("2, 3: the first put is revision 2, and the same bytes again are a new version", () => {
+  test("2, 3: the first put is revision 2, and putting the same value creates a new version", () => {
     expect(put(state, "a", "1")).toEqual({ kind: "put", revision: 2, version: 1, previous: undefined });
     expect(get("a")).toMatchObject({ createRevision: 2n, modRevision: 2n, version: 1n });
     put(state, "a", "1");
     expect(get("a")).toMatchObject({ createRevision: 2n, modRevision: 3n, version: 2n });
   });
 
-  test("4: deleting a missing key moves nothing", () => {
+  test("4: deleting a missing key does not advance the revision", () => {
     const applied = apply(state, { case: "deleteRange", value: { key: bytes("a") } });
     expect(applied.result).toEqual({ kind: "delete-range", revision: 1, deleted: 0, previous: [] });
     expect(applied.changes).toBeUndefined();
   });
 
-  test("5, 6: a txn's writes share one revision; a txn that only reads moves none", () => {
+  test("5, 6: a txn's writes share one revision, and a read-only txn does not advance it", () => {
     const puts = ["a", "b"].map((key) => ({
       request: { case: "requestPut" as const, value: { key: bytes(key) } },
     }));
@@ -63,7 +63,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
     expect(txn(state, { success: [read] })).toMatchObject({ revision: 2, response: { succeeded: true } });
   });
 
-  test("10, 11: of a missing key no value compare holds, and its version is 0", () => {
+  test("10, 11: value comparisons fail for a missing key, and its version is 0", () => {
     const key = bytes("none");
     const differs = { key, target: 3, result: 3, targetUnion: { case: "value" as const, value: bytes("x") } };
     expect(txn(state, { compare: [differs] })).toMatchObject({ response: { succeeded: false } });
@@ -85,7 +85,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
     });
   });
 
-  test("13, 14: the compacted revision itself is readable, one below is not; compacting it again is refused", () => {
+  test("13, 14: the compacted revision is readable, an earlier one is not, and recompacting it fails", () => {
     for (const value of ["1", "2", "3"]) put(state, "a", value);
     expect(compact(state, 3)).toEqual({ kind: "compaction", revision: 4, compactedRevision: 3 });
     expect(get("a", 3)?.version).toBe(2n);
@@ -95,7 +95,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
     expect(compact(state, 9)).toMatchObject({ kind: "refused", name: "futureRev" });
   });
 
-  test("15, 16, 17: count is blind to limit and filters; count_only never says more", () => {
+  test("15, 16, 17: count ignores limit and filters, and count_only never sets more", () => {
     for (const key of ["k1", "k2", "k3", "k4", "k5"]) put(state, key);
     expect(state.range(rangeOf("k", "l", { limit: 2n }))).toMatchObject({ count: 5, more: true });
     const filtered = state.range(rangeOf("k", "l", { minModRevision: 6n }));
@@ -104,7 +104,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
     expect(counted).toEqual({ revision: 6, count: 5, more: false, records: [] });
   });
 
-  test("18: another sort target without an order sorts ascending", () => {
+  test("18: a non-key sort target without an order sorts ascending", () => {
     for (const key of ["a", "a", "a", "b", "b", "c"]) put(state, key);
     const sorted = state.range(rangeOf("a", "z", { sortTarget: 1 }));
     expect(sorted.records.map((record) => fromBinary(KeyValueSchema, record).version)).toEqual([1n, 2n, 3n]);
@@ -114,7 +114,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
     expect(fromBinary(KeyValueSchema, cut.records[0]!).key).toEqual(Buffer.from("b"));
   });
 
-  test("19, 20: building on a missing key or an unknown lease is refused and writes nothing", () => {
+  test("19, 20: a put that depends on a missing key or an unknown lease is rejected and writes nothing", () => {
     const value = { key: bytes("a"), ignoreValue: true };
     expect(apply(state, { case: "put", value }).result).toMatchObject({
       kind: "refused",
@@ -125,7 +125,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
     expect(state.appliedIndex).toBe(2);
   });
 
-  test("24, 25: a revoked lease takes its keys in key order and one revision; a detached key survives", () => {
+  test("24, 25: a revoke deletes the lease's keys in key order in one revision; a detached key survives", () => {
     apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
     for (const key of ["c", "a", "b", "free"]) put(state, key, "v", 7n);
     put(state, "free");
@@ -140,7 +140,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
     expect(state.lease(7n)).toBeUndefined();
   });
 
-  test("25: the many keys of a lease go in slices, in key order and one revision all the same", () => {
+  test("25: the keys of a large lease are deleted in slices, still in key order and in one revision", () => {
     const sliced = StateMachine.open(openStateDatabase(":memory:"), { sliceKeys: 10 });
     apply(sliced, { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
     const keys = Array.from({ length: 1_000 }, (_, i) => `key-${(i * 619) % 1_000}`);
@@ -163,7 +163,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
 });
 
 describe("transactions", () => {
-  test("a range refused for its revision fails the whole txn before anything is written (#18667)", () => {
+  test("a range with an invalid revision fails the whole txn before anything is written (#18667)", () => {
     for (const value of ["1", "2", "3"]) put(state, "a", value);
     compact(state, 4);
     for (const [revision, name] of [
@@ -182,7 +182,7 @@ describe("transactions", () => {
     expect(get("b")).toBeUndefined();
   });
 
-  test("a delete to the end followed by a put that builds on a deleted key is refused, not a crash", () => {
+  test("an open-ended delete followed by a put that depends on a deleted key is rejected without a crash", () => {
     put(state, "b", "old");
     const ops = (ignoreValue: boolean) => ({
       success: [
@@ -199,7 +199,7 @@ describe("transactions", () => {
     expect(get("b")).toMatchObject({ version: 1n, createRevision: 3n });
   });
 
-  test("sub-answers carry only a revision: the old one before the first change, the new one after", () => {
+  test("sub-responses carry only a revision: the old one before the first change, the new one after", () => {
     put(state, "a");
     const read = { request: { case: "requestRange" as const, value: { key: bytes("a") } } };
     const write = { request: { case: "requestPut" as const, value: { key: bytes("b") } } };
@@ -211,7 +211,7 @@ describe("transactions", () => {
     expect(revisions).toEqual([2n, 3n, 3n]);
   });
 
-  test("a read-only txn answers from published state while a long write is half done", () => {
+  test("a read-only txn reads the published state while a long write is in progress", () => {
     for (let i = 0; i < 300; i++) put(state, `k${String(i).padStart(3, "0")}`);
     const command = create(CommandSchema, {
       version: 1,
@@ -240,7 +240,7 @@ describe("alarms", () => {
   const raise = (alarm: AlarmType, action = Action.ACTIVATE) =>
     apply(state, { case: "alarm", value: { action, memberID: 5n, alarm } }).result;
 
-  test("without space puts, grants and txns that may put are refused; deletes and compaction go on", () => {
+  test("NOSPACE rejects puts, grants and txns that may put, but allows deletes and compaction", () => {
     put(state, "a");
     expect(raise(AlarmType.NOSPACE)).toMatchObject({ alarms: [{ memberID: 5n, alarm: AlarmType.NOSPACE }] });
     expect(put(state, "b")).toMatchObject({ kind: "refused", name: "noSpace" });
@@ -261,7 +261,7 @@ describe("alarms", () => {
     expect(put(state, "b")).toMatchObject({ kind: "put" });
   });
 
-  test("a corrupt cluster takes no writes at all, and says so before anything else", () => {
+  test("CORRUPT rejects all writes, and takes precedence over other errors", () => {
     raise(AlarmType.NOSPACE);
     raise(AlarmType.CORRUPT);
     for (const result of [put(state, "a"), remove(state, "a"), compact(state, 1), txn(state, {})]) {
@@ -273,7 +273,7 @@ describe("alarms", () => {
 });
 
 describe("leases", () => {
-  test("a deposed leader's expiry is ignored; a client's revoke counts in any term (#12528)", () => {
+  test("a deposed leader's expiry is ignored; a client's revoke applies in any term (#12528)", () => {
     apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
     put(state, "a", "v", 7n);
     const stale = apply(state, { case: "leaseRevoke", value: { id: 7n, expiredInTerm: 1n } }, 2);
@@ -285,7 +285,7 @@ describe("leases", () => {
     expect(again.result).toMatchObject({ kind: "refused", name: "leaseNotFound" });
   });
 
-  test("checkpointed rests and attached keys survive a restart, ids above 2^53 too", () => {
+  test("checkpointed TTLs and attached keys survive a restart, also for ids above 2^53", () => {
     const id = 0x7fff_ffff_ffff_fffen;
     apply(state, { case: "leaseGrant", value: { ID: id, TTL: 60n } });
     apply(state, { case: "leaseGrant", value: { ID: -5n, TTL: 60n } });
@@ -330,7 +330,7 @@ describe("members", () => {
     return applied.result;
   };
 
-  test("changes, publications and promotions add up, and survive a restart", () => {
+  test("changes, published attributes and promotions accumulate, and survive a restart", () => {
     const [one, two] = [0xffff_ffff_ffff_fff1n, 2n];
     change("add-voter", one, ["http://one"]);
     change("add-learner", two, ["http://two"]);
@@ -350,7 +350,7 @@ describe("members", () => {
     ]);
   });
 
-  test("a removed member never comes back, whatever is still on its way", () => {
+  test("a removed member is never re-added by entries still in flight", () => {
     change("add-voter", 1n);
     change("add-voter", 2n);
     change("remove", 1n);
@@ -363,7 +363,7 @@ describe("members", () => {
     expect(state.isRemovedMember(1n)).toBe(true);
   });
 
-  test("what consensus would ignore, and another member's peer URL, are refused and change nothing", () => {
+  test("a change that Raft would ignore, or a duplicate peer URL, is rejected and changes nothing", () => {
     expect(change("add-voter", 1n, ["http://one"])).toMatchObject({ kind: "configuration" });
     change("add-learner", 2n, ["http://two"]);
     const before = state.members();
@@ -386,7 +386,7 @@ describe("members", () => {
     expect(change("add-learner", 3n, ["http://two"])).toMatchObject({ kind: "configuration" });
   });
 
-  test("the cluster version is kept", () => {
+  test("the cluster version is persisted", () => {
     expect(state.clusterVersion).toBeUndefined();
     apply(state, { case: "clusterVersion", value: { version: "3.6.0" } });
     apply(state, { case: "clusterVersion", value: { version: "3.7.0" } });
@@ -397,7 +397,7 @@ describe("members", () => {
 });
 
 describe("commits", () => {
-  test("each commit of rows is made by whoever times it, also one that the size of rows brings about", () => {
+  test("every commit goes through the timing hook, including one triggered by row size", () => {
     let commits = 0;
     state.timeCommits((commit) => {
       const before = state.flushedIndex;
@@ -421,7 +421,7 @@ describe("commits", () => {
 });
 
 describe("[E13] HashKV", () => {
-  test("equals what etcd 3.6.16 answered for this history", () => {
+  test("matches the result of etcd 3.6.16 for the same history", () => {
     const hash = (revision = 0) => hashOf(state, revision).hash;
     expect(hash()).toBe(1084519789);
     put(state, "a", "1");
@@ -467,7 +467,7 @@ describe("[E13] HashKV", () => {
 });
 
 describe("compaction", () => {
-  test("rows that a pinned reader needs stay until it lets go", () => {
+  test("rows that a pinned reader needs are retained until it releases them", () => {
     for (let i = 0; i < 20; i++) put(state, "a", `${i}`);
     const reader = state.rangeSliced(rangeOf("a", "b", { revision: 5n }));
     compact(state, 15);
@@ -488,7 +488,7 @@ describe("compaction", () => {
     expect(state.compactionPending).toBe(false);
   });
 
-  test("#17780: a crash between any two steps never lowers the revision nor undoes a compaction", () => {
+  test("#17780: a crash between any two steps never lowers the revision or undoes a compaction", () => {
     for (let i = 0; i < 30; i++) put(state, `k${i % 5}`, `${i}`);
     remove(state, "k", "l");
     const revision = state.revision;
@@ -528,7 +528,7 @@ describe("compaction", () => {
     expect(rows?.n).toBe(1);
   });
 
-  test("space is given back in steps, and the file shrinks", () => {
+  test("space is reclaimed in steps, and the file shrinks", () => {
     for (let i = 0; i < 400; i++) put(state, `k${i}`, "x".repeat(1000));
     state.flush();
     const before = state.sizes();
@@ -547,7 +547,7 @@ describe("compaction", () => {
 });
 
 describe("restart", () => {
-  test("#13766, #14685: after a crash at any entry the applied index, rows and hash belong together", () => {
+  test("#13766, #14685: after a crash at any entry, the applied index, rows and hash are consistent", () => {
     const operations = Array.from({ length: 40 }, (_, i) => () => {
       if (i % 7 === 3) return void remove(state, "a", "d");
       if (i % 11 === 5) return void compact(state, state.revision - 1);
@@ -584,7 +584,7 @@ describe("restart", () => {
     expect(() => state.apply(3, 1, command)).toThrow("does not follow");
   });
 
-  test("an entry without a command moves only the applied index, and that is kept", () => {
+  test("an empty entry advances only the applied index, which is persisted", () => {
     expect(state.apply(1, 4, undefined)).toEqual({
       pending: false,
       result: { kind: "nothing", revision: 1 },
@@ -598,16 +598,16 @@ describe("restart", () => {
   test.each([
     ["a flipped bit in a row", "UPDATE revisions SET record = record || x'00' WHERE sequence = 3"],
     ["a changed number in a row", "UPDATE revisions SET main = main + 1 WHERE sequence = 9"],
-    ["a row that vanished", "DELETE FROM revisions WHERE sequence = 3"],
+    ["a missing row", "DELETE FROM revisions WHERE sequence = 3"],
     [
-      "a row that came back",
+      "a deleted row that reappeared",
       "INSERT INTO revisions SELECT 90, main, sub, checksum, record FROM revisions LIMIT 1",
     ],
     ["a changed lease", "UPDATE leases SET granted_ttl_seconds = 5"],
-    ["a lease that vanished", "DELETE FROM leases"],
+    ["a missing lease", "DELETE FROM leases"],
     ["an older position", "UPDATE position SET applied_index = applied_index - 1"],
     ["another revision", "UPDATE position SET revision = 5"],
-  ])("%s is detected at the start", (_, damage) => {
+  ])("%s is detected at startup", (_, damage) => {
     apply(state, { case: "leaseGrant", value: { ID: 1n, TTL: 60n } });
     for (let i = 0; i < 9; i++) put(state, `k${i}`);
     state.flush();
@@ -626,7 +626,7 @@ describe("restart", () => {
   });
 });
 
-test("a transaction that SQLite gave up by itself stops the next write, and nothing is damaged", () => {
+test("a transaction that SQLite rolled back automatically fails the next write, without corruption", () => {
   put(state, "a");
   state.flush();
   put(state, "b");

@@ -149,7 +149,7 @@ class CompactedFile extends EtcdDatabase {
 describe.each(["value", "map", "bulk", "record"] as const)("a new %s kind", (layout) => {
   const declare = (fates: Partial<Fates>) => dummies[layout]({ ...kept, ...fates });
 
-  test("reaches a member that installs a Raft snapshot, whatever its fates", () => {
+  test("reaches a member that installs a Raft snapshot, regardless of its restore and export policies", () => {
     const dummy = declare({ restore: "drop", rebase: "drop", export: "drop" });
     const path = newPath();
     databaseWith(dummy, "leader").run("VACUUM INTO ?", [path]);
@@ -205,7 +205,7 @@ describe.each(["value", "map", "bulk", "record"] as const)("a new %s kind", (lay
   });
 });
 
-test("the cluster's label never comes from a snapshot", () => {
+test("the cluster's label is never restored from a snapshot", () => {
   const labeled = (name: string) =>
     databaseWith(
       { write: (state) => state.namedRecords.put(labelKind, labelRecordName, { name, color: "blue" }) },
@@ -231,7 +231,7 @@ test("a kind that is not listed cannot be used", () => {
     expect(use).toThrow("is not listed in state/stored-kinds.ts");
 });
 
-test("a kind does not compile without its fates, and is refused if its rows could belong to another", () => {
+test("a kind does not compile without its policies, and is rejected if its rows could belong to another", () => {
   // @ts-expect-error `export` is missing.
   declareValue({ name: "undecided", codec, restore: "drop", rebase: "drop" });
   const keyed = { key: textCodec, codec, ...kept };
@@ -263,11 +263,11 @@ test.each([
   ["move steps", "1 2 3"],
   ['record:["other","a"]', "null"],
   ["record_version", ""],
-])("an invalid row with a correct checksum is damage: %s", (name, text) => {
+])("an invalid row with a correct checksum is reported as corrupt: %s", (name, text) => {
   expect(() => loaded(databaseWithRow(name, text))).toThrow(`the setting ${name} is not valid`);
 });
 
-test("an invalid bulk row is damage when it is read, and its snapshot is refused", () => {
+test("an invalid bulk row is reported as corrupt when read, and its snapshot is rejected", () => {
   const database = databaseWithRow("~writers:0000000000", '[[["","","nobody"]],[1,512]]');
   expect(() => imported(exported(database))).toThrow(BadSnapshot);
   expect(() => StateMachine.open(database).writerOf(1)).toThrow(DamagedStateError);
@@ -334,7 +334,7 @@ test.each([
   ["~moment:1:61", "drop keep keep-unless-compacted"],
   ["~rollback:2", "drop keep keep"],
   ["~writers:0000000000", "drop keep keep"],
-])("the fates of a released kind do not change: %s", (name, fates) => {
+])("the restore and export policies of a released kind do not change: %s", (name, fates) => {
   const kind = storedKinds.kindOf(name);
   expect([kind?.restore, kind?.rebase, kind?.export].join(" ")).toBe(fates);
 });

@@ -36,7 +36,7 @@ function world(
   };
 }
 
-test("compilers and cleaners give way, each once, and those that come later too", () => {
+test("compiler and GC threads are deprioritized once each, including those started later", () => {
   const threads = new Map([
     [1, "keelson"],
     [2, "JITWorker"],
@@ -72,7 +72,7 @@ test("compilers and cleaners give way, each once, and those that come later too"
   ]);
 });
 
-test("no priority is raised, and a look that fails is followed by the next", () => {
+test("no priority is raised, and scanning continues after a failure", () => {
   const threads = new Map([
     [1, "keelson"],
     [2, "JITWorker"],
@@ -102,7 +102,7 @@ test("no priority is raised, and a look that fails is followed by the next", () 
 });
 
 test.if(process.platform === "linux")(
-  "the system does so, and leaves the thread that serves alone",
+  "real background threads are deprioritized, and the serving thread is not",
   async () => {
     const statOf = (thread: string): string => {
       try {
@@ -143,7 +143,7 @@ test.if(process.platform === "linux")(
   },
 );
 
-test("a look that fails ends nothing: the next one finds what it missed", () => {
+test("a failed scan is not fatal, and the next one finds the missed threads", () => {
   const threads = new Map([[2, "JITWorker"]]);
   const ports = world(threads);
   const { list } = ports;
@@ -158,7 +158,7 @@ test("a look that fails ends nothing: the next one finds what it missed", () => 
   expect(ports.scheduled).toEqual([2]);
 });
 
-test("the compilers of a favoured process are no further behind than those of another", () => {
+test("compiler threads get the same relative priority in a high-priority process", () => {
   const nices: number[] = [];
   const ports = world(new Map([[2, "JITWorker"]]));
   startBackgroundThreads({ ...ports, nice: () => -19, schedule: (_, { nice }) => void nices.push(nice) });

@@ -9,7 +9,7 @@ import { openStateDatabase } from "./sqlite";
 const root = mkdtempSync(join(tmpdir(), "keelson-commit-room-"));
 afterAll(() => rmSync(root, { recursive: true }));
 
-test("rows that wait have room once the disk holds all of them, also a small one", () => {
+test("pending rows can be committed once the disk has space for all of them, even a small disk", () => {
   const disk = SmallDisk.mount(join(root, "small"), 64);
   try {
     const path = join(disk.path, "state.db");

@@ -23,7 +23,7 @@ function registerDiskContract(name: string, make: () => Disk): void {
       disk.makeDirectory(directory);
     });
 
-    test("what is written is read back, at any offset, and ends where the file ends", async () => {
+    test("written data is read back at any offset, and reads stop at the end of the file", async () => {
       const file = disk.open(`${directory}/a`, "create");
       file.write(3, Uint8Array.of(1, 2, 3));
       expect([...file.read(0, 100)]).toEqual([0, 0, 0, 1, 2, 3]);
@@ -37,7 +37,7 @@ function registerDiskContract(name: string, make: () => Disk): void {
       expect([...disk.open(`${directory}/a`, "read").read(0, 9)]).toEqual([0, 0, 0, 1]);
     });
 
-    test("a linked file outlives its first name, and moves and disappears with its directory", async () => {
+    test("a hard link outlives the original name, and is moved and removed with its directory", async () => {
       const file = disk.open(`${directory}/a`, "create");
       file.write(0, Uint8Array.of(7));
       file.close();
@@ -74,7 +74,7 @@ function registerDiskContract(name: string, make: () => Disk): void {
       file.close();
     });
 
-    test("creating needs absence, and opening needs presence", () => {
+    test("create fails if the file exists, and open fails if it does not", () => {
       expect(() => disk.open(`${directory}/a`, "open")).toThrow(/ENOENT/);
       expect(() => disk.open(`${directory}/a`, "read")).toThrow(/ENOENT/);
       disk.open(`${directory}/a`, "create").close();
@@ -82,7 +82,7 @@ function registerDiskContract(name: string, make: () => Disk): void {
       disk.open(`${directory}/a`, "open").close();
     });
 
-    test("names are listed sorted, and follow renames (onto a present file, too) and removals", () => {
+    test("listings are sorted, and reflect renames (also over an existing file) and removals", () => {
       expect(disk.list(`${directory}/absent`)).toEqual([]);
       for (const name of ["c", "a", "b"]) {
         const file = disk.open(`${directory}/${name}`, "create");
@@ -114,7 +114,7 @@ test("free space is counted in fragments, and a file system without blocks has n
   expect(sizeBytesOf({ ...desktop, blocks: 0, bavail: 0 })).toBe(Number.POSITIVE_INFINITY);
 });
 
-test("reserving space goes on after a signal, and files are written where the system cannot reserve", () => {
+test("preallocation is retried after a signal, and falls back to writing where unsupported", () => {
   const { EINTR, EOPNOTSUPP } = constants.errno;
   const answers = [EINTR, EINTR, 0];
   const library: Libc = {
@@ -133,7 +133,7 @@ test("reserving space goes on after a signal, and files are written where the sy
   expect(statSync(`${root}/written`).blocks * 512).toBe(3 * 1024 ** 2);
 });
 
-test("a directory may lie in one that this process cannot read", async () => {
+test("a directory may have a parent that the process cannot read", async () => {
   const parent = join(root, "unreadable");
   mkdirSync(join(parent, "log"), { recursive: true });
   chmodSync(root, 0o711);
@@ -151,7 +151,7 @@ test("a directory may lie in one that this process cannot read", async () => {
   chmodSync(parent, 0o700);
 });
 
-test("a real disk that is full says ENOSPC when space is reserved", () => {
+test("preallocation on a real full disk fails with ENOSPC", () => {
   const shm = "/dev/shm";
   const disk = systemDisk();
   const directory = mkdtempSync(join(shm, "keelson-full-"));

@@ -26,7 +26,7 @@ test("Linux and macOS each have the calls that a member needs", () => {
   expect(macos.posix_fallocate(3, 0, 1)).toBe(constants.errno.EOPNOTSUPP);
 });
 
-test("no other name is tried: the runtime looks for unknown ones in the working directory", () => {
+test("no other library name is tried, because the runtime would search the working directory", () => {
   const { open, asked } = system("elsewhere", []);
   expect(() => openLibc("linux", open)).toThrow('Failed to open library "libc.so.6"');
   expect(asked).toEqual(["libc.so.6"]);

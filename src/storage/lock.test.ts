@@ -31,7 +31,7 @@ async function firstLine(child: ReturnType<typeof holder>): Promise<string> {
   return new TextDecoder().decode(value).trim();
 }
 
-test("a second process is refused by name of directory and holder, and let in after kill -9 of the first", async () => {
+test("a second process is rejected, naming directory and holder, and gets the lock after kill -9", async () => {
   const first = holder();
   expect(await firstLine(first)).toBe("locked");
   const second = holder();
@@ -54,7 +54,7 @@ test("a child process does not inherit the lock", async () => {
   lockDirectory(directory).release();
 });
 
-test("a lock file left behind, whatever it says, keeps nobody out", () => {
+test("a stale lock file does not block startup, whatever it contains", () => {
   writeFileSync(join(directory, lockFileName), `${process.ppid}\n`);
   const lock = lockDirectory(directory);
   expect(() => lockDirectory(directory)).toThrow(`process ${process.pid}`);

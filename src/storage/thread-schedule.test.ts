@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { mayBeScheduled } from "./thread-schedule";
 
-test("where system calls are filtered, a child tries first", () => {
+test("under a system call filter, the call is first probed in a child process", () => {
   const asked: boolean[] = [];
   const decide = (status: string, allowed: boolean) =>
     mayBeScheduled({
@@ -18,7 +18,7 @@ test("where system calls are filtered, a child tries first", () => {
   expect(asked).toEqual([true, false]);
 });
 
-test("not where there is no such file, nor such a program", () => {
+test("threads are not rescheduled if the status file or the probe program is missing", () => {
   const fail = () => {
     throw new Error("ENOENT");
   };

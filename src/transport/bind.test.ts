@@ -29,7 +29,7 @@ function ask(options: { host?: string; port?: number; path?: string }): Promise<
   });
 }
 
-test("0.0.0.0 and [::] are every address of both families", async () => {
+test("0.0.0.0 and [::] bind all IPv4 and IPv6 addresses", async () => {
   for (const all of ["0.0.0.0", "[::]", "[0:0::0]"]) {
     const { url, port } = await bound(`http://${all}:0`);
     expect(url).toBe(`http://${all}:${port}`);
@@ -38,7 +38,7 @@ test("0.0.0.0 and [::] are every address of both families", async () => {
   }
 });
 
-test("where the system has no IPv6, 0.0.0.0 and [::] are every address of IPv4", async () => {
+test("without IPv6, 0.0.0.0 and [::] bind all IPv4 addresses", async () => {
   for (const all of ["0.0.0.0", "[::]"]) {
     const server = createServer((socket) => socket.end("here"));
     servers.push(server);
@@ -57,7 +57,7 @@ test("where the system has no IPv6, 0.0.0.0 and [::] are every address of IPv4",
   }
 });
 
-test("one address is that address, and localhost that of IPv4", async () => {
+test("a specific address binds only itself, and localhost binds the IPv4 loopback", async () => {
   const { port } = await bound("http://localhost:0");
   expect(await ask({ host: "127.0.0.1", port })).toBe("here");
   expect(await ask({ host: "::1", port })).toBe("ECONNREFUSED");
@@ -66,14 +66,14 @@ test("one address is that address, and localhost that of IPv4", async () => {
   expect(await ask({ host: "127.0.0.1", port: six.port })).toBe("ECONNREFUSED");
 });
 
-test("an address that is taken, or is none of this machine, is named", async () => {
+test("the error names an address that is in use or not local", async () => {
   const { url } = await bound("http://127.0.0.1:0");
   await expect(bound(url)).rejects.toThrow(`cannot listen on ${url}: `);
   await expect(bound("http://203.0.113.1:0")).rejects.toThrow("cannot listen on http://203.0.113.1:0: ");
   await expect(bound("ftp://127.0.0.1:0")).rejects.toThrow("cannot listen on ftp://127.0.0.1:0: ");
 });
 
-test("a socket's file is there while it is served, and one that a killed process left is replaced", async () => {
+test("a socket file exists while it is served, and a stale one is replaced", async () => {
   const path = join(directory, "left.sock");
   const left = spawn(
     process.execPath,
@@ -91,7 +91,7 @@ test("a socket's file is there while it is served, and one that a killed process
   expect(existsSync(path)).toBe(false);
 });
 
-test("a file that is no socket stays as it is", async () => {
+test("a file that is not a socket is not replaced", async () => {
   const path = join(directory, "notes.txt");
   writeFileSync(path, "mine");
   await expect(bound(`unix://${path}`)).rejects.toThrow("the path exists and is not a socket");

@@ -24,7 +24,7 @@ function fill(limit: ConnectionLimit, port: { connections: number } & LimitedPor
   return port.connections - before;
 }
 
-test("clients leave 150 descriptors to the member, and other ports get their share of these", () => {
+test("150 descriptors are reserved for the member, and other ports get a share of them", () => {
   const limit = new ConnectionLimit(1_024);
   const [clients, peers, metrics] = [portOf(0), portOf(64), portOf(32)];
   for (const port of [clients, peers, metrics]) limit.open(port);
@@ -38,14 +38,14 @@ test("clients leave 150 descriptors to the member, and other ports get their sha
   expect(fill(limit, clients)).toBe(1);
 });
 
-test("of a limit as low as the reserve, clients get half", () => {
+test("clients get half of a limit that is as low as the reserve", () => {
   const limit = new ConnectionLimit(128);
   const [clients, metrics] = [portOf(0), portOf(32)];
   expect(fill(limit, clients)).toBe(64);
   expect(fill(limit, metrics)).toBe(14);
 });
 
-test("when all places are taken, idle connections of any port give way, one for one", () => {
+test("at the limit, each new connection evicts one idle connection of any port", () => {
   const limit = new ConnectionLimit(300);
   const [clients, others] = [portOf(0), portOf(0)];
   for (const port of [clients, others]) limit.open(port);

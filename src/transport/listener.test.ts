@@ -51,7 +51,7 @@ describe("one port", () => {
     expect(await response.text()).toBe("POST /v3/kv/range?x=%2F {}");
   });
 
-  test("loses no byte, wherever the first packets are cut", async () => {
+  test("loses no bytes, wherever the first packets are split", async () => {
     const { port } = await both();
     const request = "POST /v3/a HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\nconnection: close\r\n\r\nhi";
     for (const at of [1, 2, 3, 10, 24, 60]) {
@@ -85,7 +85,7 @@ describe("one port", () => {
     }
   });
 
-  test("closes a connection that does not say what it is, or stops in the middle", async () => {
+  test("closes a connection that sends no preface or an incomplete one", async () => {
     const { listener, port } = await both({ firstByteTimeoutMs: 40 });
     for (const said of ["", "P", "PRI * HT"]) {
       const socket = await tcp(port);
@@ -97,7 +97,7 @@ describe("one port", () => {
     expect(listener.counts()).toMatchObject({ open: 0, accepted: 3, timedOut: 3 });
   });
 
-  test("refuses connections above the limit, and takes new ones when others have gone", async () => {
+  test("rejects connections above the limit, and accepts new ones when others close", async () => {
     const { listener, port } = await both({ connectionsMax: 2 });
     const first = await tcp(port);
     const second = await tcp(port);
@@ -112,7 +112,7 @@ describe("one port", () => {
     for (const socket of [second, third, fourth]) socket.destroy();
   });
 
-  test("has the longest idle connection give way when no descriptor is left", async () => {
+  test("evicts the longest-idle connection when no descriptor is left", async () => {
     const grpc = new GrpcServer({ methods: bindMethods({ kv }) });
     const asked: number[] = [];
     const listener = await listen({
@@ -143,7 +143,7 @@ describe("one port", () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  test("is left with nothing after thousands of connections came and went in every way", async () => {
+  test("leaks nothing after thousands of connections open and close in every way", async () => {
     const { listener, grpc, port } = await both();
     const connections = process.env["KEELSON_TEST_HEAVY"] === undefined ? 1_500 : 10_000;
     const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "latin1");
@@ -169,7 +169,7 @@ describe("one port", () => {
 });
 
 describe("listen URLs", () => {
-  test("several ports and a Unix socket", async () => {
+  test("may name several ports and a Unix socket", async () => {
     const path = join(tmpdir(), `keelson-listener-${process.pid}.sock`);
     const { listener } = await both({ urls: ["http://127.0.0.1:0", "http://localhost:0", `unix://${path}`] });
     expect(listener.urls).toHaveLength(3);
@@ -182,7 +182,7 @@ describe("listen URLs", () => {
     socket.destroy();
   });
 
-  test("a port in use fails the whole opening", async () => {
+  test("a port in use fails all listeners", async () => {
     const { port } = await both();
     const urls = ["http://127.0.0.1:0", `http://127.0.0.1:${port}`];
     await expect(listen({ urls })).rejects.toThrow(`cannot listen on http://127.0.0.1:${port}: `);
@@ -202,7 +202,7 @@ describe("listen URLs", () => {
 describe("a port that has no handlers yet", () => {
   const http = () => createHttpServer((request, response) => response.end(`served ${request.url}`));
 
-  test("lets clients wait, and serves them once they are there", async () => {
+  test("queues clients, and serves them once handlers are attached", async () => {
     using _pauses = ignorePauses();
     const ports = await bindPorts({ urls: ["http://127.0.0.1:0"], firstByteTimeoutMs: 300 });
     closers.push(() => ports.close());
@@ -222,7 +222,7 @@ describe("a port that has no handlers yet", () => {
     http2.destroy();
   });
 
-  test("forgets those that gave up, and lets nobody fill its memory", async () => {
+  test("drops disconnected clients, and bounds its memory", async () => {
     const ports = await bindPorts({ urls: ["http://127.0.0.1:0"] });
     closers.push(() => ports.close());
     const port = Number(new URL(ports.urls[0]!).port);
@@ -248,7 +248,7 @@ describe("a port that has no handlers yet", () => {
     await until("nobody is left", () => listener.counts().open === 0);
   });
 
-  test("cuts whoever waits when it is given back", async () => {
+  test("disconnects waiting clients when it is closed", async () => {
     const ports = await bindPorts({ urls: ["http://127.0.0.1:0"] });
     const page = fetch(ports.urls[0]!).then(
       () => "answered",
@@ -260,7 +260,7 @@ describe("a port that has no handlers yet", () => {
   });
 });
 
-test("the preface is told from everything else at the first byte that differs", () => {
+test("non-HTTP/2 input is detected at the first byte that differs from the preface", () => {
   const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
   expect(sniff(preface)).toBe("http2");
   fc.assert(

@@ -27,7 +27,7 @@ test.each([
   ['{"a": 1}', "[]"],
   ["a: 1\n", "a: &x {b: 1}\nc: *x\n"],
   ["a: 1\n", '{"a": 1}'],
-])("changing %j to %j is no reason to warn", async (before, after) => {
+])("changing %j to %j causes no warning", async (before, after) => {
   expect(await check(before, after)).toBeUndefined();
 });
 

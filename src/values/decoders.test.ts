@@ -10,7 +10,7 @@ async function show(value: string | Uint8Array, view: ViewName): Promise<string>
   return decoded.ok ? Buffer.from(decoded.bytes).toString() : `refused: ${decoded.reason}`;
 }
 
-test("JSON is laid out without changing a token", () => {
+test("JSON is pretty-printed without changing any token", () => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const text = JSON.stringify(value);
@@ -28,7 +28,7 @@ test("JSON is laid out without changing a token", () => {
   expect(jsonLayout("")).toBeUndefined();
 });
 
-test("each view shows or says why not", async () => {
+test("each view renders the value or explains why it cannot", async () => {
   expect(await show("a: [1, 2]\n# note\n", "yaml")).toContain("# note");
   expect(await show("a: 'x\n", "yaml")).toStartWith("refused: The value is not valid YAML");
   expect(await show("aGVsbG8=", "base64")).toBe("hello");
@@ -44,11 +44,11 @@ test("each view shows or says why not", async () => {
   );
 });
 
-test("a YAML text that can be read but not written again is refused", async () => {
+test("YAML that can be parsed but not serialized is rejected", async () => {
   expect(await show("*\0", "yaml")).toStartWith("refused: The value is not valid YAML");
 });
 
-test("a YAML text of a few lines does not become a large one", async () => {
+test("a small YAML document cannot expand into a large one", async () => {
   const bomb = `a: &a [x,x,x,x,x,x,x,x,x]\n${"bcdefghi"
     .split("")
     .map(
@@ -58,7 +58,7 @@ test("a YAML text of a few lines does not become a large one", async () => {
   expect((await show(bomb, "yaml")).length).toBeLessThan(5_000);
 });
 
-test("bytes of any kind are shown in every view without a throw", async () => {
+test("every view handles arbitrary bytes without throwing", async () => {
   await fc.assert(
     fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), async (value) => {
       expect(viewNames).toContain(naturalView(value));
@@ -68,7 +68,7 @@ test("bytes of any kind are shown in every view without a throw", async () => {
   );
 });
 
-test("the natural view fits what the value is", () => {
+test("the default view matches the value's type", () => {
   expect(naturalView(Buffer.from('{"a":1}'))).toBe("json");
   expect(naturalView(Buffer.from("{nope"))).toBe("text");
   expect(naturalView(Buffer.from([0xff, 1]))).toBe("hex");

@@ -10,7 +10,7 @@ function side(diff: Diff, other: "removed" | "added"): string {
     .join("");
 }
 
-test("both sides can be read from a diff", () => {
+test("both inputs can be reconstructed from a diff", () => {
   const line = fc.constantFrom("a\n", "b\n", "c\r\n", "\n", "d\n");
   const text = fc
     .tuple(fc.array(line, { maxLength: 6 }), fc.constantFrom("", "tail"))
@@ -33,12 +33,12 @@ test("both sides can be read from a diff", () => {
   expect(compared).toBeGreaterThan(250);
 });
 
-test("a missing line end and another kind of line end are changes", () => {
+test("a missing final newline and different line endings count as changes", () => {
   expect(diffOf(Buffer.from("a\n"), Buffer.from("a"))).toMatchObject({ removed: 1, added: 1, hex: false });
   expect(diffOf(Buffer.from("a\r\n"), Buffer.from("a\n"))).toMatchObject({ removed: 1, added: 1 });
 });
 
-test("far equal lines are folded, and bytes are compared as hex", () => {
+test("distant unchanged lines are collapsed, and binary values are compared as hex", () => {
   const long = Array.from({ length: 100 }, (_, at) => `line ${at}\n`);
   const changed = long.with(50, "other\n");
   const { lines, removed, added } = diffOf(Buffer.from(long.join("")), Buffer.from(changed.join("")));

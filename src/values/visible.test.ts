@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { piecesOf } from "../base/text/format";
 import { fieldText, plainLine, visible } from "./visible";
 
-test("large and small ways to show bytes agree", () => {
+test("large and small values are displayed consistently", () => {
   const part = fc.constantFrom(
     "a",
     "\n",
@@ -26,7 +26,7 @@ test("large and small ways to show bytes agree", () => {
   );
 });
 
-test("characters are not cut in two, and of a large value only the start is converted", () => {
+test("characters are not split, and only the start of a large value is converted", () => {
   expect(visible(Buffer.from("aé"), 2)).toEqual({ pieces: [{ text: "a", named: false }], bytes: 1 });
   const text = visible(Buffer.alloc(1024 * 1024, "\u202eabcde"), 64 * 1024);
   expect([text.bytes, text.pieces.length]).toEqual([64 * 1024, 16 * 1024]);
@@ -34,7 +34,7 @@ test("characters are not cut in two, and of a large value only the start is conv
   expect(binary).toEqual({ bytes: 8 * 1024, pieces: piecesOf(Buffer.alloc(8 * 1024, 0xff), true) });
 });
 
-test("a line names what cannot be seen, and a field takes only what it gives back", () => {
+test("a line escapes invisible characters, and a field accepts only values that round-trip", () => {
   expect(plainLine(Buffer.from("a\u202eb\0"))).toBe("a⟨U+202E⟩b⟨U+0000⟩");
   expect(plainLine(Buffer.from([0xff, 0x61]))).toBe("⟨FF⟩a");
   expect(plainLine(Buffer.alloc(300, 97), 5)).toBe("aaaaa…");

@@ -59,7 +59,7 @@ function open(capacity = Infinity, nowMs = 0) {
 }
 
 describe("creating", () => {
-  test("W1 the created answer comes first and reports the revision", () => {
+  test("W1 the created response comes first and reports the revision", () => {
     put("a", "1");
     const client = open();
     client.create("a", { start: 2 });
@@ -80,7 +80,7 @@ describe("creating", () => {
     expect(other.seen()).toEqual(["#0 rev 1 created"]);
   });
 
-  test("W2 an id below zero or above 2^53 comes back unchanged", () => {
+  test("W2 a negative id or one above 2^53 is returned unchanged", () => {
     const client = open();
     const request = createRequest("a");
     request.watchId = 2n ** 63n - 1n;
@@ -97,7 +97,7 @@ describe("creating", () => {
     ]);
   });
 
-  test("W3 an id in use is refused and its watcher goes on", () => {
+  test("W3 an id in use is rejected, and its watcher continues", () => {
     const client = open();
     client.create("a", { watchId: 7 });
     client.create("b", { watchId: 7 });
@@ -110,7 +110,7 @@ describe("creating", () => {
     ]);
   });
 
-  test("W3 an id is free again after its cancel", () => {
+  test("W3 an id can be reused after it is canceled", () => {
     const client = open();
     client.create("a", { watchId: 7 });
     client.stream.cancel(7n);
@@ -130,7 +130,7 @@ describe("creating", () => {
     ]);
   });
 
-  test("W5 an empty key, an end of one zero byte, and bytes above 0x7f", () => {
+  test("W5 ranges handle an empty key, an end of one zero byte, and bytes above 0x7f", () => {
     const all = open();
     all.create("", { end: "\0" });
     const above = open();
@@ -153,7 +153,7 @@ describe("creating", () => {
     expect(keys(zero)).toEqual(["\0"]);
   });
 
-  test("W6 a negative start is refused with the text of compacted (#20707)", () => {
+  test("W6 a negative start revision is rejected with the compacted error (#20707)", () => {
     const client = open();
     client.create("a", { start: -1 });
     expect(client.seen()).toEqual([
@@ -162,7 +162,7 @@ describe("creating", () => {
     expect(hub.stats.watchers).toBe(0);
   });
 
-  test("W7 a compacted start gets created, then canceled with the compacted revision", () => {
+  test("W7 a watch from a compacted revision is created, then canceled with the compact revision", () => {
     for (let i = 0; i < 5; i++) put("a", String(i));
     compact(4);
     const client = open();
@@ -172,7 +172,7 @@ describe("creating", () => {
     expect(client.seen()).toEqual(["#1 rev 6 created"]);
   });
 
-  test("W7 the compacted revision decides even when memory still holds the events", () => {
+  test("W7 the compact revision applies even if the events are still in memory", () => {
     const other = open();
     other.create("z");
     for (let i = 0; i < 5; i++) put("a", String(i));
@@ -209,7 +209,7 @@ describe("creating", () => {
     expect(client.seen()).toEqual(["#0 rev 6 a=6@6"]);
   });
 
-  test("W9 a start in the future within one flush takes only what is due", () => {
+  test("W9 a future start revision inside one flush skips the earlier events", () => {
     const client = open();
     client.create("a", { start: 4 });
     const usual = open();
@@ -219,7 +219,7 @@ describe("creating", () => {
     expect(usual.seen()).toEqual(["#0 rev 1 created", "#0 rev 5 a=2@2 a=3@3 a=4@4 a=5@5"]);
   });
 
-  test("W9 a start in the future survives a snapshot that stops short of it", () => {
+  test("W9 a future start revision survives a snapshot at an earlier revision", () => {
     const client = open();
     client.create("a", { start: 6 });
     put("a", "2");
@@ -232,7 +232,7 @@ describe("creating", () => {
     expect(client.seen()).toEqual(["#0 rev 6 a=6@6"]);
   });
 
-  test("W10 start 0 means after the reported revision, also with events unflushed", () => {
+  test("W10 start revision 0 starts after the reported revision, even with unflushed events", () => {
     const early = open();
     early.create("a");
     put("a", "1");
@@ -243,7 +243,7 @@ describe("creating", () => {
     expect(early.seen()).toEqual(["#0 rev 1 created", "#0 rev 2 a=1@2", "#0 rev 3 a=2@3"]);
   });
 
-  test("W11 a service's refusal is answered with its reason", () => {
+  test("W11 a rejection by the service is returned with its reason", () => {
     const client = open();
     client.stream.reject("rpc error: code = PermissionDenied desc = etcdserver: permission denied");
     expect(client.seen()).toEqual([
@@ -267,7 +267,7 @@ describe("creating", () => {
 });
 
 describe("events", () => {
-  test("W13 a transaction's events come together, for live and late watchers", () => {
+  test("W13 a transaction's events are delivered together, to synced and unsynced watchers", () => {
     const live = open();
     live.create("a", { end: "z" });
     write(["a", "1"], ["b", "1"], ["c", "1"]);
@@ -277,7 +277,7 @@ describe("events", () => {
     expect(late.seen()).toEqual(["#0 rev 2 created", "#0 rev 2 a=1@2 b=1@2 c=1@2"]);
   });
 
-  test("W13 W27 a scan never cuts a revision, however small its budget", () => {
+  test("W13 W27 a scan never splits a revision, however small its budget", () => {
     for (let i = 0; i < 5; i++) write(["a", String(i)], ["b", String(i)], ["c", String(i)]);
     const client = open();
     client.create("a", { end: "z", start: 1 });
@@ -303,7 +303,7 @@ describe("events", () => {
     expect(client.seen()).toEqual(["#0 rev 5 a=4@4 a gone@5 was 4 a=5@5"]);
   });
 
-  test("W14 the header follows the events of a live watcher and the store for a late one", () => {
+  test("W14 the header has the events' revision for a synced watcher, and the store's for an unsynced one", () => {
     const live = open();
     live.create("a");
     put("a", "1");
@@ -328,7 +328,7 @@ describe("events", () => {
     expect(client.seen()).toEqual(["#3 rev 3 created", "#3 rev 3 a gone@3"]);
   });
 
-  test("W16 prev_kv is the record before, absent on creation and where compacted", () => {
+  test("W16 prev_kv is the previous record, and is absent on creation or if compacted", () => {
     const client = open();
     client.create("a", { prevKv: true });
     client.create("a");
@@ -347,7 +347,7 @@ describe("events", () => {
     expect(late.seen()).toEqual(["#0 rev 5 created", "#0 rev 5 a=2@3 a gone@4 was 2 a=3@5"]);
   });
 
-  test("W17 only a watcher that asked gets fragments, of one header, and only above the limit", () => {
+  test("W17 fragments are sent only on request and above the limit, and share one header", () => {
     hub = newHub({ fragmentBytes: 400 });
     const client = open();
     client.create("a", { end: "z", fragment: true });
@@ -368,7 +368,7 @@ describe("events", () => {
     expect(client.seen()).toEqual(["#0 rev 3 a=small@3", "#1 rev 3 a=small@3"]);
   });
 
-  test("W17 W24 fragments that the sink refused follow in order, before anything else", () => {
+  test("W17 W24 fragments that the sink rejected are resent in order, before anything else", () => {
     hub = newHub({ fragmentBytes: 300 });
     const client = open(2);
     client.create("a", { end: "z", fragment: true });
@@ -410,7 +410,7 @@ describe("events", () => {
   });
 });
 
-describe("progress and end", () => {
+describe("progress and cancellation", () => {
   test("W19 a progress request is answered once for the stream, when all are caught up", () => {
     const client = open();
     client.stream.requestProgress();
@@ -427,7 +427,7 @@ describe("progress and end", () => {
     expect(client.seen()).toEqual(["#-1 rev 2"]);
   });
 
-  test("W20 progress is queued behind the events that it vouches for (#15220)", () => {
+  test("W20 a progress notification is queued after the events that it covers (#15220)", () => {
     const client = open(2);
     client.create("a");
     put("a", "1");
@@ -440,7 +440,7 @@ describe("progress and end", () => {
     expect(client.seen()).toEqual(["#0 rev 3 a=2@3"]);
   });
 
-  test("W20 a watcher behind keeps the stream silent", () => {
+  test("W20 an unsynced watcher suppresses progress for its stream", () => {
     const client = open(1);
     client.create("a");
     put("a", "1");
@@ -453,7 +453,7 @@ describe("progress and end", () => {
     expect(client.reader.take().map(brief)).toEqual(["#0 rev 1 created", "#0 rev 2 a=1@2"]);
   });
 
-  test("W21 periodic progress goes to quiet, caught-up watchers that asked", () => {
+  test("W21 periodic progress is sent to idle, synced watchers that requested it", () => {
     hub = newHub({ progressIntervalMs: 1_000, jitter: () => 0.5 });
     const client = open(Infinity, 10_000);
     client.create("a", { progressNotify: true });
@@ -475,7 +475,7 @@ describe("progress and end", () => {
     expect(client.seen()).toEqual(["#1 rev 2"]);
   });
 
-  test("W21 a watcher behind, or with a full sink, gets no periodic progress", () => {
+  test("W21 a watcher that is unsynced or has a full sink gets no periodic progress", () => {
     hub = newHub({ progressIntervalMs: 1_000 });
     put("a", "1");
     const behind = open();
@@ -489,7 +489,7 @@ describe("progress and end", () => {
     expect(behind.seen()).toEqual(["#0 rev 2 a=1@2"]);
   });
 
-  test("W22 cancel is confirmed once, nothing follows, an unknown id gets silence", () => {
+  test("W22 a cancel is confirmed once, nothing follows it, and an unknown id is ignored", () => {
     const client = open();
     client.create("a");
     put("a", "1");
@@ -501,7 +501,7 @@ describe("progress and end", () => {
     expect(hub.stats.watchers).toBe(0);
   });
 
-  test("W22 a watcher canceled while behind sends nothing more", () => {
+  test("W22 a watcher canceled while unsynced sends nothing more", () => {
     put("a", "1");
     const client = open(1);
     client.create("a", { start: 1 });
@@ -511,7 +511,7 @@ describe("progress and end", () => {
     expect(hub.hasWork).toBe(false);
   });
 
-  test("W23 a closed stream leaves nothing behind", () => {
+  test("W23 a closed stream frees all its state", () => {
     const client = open(1);
     client.create("a");
     client.create("a", { end: "b", progressNotify: true, start: 1 });
@@ -528,8 +528,8 @@ describe("progress and end", () => {
   });
 });
 
-describe("falling behind", () => {
-  test("W24 W25 a slow reader is held nothing for and continues where it stopped", () => {
+describe("slow watchers", () => {
+  test("W24 W25 nothing is buffered for a slow reader, which resumes where it stopped", () => {
     const client = open(3);
     client.create("a");
     client.create("a");
@@ -552,7 +552,7 @@ describe("falling behind", () => {
     expect(seen).toEqual([all, all]);
   });
 
-  test("W24 watchers of one stream that is full hold nothing of a shared scan", () => {
+  test("W24 watchers of a full stream retain nothing from a shared scan", () => {
     put("a", "1");
     put("b", "1");
     const client = open(1);
@@ -573,7 +573,7 @@ describe("falling behind", () => {
     expect(client.reader.messages.flatMap((message) => message.events)).toHaveLength(1 + 1 + 2 + 2);
   });
 
-  test("W26 what a half-done sweep left is never shown to a watcher below the compacted revision", () => {
+  test("W26 rows left by a partial sweep are never sent to a watcher below the compact revision", () => {
     for (let i = 0; i < 20; i++) put("a", String(i));
     const client = open();
     client.create("a", { start: 2 });
@@ -625,7 +625,7 @@ describe("falling behind", () => {
     expect(canceled).toBeGreaterThan(0);
   });
 
-  test("W26 a caught-up watcher outlives every compaction", () => {
+  test("W26 a synced watcher survives every compaction", () => {
     const client = open();
     client.create("a");
     put("a", "1");
@@ -636,7 +636,7 @@ describe("falling behind", () => {
     expect(client.seen()).toEqual(["#0 rev 1 created", "#0 rev 2 a=1@2", `#0 rev 13 a=2@13`]);
   });
 
-  test("W26 a history that no longer reaches back cancels instead of skipping", () => {
+  test("W26 missing history cancels a watcher instead of skipping events", () => {
     put("a", "1");
     put("a", "2");
     const client = open();
@@ -648,7 +648,7 @@ describe("falling behind", () => {
     expect(client.seen()).toEqual(["#0 rev 3 created", "#0 rev 0 canceled compacted 3"]);
   });
 
-  test("W27 watchers near each other share a scan, and a far one takes turns", () => {
+  test("W27 watchers at nearby revisions share a scan, and a distant one takes turns with them", () => {
     for (let i = 0; i < 3_000; i++) put("a", String(i));
     const near = Array.from({ length: 50 }, (_, i) => {
       const client = open();
@@ -671,7 +671,7 @@ describe("falling behind", () => {
     expect(far.reader.messages.flatMap((message) => message.events)).toHaveLength(3_000);
   });
 
-  test("W27 live events of a slow stream leave room for its late watchers", () => {
+  test("W27 live events of a slow stream do not starve its unsynced watchers", () => {
     const client = open(2);
     for (let i = 0; i < 10; i++) {
       client.create("a");
@@ -691,7 +691,7 @@ describe("falling behind", () => {
     expect(Math.max(...newest) - Math.min(...newest)).toBeLessThan(40);
   });
 
-  test("W27 watchers of one stream take turns as well", () => {
+  test("W27 watchers of one stream take turns", () => {
     for (let i = 0; i < 3_000; i++) put("a", String(i));
     const client = open();
     client.create("a", { start: 1 });
@@ -716,7 +716,7 @@ describe("falling behind", () => {
     expect(client.seen()).toEqual(["#0 rev 7 a=6@7 was 5"]);
   });
 
-  test("W28 a snapshot compacted beyond a watcher cancels it, and one that would go back is impossible", () => {
+  test("W28 a snapshot compacted past a watcher cancels it, and an older snapshot is rejected", () => {
     const client = open();
     client.create("a");
     put("a", "1");
@@ -729,7 +729,7 @@ describe("falling behind", () => {
     expect(() => hub.publish(store.log[0]!)).toThrow("published out of order");
   });
 
-  test("W12 W14 revisions without changes move the store's revision alone", () => {
+  test("W12 W14 revisions without events only advance the store revision", () => {
     const client = open();
     client.create("a");
     store.revision = 9;
@@ -782,7 +782,7 @@ describe("cost", () => {
     expect(client.reader.messages.flatMap((message) => message.events)).toHaveLength(pendingEventsMax * 3);
   });
 
-  test("W30 a reader a little late is fed from memory, a very late one from history", () => {
+  test("W30 a slightly lagging reader is served from memory, and one far behind from history", () => {
     const client = open(1);
     client.create("a");
     for (let i = 0; i < 100; i++) put("a", String(i));
@@ -821,7 +821,7 @@ describe("cost", () => {
     expect(later.reader.messages.flatMap((message) => message.events)).toHaveLength(10);
   });
 
-  test("W30 previous values count as memory, and do not swell a message without bound", () => {
+  test("W30 previous values count towards memory, and cannot grow a message without bound", () => {
     const value = "x".repeat(64 * 1024);
     const keys = Array.from({ length: 400 }, (_, i) => `k${i}`);
     for (const key of keys) put(key, value);
@@ -858,7 +858,7 @@ describe("cost", () => {
     expect(client.reader.messages.flatMap((message) => message.events)).toHaveLength(10);
   });
 
-  test("W30 W23 what memory holds is let go with the last watcher", () => {
+  test("W30 W23 buffered events are freed with the last watcher", () => {
     const client = open();
     put("a", "1");
     expect(hub.stats.revisionsInMemory).toBe(0);

@@ -161,7 +161,7 @@ function live(seed: number, steps: number) {
   return totals;
 }
 
-test("W8 W12 W13 W16 W18 W26 random lives over the real store keep P7 to P14", () => {
+test("W8 W12 W13 W16 W18 W26 random runs over the real store satisfy P7 to P14", () => {
   const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? 80);
   const sum = { events: 0, compacted: 0, resumed: 0 };
   for (let seed = 1; seed <= seeds; seed++) {

@@ -146,7 +146,7 @@ function live(seed: number, steps: number) {
   return totals;
 }
 
-test("W12 W13 W14 W15 W16 W17 W19 W20 W22 W25 W26 W28 random lives keep P7 to P13", () => {
+test("W12 W13 W14 W15 W16 W17 W19 W20 W22 W25 W26 W28 random runs satisfy P7 to P13", () => {
   const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? 400);
   const sum = { created: 0, canceled: 0, compacted: 0, progresses: 0, events: 0, resets: 0, queuedMax: 0 };
   for (let seed = 1; seed <= seeds; seed++) {

@@ -18,7 +18,7 @@ function revisionsOf(entries: readonly RevisionEvents[]): number[] {
   return entries.map(({ revision }) => revision);
 }
 
-test("W30 memory holds exactly what it says, within its bounds", () => {
+test("W30 the buffer holds exactly the revisions that it reports, within its bounds", () => {
   const tail = new Tail(5);
   for (let revision = 6; revision < 10; revision++) tail.push(entry(revision));
   expect([tail.from, tail.size]).toEqual([5, 4]);
@@ -34,7 +34,7 @@ test("W30 memory holds exactly what it says, within its bounds", () => {
   expect([tail.from, tail.size, tail.newest]).toEqual([7, 0, undefined]);
 });
 
-test("W30 memory is bounded in bytes, also against one revision that is too large", () => {
+test("W30 the buffer is bounded in bytes, even for one oversized revision", () => {
   const tail = new Tail(1);
   tail.push(entry(2));
   tail.push(entry(3, tailBytesMax));

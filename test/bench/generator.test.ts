@@ -6,7 +6,7 @@ import { startKeelson } from "../tools/server";
 import { untilAnswered } from "../tools/until";
 
 test.if(process.platform === "linux")(
-  "the generator's compiler threads give way to its requests",
+  "the generator's compiler threads have a lower priority than its requests",
   async () => {
     const server = await startKeelson();
     const argv = `put --clients 1 --rate 200 --duration 1m --json --endpoints ${server.url}`.split(" ");

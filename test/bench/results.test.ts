@@ -5,7 +5,7 @@ import type { Outcome, Row } from "./scenario";
 const puts: Row = { key: "put", title: "puts", unit: "/s", better: "higher", ratioGoal: 2 };
 const wait: Row = { key: "p99", title: "put p99", unit: "ms", better: "lower", ownGoal: 1 };
 
-test("against another build a row may be 5 % worse, whatever it has to reach against etcd", () => {
+test("a row may be 5% worse than another build, regardless of its goal against etcd", () => {
   expect(compared(againstBuild(puts), 96, 100).met).toBe(true);
   expect(compared(againstBuild(puts), 94, 100).met).toBe(false);
   expect(compared(againstBuild(wait), 10.4, 10).met).toBe(true);

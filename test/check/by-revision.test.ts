@@ -39,7 +39,7 @@ test("random histories with a known order pass", () => {
   expect(unknownThatHappened).toBeGreaterThan(60);
 });
 
-test("revision order and search agree on small histories, true and altered", () => {
+test("revision order and search agree on small histories, valid and mutated", () => {
   const tally = { agreedGood: 0, agreedBad: 0 };
   for (let seed = 1; seed <= 1_500; seed++) {
     const rng = new SeededRng(seed);
@@ -60,7 +60,7 @@ test("revision order and search agree on small histories, true and altered", () 
   expect(tally.agreedBad).toBeGreaterThan(300);
 });
 
-test("a lie in a large history is found unless nobody could see it", () => {
+test("a wrong result in a large history is detected unless it is unobservable", () => {
   let found = 0;
   const runs = 100;
   for (let seed = 1; seed <= runs; seed++) {
@@ -71,7 +71,7 @@ test("a lie in a large history is found unless nobody could see it", () => {
   expect(found).toBeGreaterThan(runs * 0.7);
 });
 
-test("a large history is judged quickly", async () => {
+test("a large history is checked quickly", async () => {
   const history = randomHistory(new SeededRng(5), {
     operations: 1_500,
     clients: 20,
@@ -155,7 +155,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: undefined,
     },
     {
-      name: "a read beside the put sees it",
+      name: "a read concurrent with the put sees it",
       last: 2,
       lines: [
         [[0, 9], "2", 2],
@@ -164,7 +164,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: undefined,
     },
     {
-      name: "a read beside the put does not see it",
+      name: "a read concurrent with the put does not see it",
       last: 2,
       lines: [
         [[0, 9], "2", 2],
@@ -182,7 +182,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: /stale read/,
     },
     {
-      name: "a read of the future",
+      name: "a read of a future write",
       last: 2,
       lines: [
         [[0, 1], "get", 2],
@@ -191,7 +191,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: /read of the future/,
     },
     {
-      name: "two reads go back",
+      name: "two non-monotonic reads",
       last: 2,
       lines: [
         [[0, 9], "2", 2],
@@ -201,7 +201,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: /stale read/,
     },
     {
-      name: "puts against time",
+      name: "puts that violate real-time order",
       last: 3,
       lines: [
         [[0, 1], "3", 3],
@@ -210,7 +210,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: /against time/,
     },
     {
-      name: "an unknown put that happened",
+      name: "an indeterminate put that took effect",
       last: 2,
       lines: [
         [[0, 1], "2"],
@@ -219,7 +219,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: undefined,
     },
     {
-      name: "an unknown put that did not happen",
+      name: "an indeterminate put that did not take effect",
       last: 2,
       lines: [
         [[0, 1], "2", 2],
@@ -228,7 +228,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: undefined,
     },
     {
-      name: "an unknown put that happened late",
+      name: "an indeterminate put that took effect late",
       last: 3,
       lines: [
         [[0, 1], "3"],
@@ -238,7 +238,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: undefined,
     },
     {
-      name: "an unknown put sent after it was seen",
+      name: "an indeterminate put sent after it was observed",
       last: 2,
       lines: [
         [[0, 1], "get", 2],
@@ -256,7 +256,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: /should hold/,
     },
     {
-      name: "a put beyond the end",
+      name: "a put beyond the last revision",
       last: 2,
       lines: [
         [[0, 1], "2", 2],
@@ -265,7 +265,7 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       wrong: /history ends at 2/,
     },
     {
-      name: "a revision given twice",
+      name: "a revision assigned twice",
       last: 2,
       lines: [
         [[0, 1], "2", 2],
@@ -273,9 +273,9 @@ const stories: readonly { name: string; last: number; lines: readonly Line[]; wr
       ],
       wrong: /two requests claim/,
     },
-    { name: "a change that nobody asked for", last: 3, lines: [[[0, 1], "2", 2]], wrong: /nobody asked/ },
+    { name: "a change without a request", last: 3, lines: [[[0, 1], "2", 2]], wrong: /nobody asked/ },
     {
-      name: "an answered put repeated",
+      name: "an acknowledged put applied twice",
       last: 3,
       lines: [
         [[0, 1], "2", 2],
@@ -294,7 +294,7 @@ test.each(stories.map((story) => [story.name, story] as const))("%s", (_, { last
   expect(search.kind).toBe(wrong === undefined ? "linearizable" : "violated");
 });
 
-test("a refused request that took effect is found out, and one that took effect twice", () => {
+test("a rejected request that took effect is detected, as is one that took effect twice", () => {
   const refused = {
     ...operation(1, [0, 1], "2"),
     outcome: { kind: "failed", definite: true, code: 8, text: "no" },
@@ -315,14 +315,14 @@ test("a refused request that took effect is found out, and one that took effect 
   expect(repeated.problems.join()).toMatch(/repeats a request/);
 });
 
-test("a failure shows the clash and its neighbours on a timeline", () => {
+test("a failure shows the conflicting operations and their neighbours on a timeline", () => {
   const operations = [operation(1, [0, 1], "2", 2), operation(2, [2, 3], "get", 1)];
   const [problem] = checkByRevision({ operations, log: logOfPuts(2) }).problems;
   expect(problem).toContain("* |");
   expect(problem).toContain("#1 client 1 at m1 [0.0 – 1.0] put a=2");
 });
 
-test("the register model judges single keys without revisions", () => {
+test("the register model checks single keys without revisions", () => {
   let bad = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const rng = new SeededRng(seed);

@@ -15,7 +15,7 @@ const put = (outcome: Operation["outcome"]): Operation =>
     outcome,
   }) as Operation;
 
-test("only a definite failure says that a request had no effect", () => {
+test("only a definite failure implies that a request had no effect", () => {
   expect(outcomeUnknown(put({ kind: "unanswered" }))).toBe(true);
   expect(outcomeUnknown(put({ kind: "failed", definite: false, code: 14, text: "" }))).toBe(true);
   expect(outcomeUnknown(put({ kind: "failed", definite: true, code: 3, text: "" }))).toBe(false);

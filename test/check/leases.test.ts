@@ -80,7 +80,7 @@ function verdict(
   }).problems.join();
 }
 
-test("leases end neither early nor late, and do not rise again", () => {
+test("leases expire neither early nor late, and never reappear", () => {
   expect(verdict([], 2_100)).toBe("");
   expect(verdict([], 1_900)).toMatch(/too early/);
   expect(verdict([[1_500, 2n]], 3_600)).toBe("");

@@ -42,7 +42,7 @@ function stream(revisions: readonly RevisionChanges[], live = true) {
   return checkWatchStream({ client: 1, member: "m1", live, messages }, truth).problems.join();
 }
 
-test("a complete stream passes; one that lost, repeated, reordered or cut something does not", () => {
+test("a complete stream passes; one with lost, repeated, reordered or split events fails", () => {
   expect(stream(log)).toBe("");
   expect(stream(log.toSpliced(7, 1))).toMatch(/watch of client 1 at m1/);
   expect(stream([...log.slice(0, 5), log[4]!, ...log.slice(5)])).not.toBe("");
@@ -52,7 +52,7 @@ test("a complete stream passes; one that lost, repeated, reordered or cut someth
   expect(stream(log.with(several, cut))).not.toBe("");
 });
 
-test("the tail counts only while the stream is open", () => {
+test("missing final events count only while the stream is open", () => {
   expect(stream(log.slice(0, -1))).toMatch(/never saw revision/);
   expect(stream(log.slice(0, -1), false)).toBe("");
 });

@@ -8,7 +8,7 @@ import { freePorts, scratchDir, type Server, startKeelson } from "../tools/serve
 let server: Server | undefined;
 afterAll(() => server?.kill());
 
-test("etcdctl reaches a member over IPv4, IPv6 and a file, also behind a killed one", async () => {
+test("etcdctl connects over IPv4, IPv6 and a Unix socket, also after a member was killed", async () => {
   const [port = 0] = await freePorts(1);
   const directory = scratchDir("addresses");
   const path = join(directory, "client.sock");

@@ -73,7 +73,7 @@ function comparable(message: unknown): unknown {
   return { header: header === undefined ? undefined : Object.keys(header).sort(), ...rest };
 }
 
-describe("[E17] as a real etcd without authentication", () => {
+describe("[E17] matches a real etcd without authentication", () => {
   test.each(questions.map(([method, ...requests]) => [method.name, method, requests] as const))(
     "%s",
     async (_name, method, requests) => {

@@ -52,7 +52,7 @@ describe("three members that are killed and wiped", () => {
   /** The folder as the lost cluster has left it. */
   const lost = scratchDir("lost");
 
-  test("come back from the bucket at a chosen moment, across a change of leader", async () => {
+  test("are restored from the bucket to a point in time, across a leader change", async () => {
     const flags = [
       "--backup-schedule=@yearly",
       `--backup-to=${bucket},${folder}`,
@@ -158,7 +158,7 @@ describe("three members that are killed and wiped", () => {
     }
   });
 
-  test("a refused restore says why in one line and leaves nothing, and a second run succeeds", async () => {
+  test("a rejected restore prints a one-line reason and leaves no files, and a second run succeeds", async () => {
     const dataDir = join(scratchDir("refused"), "data");
     const refused = async (text: string, code: number, ...words: readonly string[]) => {
       const child = spawnSnapshot("restore", ...words, "--data-dir", dataDir);
@@ -214,7 +214,7 @@ describe("a bucket", () => {
   const storeWith = (access: Partial<S3Access>, silenceMs?: number) =>
     new BucketStore(place, () => ({ ...s3.access, ...access }), silenceMs);
 
-  test("takes a file in several parts whole or not at all", async () => {
+  test("stores a multipart upload atomically", async () => {
     const store = storeWith({});
     const chunks = Array.from({ length: 18 }, () => randomBytes(1024 ** 2));
     await store.write("whole", chunks);
@@ -229,7 +229,7 @@ describe("a bucket", () => {
     await expect(readWhole(store, "half", 1)).rejects.toMatchObject({ kind: "missing" });
   });
 
-  test("says what is wrong with credentials and server", async () => {
+  test("reports credential and server errors", async () => {
     await expect(probe(storeWith({ accessKeyId: "other" }))).rejects.toThrow(
       "does not recognize the access key",
     );
@@ -245,7 +245,7 @@ describe("a bucket", () => {
   });
 });
 
-test("wrong credentials raise the alarm, which ends without a restart when the file is mended", async () => {
+test("wrong credentials raise the alarm, which clears without a restart once the file is fixed", async () => {
   const file = join(scratchDir("credentials"), "s3");
   writeFileSync(file, `AWS_ACCESS_KEY_ID=${s3.access.accessKeyId}\nAWS_SECRET_ACCESS_KEY=not-the-secret\n`);
   const server = await startKeelson({
@@ -321,7 +321,7 @@ test("the manual restores to five minutes ago in at most five commands", async (
   }
 });
 
-test("every block of the manual's page runs", async () => {
+test("every code block of the manual page runs", async () => {
   const folder = scratchDir("manual-backups");
   const [port = 0, peerPort = 0] = await freePorts(2);
   const url = `http://127.0.0.1:${port}`;

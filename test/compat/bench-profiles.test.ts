@@ -12,7 +12,7 @@ async function bench(words: string) {
 test.each([
   ["keelson", startKeelson],
   ["etcd", startEtcd],
-] as const)("the profiles on %s", async (_, start) => {
+] as const)("the profiles run on %s", async (_, start) => {
   const server = await start();
   const report = async (words: string) => {
     const { code, text } = await bench(
@@ -34,7 +34,7 @@ test.each([
   }
 });
 
-test("a profile takes the place of a workload", async () => {
+test("a profile replaces the workload", async () => {
   expect(await bench("put --profile control-plane")).toEqual({
     code: 2,
     text: "keelson bench: a workload cannot be used with --profile\n",

@@ -32,7 +32,7 @@ async function refusedLine(member: ClusterMember, options: StartOptions): Promis
 const listed = (...members: ClusterMember[]): string =>
   members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
 
-describe.skipIf(calibrating)("a member that begins wrongly beside a running cluster", () => {
+describe.skipIf(calibrating)("a member that starts next to a running cluster", () => {
   let stranger: ClusterMember;
 
   beforeAll(async () => {
@@ -46,19 +46,19 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
 
   const own = (): string[] => ["--name", "m4", "--initial-advertise-peer-urls", stranger.peerUrl];
 
-  test("whose own name is not in --initial-cluster", async () => {
+  test("fails if its name is not in --initial-cluster", async () => {
     const line = await refusedLine(stranger, { begin: [...own(), "--initial-cluster", listed(m1, m2)] });
     expect(line).toContain(`this member's name, "m4", is not in the list`);
   });
 
-  test("whose advertised URLs are not those of its entry", async () => {
+  test("fails if its advertised URLs differ from its entry", async () => {
     const line = await refusedLine(stranger, {
       begin: [...own(), "--initial-cluster", `${listed(m1, m2)},m4=http://127.0.0.1:1`],
     });
     expect(line).toContain("differ from --initial-advertise-peer-urls");
   });
 
-  test("existing, but never added", async () => {
+  test("fails in state existing if it was never added", async () => {
     const line = await refusedLine(stranger, {
       begin: [
         ...own(),
@@ -73,14 +73,14 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     expect(line).toContain(m2.peerUrl);
   });
 
-  test("existing, with a member left out of --initial-cluster", async () => {
+  test("fails in state existing if --initial-cluster omits a member", async () => {
     const line = await refusedLine(stranger, {
       begin: [...own(), "--initial-cluster", listed(m1, m2, stranger), "--initial-cluster-state=existing"],
     });
     expect(line).toContain(`--initial-cluster has no member at ${m3.peerUrl}`);
   });
 
-  test("existing, where nobody answers", async () => {
+  test("fails in state existing if no peer responds", async () => {
     const line = await refusedLine(stranger, {
       begin: [
         ...own(),
@@ -92,12 +92,12 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     expect(line).toContain("no member responds at http://127.0.0.1:1");
   });
 
-  test("existing, with nobody to ask", async () => {
+  test("fails in state existing if no peer is listed", async () => {
     const line = await refusedLine(stranger, { begin: [...own(), "--initial-cluster-state=existing"] });
     expect(line).toContain("lists no other member");
   });
 
-  test("not at all while the other founders run another cluster: it waits, and writes nothing", async () => {
+  test("waits without writing while the other founding members run another cluster", async () => {
     const waitsFor = async (lost: ClusterMember, begin: string[]): Promise<void> => {
       await lost.launch({ begin });
       const deadline = performance.now() + 10_000;
@@ -121,7 +121,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     await m3.start({ begin: [] });
   });
 
-  test("as a founder that has lost its data", async () => {
+  test("fails as a founding member that has lost its data", async () => {
     await m3.stop();
     const other = new Cluster({ size: 0 });
     const lost = await other.newMember();
@@ -138,7 +138,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     await m3.start({ begin: [] });
   });
 
-  test("as a founder that has lost its data and reaches nobody at first: the others tell it when they meet", async () => {
+  test("fails as a founding member that has lost its data, once its peers become reachable", async () => {
     await m3.stop();
     const other = new Cluster({ size: 0 });
     const lost = await other.newMember();
@@ -160,7 +160,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     expect(await memberList()).toContain("m3");
   });
 
-  test("--join waits for a cluster that cannot be reached, and says so", async () => {
+  test("--join waits for an unreachable cluster, and logs it", async () => {
     await stranger.launch({ begin: [...own(), "--join", "http://127.0.0.1:1"] });
     const deadline = performance.now() + 10_000;
     while (!stranger.server!.log().includes("waiting to join the cluster")) {
@@ -171,7 +171,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     await stranger.kill();
   });
 
-  test("--join replaces what was added by hand and never started", async () => {
+  test("--join replaces a member that was added manually and never started", async () => {
     const etcdctl = await cluster.etcdctl([m1]);
     const deadline = performance.now() + 15_000;
     for (;;) {
@@ -191,7 +191,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     expect((await memberList()).trim().split("\n").length).toBe(4);
   });
 
-  test("not wrongly: added by hand as a voter, then existing, as etcdctl printed it", async () => {
+  test("joins after being added manually as a voter, with the flags that etcdctl printed", async () => {
     const added = await cluster.newMember();
     const etcdctl = await cluster.etcdctl([m1]);
     const deadline = performance.now() + 15_000;
@@ -229,7 +229,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     expect(await added.server!.exit()).toEqual({ code: 0, signal: null });
   });
 
-  test("not wrongly: data of another cluster than the flags name count, and it says so", async () => {
+  test("uses its data and warns if the flags name another cluster", async () => {
     const other = new Cluster({ size: 0 });
     const alone = await other.newMember();
     other.founders = [alone];
@@ -248,7 +248,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     expect(await memberList()).not.toContain(alone.peerUrl);
   });
 
-  test("with the data of a member that was removed", async () => {
+  test("fails with the data of a removed member", async () => {
     const etcdctl = await cluster.etcdctl([m1]);
     const id = (await memberList())
       .split("\n")
@@ -268,7 +268,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
   });
 });
 
-test.skipIf(calibrating)("a cluster is replaced in place, one machine after the other", async () => {
+test.skipIf(calibrating)("a cluster is replaced in place, one machine at a time", async () => {
   cluster = await startCluster({ size: 3 });
   const founders = cluster.members;
   const before = await cluster.etcdctl();
@@ -286,7 +286,7 @@ test.skipIf(calibrating)("a cluster is replaced in place, one machine after the 
   await cluster.kill();
 });
 
-test.skipIf(calibrating)("a member adds itself to no cluster of etcd", async () => {
+test.skipIf(calibrating)("a member does not add itself to an etcd cluster", async () => {
   const etcd = await startCluster({ size: 1, kind: "etcd" });
   const stranger = await new Cluster({ size: 0 }).newMember();
   const through = etcd.members[0]!.clientUrl;
@@ -297,7 +297,7 @@ test.skipIf(calibrating)("a member adds itself to no cluster of etcd", async () 
   await etcd.kill();
 });
 
-test("--force-new-cluster without data begins a new cluster", async () => {
+test("--force-new-cluster without data bootstraps a new cluster", async () => {
   cluster = new Cluster({ size: 0 });
   const first = await cluster.newMember();
   cluster.founders = [first];

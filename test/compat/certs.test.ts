@@ -9,7 +9,7 @@ import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/se
 const members: ReturnType<typeof spawn>[] = [];
 afterAll(() => members.forEach((member) => member.kill("SIGKILL")));
 
-test("two members of etcd with mutual TLS serve etcdctl, keelson health and keelson bench", async () => {
+test("two etcd members with mutual TLS serve etcdctl, keelson health and keelson bench", async () => {
   const { etcd, etcdctl } = await ensureEtcd();
   const folder = scratchDir("certs");
   const [client1, peer1, client2, peer2] = await freePorts(4);
@@ -68,7 +68,7 @@ test("two members of etcd with mutual TLS serve etcdctl, keelson health and keel
 });
 
 test.skipIf(process.env["KEELSON_TEST_SUBJECT"] === "etcd")(
-  "a member without certificates of its own joins with those of --cacert, --cert and --key, or of etcdctl's variables",
+  "a member without its own certificates joins with --cacert, --cert and --key, or etcdctl's variables",
   async () => {
     const folder = scratchDir("certs");
     const file = (path: string): string => join(folder, "certs", path);

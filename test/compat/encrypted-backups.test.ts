@@ -49,7 +49,7 @@ function filesIn(folder: string): string[] {
   return [...new Bun.Glob("**/*").scanSync({ cwd: folder, absolute: true })].sort();
 }
 
-test("age reads our keys and files, and we read its", async () => {
+test("keys and files are interoperable with age in both directions", async () => {
   expect(runToEnd([ageKeygenTool.ensure(), "-y", otherFile]).trim()).toBe(other.recipient);
   const [input, output] = [join(work, "input"), join(work, "output")];
   for (const length of [0, 1, 65_535, 65_536, 65_537, 300 * 65_536]) {

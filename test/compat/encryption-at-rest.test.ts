@@ -175,7 +175,7 @@ function run(...words: string[]) {
   return { exitCode, text: stdout.toString() + stderr.toString() };
 }
 
-test("without encryption every mark is found; once it is enabled and reported as done, none is", async () => {
+test("plaintext markers are on disk without encryption, and gone once encryption has completed", async () => {
   await restart([]);
   const { restore } = await useEveryFeature("a");
   expect(status()).toMatchObject({ state: "off", progress: 1 });
@@ -194,7 +194,7 @@ test("without encryption every mark is found; once it is enabled and reported as
   await expectEverythingReadable("a");
 });
 
-test("with encryption on, no feature writes a mark to the directory, to temporary files or to the backups", async () => {
+test("with encryption on, no feature writes plaintext to the directory, temporary files or backups", async () => {
   const backups = ["--backup-schedule=@yearly", `--backup-to=${bucket}`, "--backup-log-interval=1s"];
   await restart([
     `--encryption-key-file=${firstKey}`,

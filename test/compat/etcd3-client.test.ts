@@ -59,14 +59,14 @@ describe("the npm etcd3 client", () => {
     expect(await client.getAll().prefix("user/").count()).toBe(0);
   });
 
-  test("revisions: the past can be read", async () => {
+  test("reads past revisions", async () => {
     const first = await client.put("history").value("old");
     await client.put("history").value("new");
     expect(await client.get("history").revision(first.header.revision).string()).toBe("old");
     expect(await client.get("history").string()).toBe("new");
   });
 
-  test("transactions take one branch, and software transactions see no half of another", async () => {
+  test("transactions take one branch, and software transactions are isolated", async () => {
     await client.put("balance").value("10");
     const taken = await client
       .if("balance", "Value", "==", "10")
@@ -90,7 +90,7 @@ describe("the npm etcd3 client", () => {
     expect(await client.get("counter").number()).toBe(5);
   });
 
-  test("watches see puts and deletes, from now and from the past", async () => {
+  test("watches see puts and deletes, from the current and from a past revision", async () => {
     const watcher: Watcher = await client.watch().prefix("watched/").withPreviousKV().create();
     const put = once<IKeyValue>(watcher, "put");
     const deleted = once<IKeyValue>(watcher, "delete");
@@ -106,7 +106,7 @@ describe("the npm etcd3 client", () => {
     await past.cancel();
   });
 
-  test("leases hold keys, are kept alive, and take their keys with them", async () => {
+  test("leases hold keys, are kept alive, and delete their keys when they end", async () => {
     const lease = client.lease(60, { autoKeepAlive: false });
     await lease.put("leased").value("yes");
     expect(await client.get("leased").string()).toBe("yes");
@@ -167,7 +167,7 @@ describe("the npm etcd3 client", () => {
     await bob.resign();
   });
 
-  test("maintenance calls answer", async () => {
+  test("maintenance calls succeed", async () => {
     const status = await client.maintenance.status();
     expect(status.version).toMatch(/^3\./);
     const { alarms } = await client.maintenance.alarm({ action: "Get", memberID: 0, alarm: "None" });

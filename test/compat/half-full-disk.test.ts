@@ -31,7 +31,7 @@ async function put(client: GrpcClient, key: string, value: Uint8Array): Promise<
   if (!reply.ok) throw new Error(reply.text);
 }
 
-test.skipIf(calibrating)("it has no room for a copy, and needs none", async () => {
+test.skipIf(calibrating)("snapshots work without free space for a copy of the database", async () => {
   const cluster = new Cluster({ size: 0, flags: ["--snapshot-catchup-entries", "5"] });
   const first = await placeFor(cluster);
   cluster.founders = [first];

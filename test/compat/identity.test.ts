@@ -69,7 +69,7 @@ describe.each([
   ["simple tokens", "--auth-token=simple"],
   ["JWTs", jwtFlag],
 ])("with %s", (_kind, flag) => {
-  test("a new password ends the user's tokens and streams, and no others", async () => {
+  test("a password change invalidates only that user's tokens and streams", async () => {
     const { client, rest } = await start(flag);
     for (let at = 0; at < 8; at++)
       await client.call(KV.method.put, { key: bytes(`large/${at}`), value: Buffer.alloc(1024 ** 2, at) });
@@ -108,7 +108,7 @@ describe.each([
   });
 });
 
-test("a new password ends downloads from REST and the console", async () => {
+test("a password change aborts downloads from REST and the console", async () => {
   const { server, client } = await start();
   const value = Buffer.alloc(1024 ** 2, "v");
   for (const name of [...Array(24).keys(), "last"])
@@ -254,7 +254,7 @@ describe("with several users", () => {
     expect(await Promise.all(["root", "alice", "guest"].map(statusFor))).toEqual([200, 200, 403]);
   });
 
-  test("no page tells a user without roles about others' keys or the backup destination", async () => {
+  test("no page reveals other users' keys or the backup destination to a user without roles", async () => {
     const hidden = "classified";
     const destination = scratchDir(hidden);
     // The second destination fails, so that errors and alarms are checked too.

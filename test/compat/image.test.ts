@@ -39,7 +39,7 @@ function started(argv: readonly string[], env: Readonly<Record<string, string>> 
   return command.options;
 }
 
-test("Keelson's image is what `docker build` makes, and its defaults stay when others are given", () => {
+test("Keelson's image is the default build target, and keeps its defaults when flags are added", () => {
   expect([...stages.keys()].at(-1)).toBe("keelson");
   expect(valuesOf("keelson", "ENTRYPOINT")).toEqual(['["keelson"]']);
   expect(valuesOf("keelson", "CMD")).toEqual([]);
@@ -58,7 +58,7 @@ test("the image builds without BuildKit's variables, and its user is a number, a
   expect(valuesOf("keelson", "USER")).toEqual([/--uid (\d+)/.exec(text("Dockerfile"))![1]!]);
 });
 
-test("the image in place of etcd's has its user, its command and its programs", () => {
+test("the drop-in image has etcd's user, command and programs", () => {
   expect(valuesOf("etcd", "USER")).toEqual([]);
   expect(valuesOf("etcd", "ENTRYPOINT")).toEqual([]);
   expect(valuesOf("etcd", "CMD")).toEqual(['["/usr/local/bin/etcd"]']);
@@ -66,7 +66,7 @@ test("the image in place of etcd's has its user, its command and its programs", 
   expect(valuesOf("etcd", "COPY").every((line) => /\/usr\/local\/bin\//.test(line))).toBe(true);
 });
 
-test("the manual's container is reached from this machine alone, and asks for a token", () => {
+test("the manual's container is reachable only locally, and requires a token", () => {
   const command = /^docker run (.*)$/m.exec(manualBlock("container").replaceAll("\\\n", " "))![1]!;
   expect(command).toContain("-p 127.0.0.1:2379:2379");
   const [, flags = ""] = command.split(`keelson:${version} `);
@@ -75,7 +75,7 @@ test("the manual's container is reached from this machine alone, and asks for a 
   expect(options.listenClientEndpoints.map(({ url }) => url)).toEqual(["http://0.0.0.0:2379"]);
 });
 
-test("the manual builds the image in place of etcd's", () => {
+test("the manual's command builds the drop-in image for etcd", () => {
   const stage = /--target (\S+)/.exec(manualBlock("etcd image"))![1]!;
   expect(stages.get(stage)).toContain('CMD ["/usr/local/bin/etcd"]');
 });

@@ -256,7 +256,7 @@ test("sql reads a snapshot and a running member's directory, and only reads", as
   await terminal.shows(/ENOSPC.*\nexit 1/);
 });
 
-test("sql reads a snapshot of etcd; status says that etcd is no Keelson", async () => {
+test("sql reads an etcd snapshot, and status reports that an etcd server is not Keelson", async () => {
   const etcd = await startEtcd();
   try {
     const etcdctl = [(await ensureEtcd()).etcdctl, "--endpoints", etcd.url];
@@ -271,7 +271,7 @@ test("sql reads a snapshot of etcd; status says that etcd is no Keelson", async 
   }
 });
 
-test("bad input gets one line and its exit code", async () => {
+test("invalid input produces a one-line error and the right exit code", async () => {
   const closed = `127.0.0.1:${(await freePorts(1))[0]}`;
   const cases: [string[], number, string][] = [
     [["status", "--endpoints", closed], 2, `${closed}: connection refused`],
@@ -346,7 +346,7 @@ test("with members down: exit codes 1 and 2, and doctor reads their directories 
   });
 });
 
-test("a watcher that does not read is named; a user sees only what he may", async () => {
+test("a watcher that does not read is reported, and a user sees only permitted data", async () => {
   const server = await startKeelson({ flags: [...allSlow, "--bcrypt-cost=4"] });
   const [own, stuck] = [new GrpcClient(server.url), new GrpcClient(server.url)];
   try {
@@ -406,7 +406,7 @@ test("a watcher that does not read is named; a user sees only what he may", asyn
   }
 });
 
-test("over TLS: a wrong certificate is named, and doctor warns of one that ends soon", async () => {
+test("over TLS, a wrong certificate is reported, and doctor warns of one that expires soon", async () => {
   const certs = join(folder, "certs");
   await keelson("certs", "m=127.0.0.1", "--dir", certs, "--days", "5");
   const [port = 0, peerPort = 0] = await freePorts(2);

@@ -53,7 +53,7 @@ async function remove(name: string): Promise<void> {
 }
 
 test.skipIf(calibrating)(
-  "from one to five and back to one while writes run: nothing lost, no gap, no stale read",
+  "scaling from one to five members and back under load has no lost write, gap or stale read",
   async () => {
     const first = await startAlone();
     const load = new ClusterLoad(cluster, 4);
@@ -87,7 +87,7 @@ test.skipIf(calibrating)(
 );
 
 test.skipIf(calibrating)(
-  "a joined member restarts with nothing but its addresses, and joining again changes nothing",
+  "a joined member restarts with only its addresses, and joining again changes nothing",
   async () => {
     const first = await startAlone();
     const second = await join([first]);
@@ -104,7 +104,7 @@ test.skipIf(calibrating)(
 );
 
 test.skipIf(calibrating)(
-  "--join-as-learner stays one; a second learner waits until it is promoted",
+  "--join-as-learner stays a learner, and a second learner waits until it is promoted",
   async () => {
     const first = await startAlone();
     const learner = await cluster.newMember();
@@ -128,7 +128,7 @@ test.skipIf(calibrating)(
 );
 
 test.skipIf(calibrating)(
-  "--max-learners=2 lets two catch up at once, and --strict-reconfig-check=false does not wait for five seconds",
+  "--max-learners=2 allows two learners, and --strict-reconfig-check=false skips the 5 s wait",
   async () => {
     cluster = new Cluster({ size: 0, flags: ["--max-learners=2", "--strict-reconfig-check=false"] });
     const first = await cluster.newMember();
@@ -153,7 +153,7 @@ test.skipIf(calibrating)(
 );
 
 test.skipIf(calibrating)(
-  "a join that is killed at any moment is finished by the next start, with one member",
+  "a join that is killed at any point is completed by the next start, without a duplicate member",
   async () => {
     const first = await startAlone();
     for (const [round, mark] of [

@@ -187,7 +187,7 @@ test("a member changes from a command to a KMS, to another KMS and to a file", a
   }
 });
 
-test("a call to a plugin that hangs ends at its timeout", async () => {
+test("a call to a hung plugin times out", async () => {
   await using kms = await new KmsPlugin(["key"]).start();
   kms.signal("SIGSTOP");
   const client = new KmsClient(kms.endpoint.slice("unix://".length), 100);

@@ -101,7 +101,7 @@ async function grow(kind: ServerKind, servers: Server[]) {
   return { url: urls[0]!, answers };
 }
 
-test("kubeadm grows three members and is answered as by etcd; its certificate is a user for REST and console", async () => {
+test("kubeadm grows a cluster to three members as with etcd, and its certificate works for REST and console", async () => {
   issueCertificate(pki, "ca", "etcd-ca", "subjectAltName=DNS:etcd-ca");
   issueCertificate(pki, "client", checker, "extendedKeyUsage=clientAuth");
   for (const node of nodes) {

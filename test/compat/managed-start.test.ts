@@ -154,7 +154,7 @@ test("a peer list that leads to another cluster changes nothing on either side",
   expect(await other.voters()).toEqual(foreignIds);
 });
 
-test("a start and --check refuse a weak secret, and peers that cannot be told from clients", async () => {
+test("startup and --check reject a weak secret, and peers that are indistinguishable from clients", async () => {
   const cluster = await newCluster(1);
   const member = cluster.members[0]!;
   const weak = join(scratchDir("weak"), "secret");

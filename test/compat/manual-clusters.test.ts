@@ -133,7 +133,7 @@ const podCommand = (machine: number): string[] =>
     word.replaceAll("NAME", `m${machine}`).replaceAll("HOST", `10.0.0.${machine}`),
   );
 
-test("the systemd unit's command is understood", () => {
+test("the systemd unit's command line is accepted", () => {
   const [program, ...flags] = unitCommand(1);
   expect(program).toBe("/usr/local/bin/keelson");
   const { options: told, warnings } = options(flags);
@@ -149,7 +149,7 @@ test("the systemd unit's command is understood", () => {
   expect(manualBlock("unit")).toContain("RestartSec=10s");
 });
 
-test("the static pod's command is understood", () => {
+test("the static pod's command line is accepted", () => {
   expect(pod.kind).toBe("Pod");
   const [program, ...flags] = podCommand(2);
   expect(program).toBe("keelson");
@@ -190,7 +190,7 @@ for (const [what, command] of [
   ["units", unitCommand],
   ["pods", podCommand],
 ] as const) {
-  test.skipIf(calibrating)(`three ${what} are a cluster`, async () => {
+  test.skipIf(calibrating)(`three ${what} form a cluster`, async () => {
     ensureDebianProgram("ip");
     const folder = scratchDir(`manual-${what}`);
     const probes = [container.livenessProbe, container.startupProbe].map(

@@ -69,7 +69,7 @@ async function scrapeAfterWork(server: Server): Promise<Map<string, Family>> {
   return familiesOf(await (await fetch(`${server.url}/metrics`)).text());
 }
 
-describe("a scrape beside that of a real etcd", () => {
+describe("a scrape compared with a real etcd's", () => {
   let servers: Server[] = [];
   let etcd: Map<string, Family>;
   let keelson: Map<string, Family>;
@@ -88,7 +88,7 @@ describe("a scrape beside that of a real etcd", () => {
       return ours === undefined ? [] : [[name, theirs, ours] as [string, Family, Family]];
     });
 
-  test("has every series but those of things that are not here", () => {
+  test("has every series except those of components that Keelson lacks", () => {
     const missing = [...etcd.keys()].filter((name) => !keelson.has(name));
     expect(missing.filter((name) => !leftOut.some((pattern) => pattern.test(name)))).toEqual([]);
   });
@@ -105,7 +105,7 @@ describe("a scrape beside that of a real etcd", () => {
     }
   });
 
-  test("has the same types and the same bounds", () => {
+  test("has the same types and bucket bounds", () => {
     expect(etcd.size).toBeGreaterThan(100);
     for (const [name, theirs, ours] of shared()) {
       expect({ name, type: ours.type, bounds: [...ours.bounds] }).toEqual({
@@ -132,7 +132,7 @@ describe("a scrape beside that of a real etcd", () => {
     }
   });
 
-  test("counts the same work alike, also what ran inside of transactions", () => {
+  test("counts the same work identically, including operations inside transactions", () => {
     // The last sample of a histogram is its count.
     const counted = (families: Map<string, Family>) =>
       Object.fromEntries(

@@ -4,7 +4,7 @@ import { refusals } from "../../src/base/errors";
 import { type ClusterMember, startCluster } from "../tools/cluster";
 import { ensureReleased } from "../tools/released";
 
-test("the release reads entries and databases with writers, and its own writes are nobody's", async () => {
+test("the older release reads entries and databases with writers, and its own writes have none", async () => {
   const release = ensureReleased("0.1.0");
   const options = { size: 2, kind: "keelson" as const, executable: release };
   const cluster = await startCluster(options);

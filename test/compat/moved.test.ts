@@ -24,7 +24,7 @@ async function peerUrlOf(cluster: Cluster, name: string): Promise<string> {
 }
 
 test.skipIf(calibrating)(
-  "a member moves while clients write and read: nothing is lost, stale or refused",
+  "a member changes its address under load without lost, stale or rejected requests",
   async () => {
     const cluster = await startCluster({ size: 3 });
     const m3 = cluster.members[2]!;
@@ -43,7 +43,7 @@ test.skipIf(calibrating)(
   },
 );
 
-test("one of three is served at once, and takes its old address for its own when it is", async () => {
+test("a moved member of three serves immediately, and updates its peer URL once its flags are correct", async () => {
   const cluster = await startCluster({ size: 3 });
   const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   const stale = await startedElsewhere(m3, () => [

@@ -21,7 +21,7 @@ function npm(folder: string, ...args: string[]): string {
   return runToEnd([...clean, "npm", ...args, "--no-audit", "--no-fund", "--loglevel=error"], { cwd: folder });
 }
 
-test("a package whose Bun was not installed says so in one line", () => {
+test("a package without an installed Bun prints a one-line error", () => {
   const folder = scratchDir("no-bun");
   cpSync(join(repositoryDir, "bin"), join(folder, "bin"), { recursive: true });
   writeFileSync(join(folder, "package.json"), '{"type":"module"}');
@@ -30,7 +30,7 @@ test("a package whose Bun was not installed says so in one line", () => {
   expect(status).toBe(1);
 });
 
-test("npm pack, npm install, npx keelson: curl and etcdctl get answers", async () => {
+test("after npm pack and npm install, npx keelson serves curl and etcdctl", async () => {
   const folder = scratchDir("package");
   npm(repositoryDir, "pack", "--pack-destination", folder);
   const installed = join(folder, "empty");

@@ -32,7 +32,7 @@ export const apiProbes: readonly Probe[] = [
   },
   {
     number: 38,
-    title: "[E14] a snapshot ends with the SHA-256 of what came before it",
+    title: "[E14] a snapshot ends with the SHA-256 of its content",
     async run({ client }) {
       const call = client.stream(Maintenance.method.snapshot);
       call.send({});
@@ -55,7 +55,7 @@ export const apiProbes: readonly Probe[] = [
   },
   {
     number: 42,
-    title: "JSON has 64-bit integers as text and leaves out what is zero",
+    title: "JSON has 64-bit integers as strings and omits zero values",
     async run(probe) {
       const put = await probe.post("/v3/kv/put", { key: base64(probe.key("a")), value: base64(utf8("1")) });
       expect(put.status).toBe(200);
@@ -117,7 +117,7 @@ export const apiProbes: readonly Probe[] = [
   },
   {
     number: 46,
-    title: "the health service knows the server as a whole and no other name",
+    title: "the health service accepts only the empty service name",
     async run({ client }) {
       expect(await client.call(Health.method.check, { service: "" })).toMatchObject({ status: 1 });
       expect(statusOfReply(await client.unary(Health.method.check, { service: "x" })).code).toBe(5);
@@ -150,7 +150,7 @@ export const apiProbes: readonly Probe[] = [
   },
   {
     number: 50,
-    title: "an alarm raised by hand refuses writes until it is taken back",
+    title: "a manually raised alarm rejects writes until it is disarmed",
     async run(probe) {
       const { client } = probe;
       const list = await client.call(Cluster.method.memberList, {});
@@ -170,7 +170,7 @@ export const apiProbes: readonly Probe[] = [
   },
   {
     number: 51,
-    title: "the status says a version, a size, a leader, an index and a term",
+    title: "the status reports version, size, leader, index and term",
     async run({ client }) {
       const status = await client.call(Maintenance.method.status, {});
       expect(status.version).toMatch(/^3\.\d+\.\d+/);
@@ -192,8 +192,7 @@ export const apiProbes: readonly Probe[] = [
 export const survivalProbes: readonly Probe[] = [
   {
     number: 101,
-    title:
-      "a delete to the end of the keys followed by a put in one txn is refused or done, and can be compacted and read",
+    title: "a txn with an open-ended delete and a put is rejected or applied, and can be compacted and read",
     async run(probe) {
       const { client } = probe;
       const key = utf8("\xfe/tail");

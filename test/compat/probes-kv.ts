@@ -14,7 +14,7 @@ import { type Op, type Probe, utf8 } from "./probe-context";
 export const kvProbes: readonly Probe[] = [
   {
     number: 1,
-    title: "a fresh store is at revision 1 and holds nothing",
+    title: "a new store is empty and at revision 1",
     async run({ client }) {
       const range = await client.call(KV.method.range, { key: utf8("a") });
       expect(range.header?.revision).toBe(1n);
@@ -47,7 +47,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 4,
-    title: "deleting a missing key deletes 0 and leaves the revision",
+    title: "deleting a missing key deletes nothing and does not advance the revision",
     async run(probe) {
       const before = await probe.revision();
       const answer = await probe.client.call(KV.method.deleteRange, { key: probe.key("missing") });
@@ -69,7 +69,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 6,
-    title: "a txn that only reads leaves the revision",
+    title: "a read-only txn does not advance the revision",
     async run(probe) {
       const before = await probe.revision();
       const txn = await probe.client.call(KV.method.txn, { success: [probe.rangeOp("x")] });
@@ -90,7 +90,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 8,
-    title: "a txn takes 128 operations and not 129",
+    title: "a txn accepts 128 operations but not 129",
     async run(probe) {
       const ops = Array.from({ length: 129 }, (_, index) => probe.putOp(`k${index}`));
       const refused = await probe.client.unary(KV.method.txn, { success: ops });
@@ -102,7 +102,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 9,
-    title: "a nested txn has what its parent leaves over: 28 beside 100, not 29",
+    title: "a nested txn gets the rest of its parent's limit: 28 operations after 100, not 29",
     async run(probe) {
       const nested = (count: number): Op[] => [
         ...Array.from({ length: 99 }, () => probe.rangeOp("a")),
@@ -171,7 +171,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 13,
-    title: "the compact revision itself can be read, the one below it not",
+    title: "the compact revision can be read, but not the one before it",
     async run(probe) {
       await probe.put("a", "1");
       const at = await probe.put("a", "2");
@@ -185,7 +185,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 14,
-    title: "the same compaction twice is refused, and one in the future too",
+    title: "a repeated compaction and one at a future revision are rejected",
     async run(probe) {
       const at = await probe.put("a");
       await probe.client.call(KV.method.compact, { revision: at });
@@ -198,7 +198,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 15,
-    title: "a limit cuts the answer, says so, and counts all",
+    title: "a limit truncates the response and sets more, and count covers all keys",
     async run(probe) {
       for (const name of ["1", "2", "3", "4", "5"]) await probe.put(name);
       const range = await probe.client.call(KV.method.range, { ...probe.all, limit: 2n });
@@ -226,7 +226,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 18,
-    title: "a sort target without an order sorts upwards",
+    title: "a sort target without an order sorts ascending",
     async run(probe) {
       for (const name of ["1", "1", "1", "2", "3", "3"]) await probe.put(name);
       const range = await probe.client.call(KV.method.range, {
@@ -238,7 +238,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 19,
-    title: "a value or a lease cannot be kept where there is no key",
+    title: "ignore_value and ignore_lease are rejected for a missing key",
     async run(probe) {
       for (const keep of [{ ignoreValue: true }, { ignoreLease: true }]) {
         const reply = await probe.client.unary(KV.method.put, { key: probe.key("missing"), ...keep });
@@ -256,7 +256,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 21,
-    title: "a lease of 0 s gets the smallest time there is, 2 s",
+    title: "a lease of 0 s gets the minimum TTL of 2 s",
     async run({ client }) {
       const lease = await client.call(Lease.method.leaseGrant, { TTL: 0n });
       expect(lease.TTL).toBe(2n);
@@ -266,7 +266,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 22,
-    title: "a keep-alive of an unknown lease says 0 s and leaves the stream open",
+    title: "a keep-alive for an unknown lease returns TTL 0 and leaves the stream open",
     async run({ client }) {
       const call = client.stream(Lease.method.leaseKeepAlive);
       call.send({ ID: 4711n });
@@ -311,7 +311,7 @@ export const kvProbes: readonly Probe[] = [
   },
   {
     number: 25,
-    title: "a put without a lease takes the key off its lease",
+    title: "a put without a lease detaches the key from its lease",
     async run(probe) {
       const lease = await probe.client.call(Lease.method.leaseGrant, { TTL: 60n });
       await probe.put("a", "1", lease.ID);

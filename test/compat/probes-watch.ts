@@ -21,7 +21,7 @@ export const watchProbes: readonly Probe[] = [
   },
   {
     number: 27,
-    title: "an id that is taken is refused",
+    title: "a watch id in use is rejected",
     async run(probe) {
       const watch = probe.watch();
       expect(await probe.create(watch, { watchId: 7n })).toMatchObject({
@@ -62,7 +62,7 @@ export const watchProbes: readonly Probe[] = [
   },
   {
     number: 29,
-    title: "cancelling an unknown watcher is met with silence",
+    title: "cancelling an unknown watcher gets no response",
     async run(probe) {
       const watch = probe.watch();
       await probe.create(watch);
@@ -90,7 +90,7 @@ export const watchProbes: readonly Probe[] = [
   },
   {
     number: 31,
-    title: "a progress request without watchers is met with silence",
+    title: "a progress request without watchers gets no response",
     async run(probe) {
       const watch = probe.watch();
       watch.send({ requestUnion: { case: "progressRequest", value: {} } });
@@ -147,7 +147,7 @@ export const watchProbes: readonly Probe[] = [
   },
   {
     number: 49,
-    title: "a large watch response comes in fragments when asked for, all of one header",
+    title: "a large watch response is fragmented on request, with the same header in each fragment",
     async run(probe) {
       // With the previous values, the events of one revision are larger than a response without fragments may be.
       const txn = (letter: string) => ({

@@ -93,7 +93,7 @@ LimitNOFILE=40000
 `;
 
 for (const kind of ["a path", "a name without a file"]) {
-  test(`etcd's own unit: systemd hears of the start and the stop, by ${kind}`, async () => {
+  test(`with etcd's unit, systemd is notified of startup and shutdown through ${kind}`, async () => {
     const unique = basename(mkdtempSync(join(tmpdir(), "keelson-notify-")));
     const name = kind === "a path" ? join(tmpdir(), unique, "notify") : `@${unique}`;
     const systemd = new DatagramReceiver(name);
@@ -126,7 +126,7 @@ for (const kind of ["a path", "a name without a file"]) {
   });
 }
 
-test("signals that etcd ignores are ignored, and the first SIGTERM is finished", async () => {
+test("signals that etcd ignores are ignored, and the first SIGTERM completes its shutdown", async () => {
   const member = await start({});
   await member.says(ready);
   for (const signal of ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGIO"] as const) member.child.kill(signal);
@@ -138,7 +138,7 @@ test("signals that etcd ignores are ignored, and the first SIGTERM is finished",
   expect(member.log()).toContain('"msg":"stopped"');
 });
 
-test("SIGTERM ends a member that still waits to join, and it says so", async () => {
+test("SIGTERM stops a member that is waiting to join, and is logged", async () => {
   const [nobody = 0] = await freePorts(1);
   const member = await start({
     flags: [`--join=http://127.0.0.1:${nobody}`],
@@ -157,7 +157,7 @@ function hearsSigterm(pid: number): boolean {
   return (BigInt(`0x${caught}`) & (1n << 14n)) !== 0n;
 }
 
-test("SIGTERM is heard before a server's modules are loaded", async () => {
+test("SIGTERM is handled before the server's modules are loaded", async () => {
   const member = await start({});
   while (!hearsSigterm(member.child.pid!)) await Bun.sleep(1);
   member.child.kill("SIGTERM");
@@ -166,7 +166,7 @@ test("SIGTERM is heard before a server's modules are loaded", async () => {
   expect(messages(member).slice(-2)).toEqual(["stopping", "stopped"]);
 });
 
-test("a log disk that is full loses lines, not the member", async () => {
+test("a full log disk drops lines, but does not stop the member", async () => {
   const disk = SmallDisk.mount(join(scratchDir("log-disk"), "mount"), 1);
   try {
     disk.fill(0);
@@ -190,13 +190,13 @@ test("a log disk that is full loses lines, not the member", async () => {
   }
 });
 
-test("a log file that cannot be opened is one line", async () => {
+test("a log file that cannot be opened produces a one-line error", async () => {
   const member = await start({ flags: ["--log-outputs=/no/such/file"] });
   expect(await member.ended).toBe(1);
   expect(member.log()).toMatch(/^keelson: --log-outputs \/no\/such\/file: ENOENT: [^\n]*\n$/);
 });
 
-test("a start that fails is fatal under etcd's name, and one line says why", async () => {
+test("a startup failure logs its reason in one line, at level fatal when invoked as etcd", async () => {
   const first = await start({ flags: ["--log-outputs=stderr"] });
   await first.says(ready);
   const taken = { ETCD_LISTEN_CLIENT_URLS: first.url, ETCD_ADVERTISE_CLIENT_URLS: first.url };
@@ -210,13 +210,13 @@ test("a start that fails is fatal under etcd's name, and one line says why", asy
   }
 });
 
-test("a hardened unit that leaves the runtime without its compiler is named", async () => {
+test("a hardened unit that disables the JIT compiler is reported", async () => {
   const member = await start({ env: { BUN_JSC_useJIT: "0" } });
   expect(await member.ended).toBe(1);
   expect(member.log()).toContain("set MemoryDenyWriteExecute=no in the systemd unit");
 });
 
-test("a reader that is gone before the help is printed gets no stack of the runtime", () => {
+test("a pipe that closes before the help is printed causes no stack trace", () => {
   const script = `{ ${keelsonCommand().join(" ")} help compatibility 2>&3; echo "ended with $?" >&3; } 3>&2 | :`;
   const { stderr } = spawnSync("bash", ["-c", script], { encoding: "utf8" });
   expect(stderr).toBe("ended with 0\n");
@@ -245,7 +245,7 @@ test("a member in the background does not change the terminal's settings when it
   expect(readFileSync(join(folder, "after"), "utf8")).toBe(readFileSync(join(folder, "before"), "utf8"));
 });
 
-test("at a terminal a member says where it is and who can reach it, once it serves", async () => {
+test("on a terminal, a ready member prints its address and who can connect", async () => {
   const [port, peerPort] = await freePorts(2);
   const url = `http://127.0.0.1:${port}`;
   const folder = scratchDir("terminal");

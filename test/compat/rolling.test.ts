@@ -40,7 +40,7 @@ test("a rolling restart of three members under load", async () => {
   expect(watch.wrong).toEqual([]);
 });
 
-test("members move to other peer URLs one after the other: update, then restart there", async () => {
+test("members change their peer URLs one at a time: update, then restart", async () => {
   cluster = await startCluster({ size: 3 });
   const load = new ClusterLoad(cluster, 4, 1);
   const ports = await freePorts(3);

@@ -71,7 +71,7 @@ async function expectRefused(kind: "client" | "peer", files: PairFiles, cause: s
   );
 }
 
-test("allowed host names, revocation lists and the lowest version, on both ports", async () => {
+test("allowed host names, revocation lists and the minimum TLS version apply on both ports", async () => {
   const list = join(authority.directory, "revoked.crl");
   writeFileSync(list, revocationList(readFileSync(revoked.certFile)));
   const kinds = ["client", "peer"] as const;
@@ -90,7 +90,7 @@ test("allowed host names, revocation lists and the lowest version, on both ports
   }
 });
 
-test("allowed common names, the address of a peer, the highest version and cipher suites", async () => {
+test("allowed common names, the peer address check, the maximum TLS version and cipher suites apply", async () => {
   const urls = await start(
     "--peer-cert-allowed-cn=first,good",
     "--tls-max-version=TLS1.2",
@@ -133,7 +133,7 @@ test("a member joins with separate client certificates, also for another address
   client.close();
 });
 
-test("a token ends after --auth-token-ttl without use", async () => {
+test("an unused token expires after --auth-token-ttl", async () => {
   const urls = await start("--auth-token-ttl=2", "--bcrypt-cost=4");
   const client = new GrpcClient(urls.client);
   await enableUsers(client);

@@ -29,7 +29,7 @@ for (const { kind, start } of [
 
     const grant = async (): Promise<bigint> => (await client.call(Lease.method.leaseGrant, { TTL: 60n })).ID;
 
-    test("a lock is the name, a slash and the lease in hex; the second caller waits for the first", async () => {
+    test("the lock key is the name, a slash and the lease in hex, and a second caller waits for the first", async () => {
       const [one, two] = [await grant(), await grant()];
       const first = await client.call(Lock.method.lock, { name: utf8("door"), lease: one });
       expect(text(first.key)).toBe(`door/${one.toString(16)}`);
@@ -68,7 +68,7 @@ for (const { kind, start } of [
       await client.call(Lock.method.unlock, { key: first.key });
     });
 
-    test("unlocking what is not locked is fine", async () => {
+    test("unlocking a lock that is not held succeeds", async () => {
       await client.call(Lock.method.unlock, { key: utf8("door/never") });
     });
 

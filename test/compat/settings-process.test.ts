@@ -39,13 +39,13 @@ async function run(argv: readonly string[], environment: Readonly<Record<string,
   return { code: await child.exited, out, error };
 }
 
-test("the member has the name as it stands in the file", async () => {
+test("the member uses the name exactly as written in the file", async () => {
   const answer = await fetch(`${server.url}/v3/cluster/member/list`, { method: "POST", body: "{}" });
   expect(await answer.json()).toMatchObject({ members: [{ name: "1.10" }] });
   expect(server.log()).toContain("enable-v2 in");
 });
 
-test("health asks where the file says that it serves, and no proxy", async () => {
+test("health uses the address from the file, and bypasses the proxy", async () => {
   const environment = { ETCD_CONFIG_FILE: file, http_proxy: "http://127.0.0.1:9" };
   expect(await run(["health"], environment)).toEqual({
     code: 0,
@@ -54,7 +54,7 @@ test("health asks where the file says that it serves, and no proxy", async () =>
   });
 });
 
-test("--check shows the same file, and makes nothing", async () => {
+test("--check shows the same file, and creates nothing", async () => {
   const { code, out } = await run(["--check", "-w=json", `--wal-dir=${directory}/wal`], {
     ETCD_DATA_DIR: "new",
   });

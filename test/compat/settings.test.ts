@@ -150,7 +150,7 @@ const flags: Readonly<Record<string, readonly string[]>> = {
   "no-such-flag": ["x"],
 };
 
-test("flags", async () => {
+test("flag values are accepted and rejected as by etcd", async () => {
   const cases = Object.entries(flags).flatMap(([name, values]) =>
     values.map((value) => [`--data-dir=${noDirectory}`, `--${name}=${value}`]),
   );
@@ -204,7 +204,7 @@ const documents = [
   "name: x\u001b",
 ];
 
-test("configuration files", async () => {
+test("configuration files are accepted and rejected as by etcd", async () => {
   const cases = documents.map((document, position) => {
     // The name shows in a failure which document it was.
     const path = join(directory, `${position} ${document.replaceAll(/[^\w: -]/g, "_")}`);

@@ -58,7 +58,7 @@ function spelled(text: unknown): string {
     .replace(/ (?=>|$)/g, "");
 }
 
-test("client, key, range end, count and size of a slow call are told as by a real etcd, and no value", () => {
+test("a slow call is logged as by etcd, with client, key, range end, count and size but no value", () => {
   const [theirs, ours] = servers.map((server) => linesOf(server, "request stats"));
   const comparable = (line: Line): unknown => {
     // How long the ids in the header are is chance.
@@ -79,7 +79,7 @@ test("client, key, range end, count and size of a slow call are told as by a rea
   expect(readFileSync(servers[1]!.logFile, "utf8")).not.toContain(secret);
 });
 
-test("what took long in the state is told as by a real etcd", () => {
+test("a slow apply is logged as by a real etcd", () => {
   const [theirs, ours] = servers.map((server) =>
     linesOf(server, "apply request took too long").map((line) => {
       expect(line["took"]).toMatch(/^[\d.]+(µs|ms|s)$/);

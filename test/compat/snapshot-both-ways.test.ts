@@ -69,7 +69,7 @@ async function everything(ctl: Etcdctl): Promise<string[]> {
   return [keys, ...answers, (await ctl.ok(["endpoint", "hashkv"])).split(", ").slice(1).join()];
 }
 
-test("everything is there in etcd, which can change the file's tree, and everything comes back", async () => {
+test("all data round-trips through etcd, which can modify the file's B-tree", async () => {
   const first = await three("keelson");
   const api = new RestoreClient(first.cluster.members[0]!.clientUrl);
   for (const value of ["1", "2", "3", "4"]) await api.put({ history: value });

@@ -43,16 +43,17 @@ async function both(part: (session: Session) => Promise<void>): Promise<void> {
   expect(ours.notes.slice(before)).toEqual(theirs.notes.slice(before));
 }
 
-describe("an operator sees of three members what etcd's show", () => {
+describe("three members look the same to an operator as three etcd members", () => {
   test("member list, endpoint status, health and hashkv in every format; defrag; alarms", () =>
     both(lookAround));
-  test("a lease on three members, of which one leads", () => both(leasesEverywhere));
-  test("move-leader: to a follower, from a follower, to itself, to strangers", () => both(moveLeader));
-  test("one of three is left: what it serves, and how it refuses", () => both(withoutQuorum));
-  test("member add: learner, limits, duplicate and bad URLs; promotion of what is not ready", () =>
+  test("a lease behaves the same on the leader and on followers", () => both(leasesEverywhere));
+  test("move-leader: to a follower, from a follower, to itself and to unknown members", () =>
+    both(moveLeader));
+  test("the last of three members serves and rejects the same requests", () => both(withoutQuorum));
+  test("member add: learner, limits, duplicate and bad URLs; promotion of a learner that is not ready", () =>
     both(addLearner));
-  test("a learner serves what etcd's serves, and refuses the rest", () => both(useLearner));
+  test("a learner serves the same requests as etcd's, and rejects the rest", () => both(useLearner));
   test("promotion, and new peer URLs", () => both(promoteAndUpdate));
-  test("removal of a follower and of the leader; both processes end", () => both(removeMembers));
-  test("strict checks of a cluster of two", () => both(strictChecks));
+  test("a removed follower and a removed leader both exit", () => both(removeMembers));
+  test("strict reconfiguration checks in a two-member cluster", () => both(strictChecks));
 });

@@ -118,7 +118,7 @@ class SecureLoad {
   }
 }
 
-test("three members with mutual TLS renew all certificates and the authority under load", async () => {
+test("three members with mutual TLS renew all certificates and the CA under load", async () => {
   const old = new TestCa(directory, "old");
   const fresh = new TestCa(directory, "fresh");
   const volumes = ["m1", "m2", "m3"].map((name) => new Volume(name, old));
@@ -166,7 +166,7 @@ test("three members with mutual TLS renew all certificates and the authority und
   );
 });
 
-test("a plain cluster moves to TLS member by member", async () => {
+test("a plaintext cluster migrates to TLS one member at a time", async () => {
   const authority = new TestCa(directory, "first");
   const volumes = ["a", "b", "c"].map((name) => new Volume(name, authority));
   cluster = await newMembers(3);
@@ -207,7 +207,7 @@ test("a plain cluster moves to TLS member by member", async () => {
   await etcdctl.ok(["endpoint", "health"]);
 });
 
-test("a member joins by itself over TLS", async () => {
+test("a member joins automatically over TLS", async () => {
   const authority = new TestCa(directory, "joined");
   const volumes = ["founder", "joiner"].map((name) => new Volume(name, authority));
   cluster = await newMembers(2, { advertisePeerUrl: (_, url) => secure(url) });
@@ -233,7 +233,7 @@ test("a member joins by itself over TLS", async () => {
   expect(await own.ok(["member", "list"])).toContain(joiner!.peerUrl);
 });
 
-test("members and clients that check nobody use certificates that the members make", async () => {
+test("members and clients that skip verification work with self-signed certificates", async () => {
   cluster = await newMembers(2, { advertisePeerUrl: (_, url) => secure(url) });
   const flagsOf = (member: ClusterMember): string[] => [
     "--auto-tls",

@@ -88,8 +88,7 @@ async function refusedFromNowOn(run: ScenarioRun, member: ClusterMember): Promis
 
 const upgradeFrom = (release: Release): Scenario => ({
   name: "upgrade",
-  title:
-    "three members of the release become this build one after the other, with a complete rollback in between",
+  title: "three members upgrade from the release one at a time, with a complete rollback in between",
   flags: [`--election-timeout=${electionTimeoutMs}`, "--heartbeat-interval=300"],
   workloads: ["register", "lease", "kubernetes", "compactor"],
   async fault(run) {
@@ -118,7 +117,7 @@ const upgradeFrom = (release: Release): Scenario => ({
 });
 
 test.each(Object.keys(releases) as Release[])(
-  "a rolling upgrade from %s loses nothing and holds nobody up for longer than an election",
+  "a rolling upgrade from %s loses nothing and stalls no client for longer than an election",
   async (release) => {
     builds.release = ensureReleased(release);
     releaseLevel = releases[release].featureLevel;

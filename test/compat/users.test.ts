@@ -337,7 +337,7 @@ async function answers(ask: (server: number) => Promise<unknown>): Promise<reado
   return [theirs, ours];
 }
 
-describe("[E17] as a real etcd, for", () => {
+describe("[E17] matches a real etcd for", () => {
   test.each(callers.map((caller) => [caller] as const))("%s", async (caller) => {
     await restore();
     const different: unknown[] = [];
@@ -416,7 +416,7 @@ describe("[E17] as a real etcd, for", () => {
   });
 });
 
-test("[E17] signed tokens are those of etcd, and end with each change of users", async () => {
+test("[E17] signed tokens match etcd's, and are invalidated by any change to users", async () => {
   const folder = scratchDir("jwt");
   const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const keyFile = join(folder, "key.pem");

@@ -36,7 +36,7 @@ afterAll(async () => {
   await cluster.kill();
 });
 
-test("why is it slow: Overview names the client on another member, and one click shows its requests", async () => {
+test("Overview names the client that slows down another member, and one click shows its requests", async () => {
   const stopListing = listInALoop(cluster.members[1]!.clientUrl);
   try {
     await visit(page, `${origin}/ui/`);
@@ -62,7 +62,7 @@ test("why is it slow: Overview names the client on another member, and one click
   );
 });
 
-test("hottest keys: one click, without scripts too", async () => {
+test("the hottest keys are one click away, also without scripts", async () => {
   const plain = await browser.page([origin], { scripts: false });
   await visit(plain, `${origin}/ui/`);
   await clickThrough(plain.locator("#rail").getByRole("link", { name: "Activity" }));

@@ -22,7 +22,7 @@ afterAll(async () => {
   await cluster.kill();
 });
 
-test("a wiped cluster comes back from its bucket at a chosen moment", async () => {
+test("a wiped cluster is restored from its bucket to a point in time", async () => {
   const leader = await cluster.leader();
   const base = cluster.members.find((member) => member !== leader)!.clientUrl;
   const bucket = "s3://backups/console";

@@ -23,7 +23,7 @@ afterAll(async () => {
 
 const origins = (): string[] => cluster.members.map(({ clientUrl }) => clientUrl);
 
-test("what happens elsewhere is seen without loading anew, and a server that comes back is found again", async () => {
+test("remote changes appear without a reload, and the page reconnects to a restarted server", async () => {
   const [first, second, third] = cluster.members;
   const page = await browser.page(origins());
   await visit(page, `${first!.clientUrl}/ui/`);
@@ -61,7 +61,7 @@ test("the page of each member has its role, and follows its term and applied ind
   await page.context().close();
 });
 
-test("a dead member is not said to be replicating, and is again when it is back", async () => {
+test("a member is not shown as replicating while it is down, and is once it returns", async () => {
   const leader = await cluster.leader();
   const dead = cluster.members.slice(1).find((member) => member !== leader)!;
   const { id } = (await listed(leader)).find(({ name }) => name === dead.name)!;
@@ -106,7 +106,7 @@ test("ten open pages work: four stream, the others poll", async () => {
   await context.close();
 });
 
-test("the theme is a choice that is kept, without scripts too", async () => {
+test("the chosen theme persists, also without scripts", async () => {
   const [first] = cluster.members;
   for (const scripts of [true, false]) {
     const page = await browser.page(origins(), { scripts });
@@ -120,7 +120,7 @@ test("the theme is a choice that is kept, without scripts too", async () => {
   }
 });
 
-test("keys lead everywhere, and do nothing while somebody types", async () => {
+test("keyboard shortcuts navigate, and are disabled while typing", async () => {
   const [first] = cluster.members;
   const page = await browser.page(origins());
   await visit(page, `${first!.clientUrl}/ui/`);

@@ -82,7 +82,7 @@ test.each([true, false])("a million keys are counted, paged and searched (script
   await page.context().close();
 });
 
-test("a scan continues after a failed request, in the same document, and a ticked key stays ticked", async () => {
+test("a scan continues after a failed request without a reload, and selected keys stay selected", async () => {
   const page = await browser.page([server.url]);
   const ticked = Promise.withResolvers<void>();
   let requests = 0;
@@ -104,7 +104,7 @@ test("a scan continues after a failed request, in the same document, and a ticke
   await page.context().close();
 });
 
-test("a scan that ends in another page opens that page", async () => {
+test("a scan that finishes on another page opens that page", async () => {
   const page = await browser.page([server.url]);
   const seen = Promise.withResolvers<void>();
   await page.route(/scan=/, (route) => seen.promise.then(() => route.continue()));

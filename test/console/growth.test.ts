@@ -173,7 +173,7 @@ async function removeByConsole(name: string, at: ClusterMember): Promise<Preview
   return shown;
 }
 
-test("one member becomes two, and writes stop for exactly as long as the preview says", async () => {
+test("one member becomes two, and writes pause exactly as the preview predicts", async () => {
   const [first] = cluster.members;
   const second = await cluster.newMember();
   expect((await fetch(`${first!.clientUrl}/api/v1/kv/kept`, { method: "PUT", body: "all along" })).ok).toBe(
@@ -194,7 +194,7 @@ test("one member becomes two, and writes stop for exactly as long as the preview
   expect(await accepts(first!, 10_000)).toBe(true);
 });
 
-test("two become three by way of a learner, without a pause", async () => {
+test("two members become three through a learner, without pausing writes", async () => {
   const [first] = cluster.members;
   const third = await cluster.newMember();
   await previewAddition(third, first!, "Learner");
@@ -231,7 +231,7 @@ test("two become three by way of a learner, without a pause", async () => {
   expect(await votersOf(first!)).toEqual(["m1", "m2", "m3"]);
 });
 
-test("a dead member is replaced: what would be refused is said before, with what to do first", async () => {
+test("replacing a failed member warns of rejected steps in advance, and says what to do first", async () => {
   const [first, second, third] = cluster.members;
   const fourth = await cluster.newMember();
   // Somebody who does not lead, so that the console need not wait for an election.
@@ -294,7 +294,7 @@ test("a dead member is replaced: what would be refused is said before, with what
   expect(await votersOf(first!)).toEqual(["m1", "m4", well.name].sort());
 });
 
-test("the leader moves, and members leave until one remains, with everything that was written", async () => {
+test("leadership is transferred, and members are removed down to one without data loss", async () => {
   const first = cluster.members[0]!;
   const fourth = cluster.members[3]!;
   const other = cluster.running.find((member) => member !== first && member !== fourth)!;
@@ -340,7 +340,7 @@ test("the leader moves, and members leave until one remains, with everything tha
   expect(await listed(other)).toHaveLength(1);
 });
 
-test("one command lets a member join by itself, up to its vote", async () => {
+test("one command joins a member automatically and promotes it to voter", async () => {
   const [other] = cluster.running;
   const fifth = await cluster.newMember();
   await previewAddition(fifth, other!, "Learner");

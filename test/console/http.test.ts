@@ -45,14 +45,14 @@ function posted(fields: Readonly<Record<string, string>>, headers: Record<string
   return { method: "POST", body: new URLSearchParams(fields), headers };
 }
 
-test("a browser at the root is led to the console, other callers are not", async () => {
+test("the root URL redirects browsers to the console, but not other clients", async () => {
   const browser = await visit(`${open.url}/`, { headers: { accept: "text/html,*/*" } });
   expect([browser.status, browser.headers.get("location")]).toEqual([303, "/ui/"]);
   expect((await visit(`${open.url}/`)).status).toBe(404);
   expect((await visit(`${open.url}/ui`)).headers.get("location")).toBe("/ui/");
 });
 
-test("pages let nothing in from elsewhere, nothing inline, no frame, and are not kept", async () => {
+test("pages forbid foreign content, inline code, framing and caching", async () => {
   for (const path of ["/ui/", "/ui/members", "/ui/metrics", "/ui/help", "/ui/nothing-here"]) {
     const { headers, text } = await visit(open.url + path);
     expect(headers.get("content-security-policy")).toBe(
@@ -68,7 +68,7 @@ test("pages let nothing in from elsewhere, nothing inline, no frame, and are not
   }
 });
 
-test("what does not exist says so, as a page", async () => {
+test("an unknown URL gets a not-found page", async () => {
   const { status, text } = await visit(`${open.url}/ui/members/0000000000000001`);
   expect(status).toBe(404);
   expect(text).toContain("Member 0000000000000001 is not in this cluster.");
@@ -85,7 +85,7 @@ describe("assets", () => {
     expect(gzipBytes).toBeGreaterThan(10_000);
   });
 
-  test("are kept for ever under names that change, and travel compressed", async () => {
+  test("are cached indefinitely under versioned names, and are sent compressed", async () => {
     for (const path of Object.values(assetPaths)) {
       for (const encoding of ["br", "gzip", "identity"]) {
         const answer = await fetch(open.url + path, { headers: { "accept-encoding": encoding } });
@@ -103,7 +103,7 @@ describe("assets", () => {
 });
 
 describe("forms", () => {
-  test("are taken from the session that they were made for, only", async () => {
+  test("are accepted only from the session that they were issued for", async () => {
     const page = await visit(`${open.url}/ui/`);
     const fields = { theme: "dark", to: "/ui/members" };
     const url = `${open.url}/ui/theme`;
@@ -125,7 +125,7 @@ describe("forms", () => {
     }
   });
 
-  test("of other sites are refused, whatever they carry", async () => {
+  test("from other sites are rejected, whatever they contain", async () => {
     const page = await visit(`${open.url}/ui/`);
     const fields = { theme: "dark", "form-token": page.formToken };
     for (const headers of [
@@ -142,7 +142,7 @@ describe("forms", () => {
     }
   });
 
-  test("lead nowhere outside of the console", async () => {
+  test("never redirect outside the console", async () => {
     const page = await visit(`${open.url}/ui/`);
     for (const to of ["https://evil.example/", "//evil.example", "/ui/\\evil", "/ui/a\nb", "/metrics"]) {
       const fields = { theme: "dark", to, "form-token": page.formToken };
@@ -180,8 +180,8 @@ describe("forms", () => {
   });
 });
 
-describe("who may look", () => {
-  test("without a token file: callers on this machine whose request nobody passed on", async () => {
+describe("access control", () => {
+  test("without a token file, only local callers that bypass proxies are allowed", async () => {
     const refused = await visit(`${open.url}/ui/`, { headers: { "x-forwarded-for": "10.0.0.1" } });
     expect(refused.status).toBe(403);
     // Who may not be here learns nothing of the cluster.
@@ -189,7 +189,7 @@ describe("who may look", () => {
     expect((await visit(`${open.url}/ui/login`)).headers.get("location")).toBe("/ui/");
   });
 
-  test("with one: whoever shows the token, once", async () => {
+  test("with a token file, presenting the token once grants access", async () => {
     const led = await visit(`${closed.url}/ui/members?a=b`);
     expect([led.status, led.headers.get("location")]).toEqual([303, "/ui/login?to=%2Fui%2Fmembers%3Fa%3Db"]);
     const page = await visit(`${closed.url}/ui/login?to=%2Fui%2Fmembers`);
@@ -221,7 +221,7 @@ describe("who may look", () => {
     expect(signedOut.headers.get("set-cookie")).toMatch(/=; .*Max-Age=0$/);
   });
 
-  test("streams and scripts are told, not led", async () => {
+  test("streams and scripts get an error instead of a redirect", async () => {
     expect((await visit(`${closed.url}/ui/live?page=/ui/`)).status).toBe(401);
     const bearer = { authorization: `Bearer ${token}` };
     expect((await visit(`${closed.url}/ui/`, { headers: bearer })).status).toBe(200);
@@ -231,7 +231,7 @@ describe("who may look", () => {
   });
 });
 
-test("only what changed travels", async () => {
+test("live updates send only what changed", async () => {
   const answer = await fetch(`${open.url}/ui/live?page=${encodeURIComponent("/ui/")}`);
   expect(answer.headers.get("content-type")).toBe("text/event-stream");
   const reader = answer.body!.getReader();
@@ -255,7 +255,7 @@ test("only what changed travels", async () => {
   expect((await visit(`${open.url}/ui/live?page=/ui/&once`)).text).toStartWith("<hx-partial");
 });
 
-test("REST requests count among the requests that members tell of", async () => {
+test("REST requests are included in the members' request counts", async () => {
   const { id } = await (
     await fetch(`${open.url}/api/v1/members`)
   )
@@ -275,7 +275,7 @@ test("REST requests count among the requests that members tell of", async () => 
   expect(latency.replace(/<[^>]*>/g, "")).toMatch(/\d\s*[µm]?s/);
 });
 
-test("a dry run of a change that would be refused says so, and what to do instead", async () => {
+test("a dry run reports that a change would be rejected, and suggests an alternative", async () => {
   const list = await open.ask("GET", "/members");
   const id = at(list.json, "members", 0, "id");
   const { json, status } = await open.ask("DELETE", `/members/${id}?dryRun`);

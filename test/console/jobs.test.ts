@@ -29,7 +29,7 @@ let page: Page;
 let clicks = 0;
 
 const job = (name: string, clicksWanted: number, run: () => Promise<void>): void =>
-  test(`${name}: clicks ${clicksWanted}`, async () => {
+  test(`${name} (clicks: ${clicksWanted})`, async () => {
     await run();
     expect(clicks).toBe(clicksWanted);
   });
@@ -121,7 +121,7 @@ job("find a key by a part of its name", 2, async () => {
   await sees(/^right$/);
 });
 
-test.each([true, false])("a search of all values ends by itself (scripts %p)", async (scripts) => {
+test.each([true, false])("a search of all values completes automatically (scripts %p)", async (scripts) => {
   const other = await browser.page([here.clientUrl], { scripts });
   await other.goto(`${here.clientUrl}/ui/keys?values&find=${scripts ? "right" : "RIGHT"}`, {
     waitUntil: "commit",
@@ -132,7 +132,7 @@ test.each([true, false])("a search of all values ends by itself (scripts %p)", a
   await other.context().close();
 });
 
-job("who changed it and when; restore it", 5, async () => {
+job("find who changed a key and when, and restore it", 5, async () => {
   await put(ledger, "wrong");
   await openByPalette("ledger-tok", ledger);
   await click("History");
@@ -158,14 +158,14 @@ job("compare two revisions of a prefix", 4, async () => {
   expect(await page.locator("tbody th").allTextContents()).toEqual(["/registry/pods/team-0/web-7"]);
 });
 
-job("which prefix takes the space", 1, async () => {
+job("find the prefix that uses the most space", 1, async () => {
   await click("Space");
   expect(
     await page.getByRole("region", { name: "Space by prefix" }).locator("tbody tr").first().textContent(),
   ).toMatch(/pods\/.*30,000/);
 });
 
-job("the most written keys", 2, async () => {
+job("find the most frequently written keys", 2, async () => {
   await openByPalette("most", "Most written keys");
   await page.locator("tbody tr:first-child", { hasText: hot }).waitFor();
 });
@@ -184,7 +184,7 @@ job("edit with the keyboard only", 0, async () => {
   expect(await get(ledger)).toBe("all right");
 });
 
-job("on a phone, up to the preview of a restore", 4, async () => {
+job("preview a restore on a phone", 4, async () => {
   await page.setViewportSize({ width: 390, height: 844 });
   await put(ledger, "by phone");
   await openByPalette("ledger", ledger);
@@ -256,7 +256,7 @@ job("replace a dead member", 2, async () => {
   await sees("has caught up and was promoted. 3 of 3 voting members are reachable.");
 });
 
-job("share what I see with a colleague who may only read", 1, async () => {
+job("share a view with a read-only user", 1, async () => {
   await enableUsers(client, { colleague: [Permission.READ, "/registry/services/"] });
   await visit(page, `${here.clientUrl}/ui/keys?prefix=/registry/services/&find=ledger`);
   await page.fill("[name=user]", "colleague");

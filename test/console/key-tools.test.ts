@@ -81,7 +81,7 @@ async function runShown({ commands }: Pick<Visited, "commands">, at: number): Pr
   return (await shell.stdout.text()) + (await shell.stderr.text());
 }
 
-test("a search takes words in any case and order, phrases, and values on request", async () => {
+test("a search matches words in any case and order, phrases, and optionally values", async () => {
   await put({ "s/Äpfel-Token": "1", "s/b": "a ledger token", "/registry/secrets/a/b": "ledger hunter2" });
   const found = async (query: string) => listed(await visitor.finished(`/ui/keys?find=${query}`));
   expect(await found("TOKEN+äpfel")).toEqual(["s/Äpfel-Token"]);
@@ -96,7 +96,7 @@ test("a search takes words in any case and order, phrases, and values on request
   expect(await runShown(await visitor.get("/ui/keys?find=token"), 0)).toBe("s/Äpfel-Token\n");
 });
 
-test("levels with one child are joined, and columns sort over all pages", async () => {
+test("levels with one child are merged, and columns sort across all pages", async () => {
   expect((await visitor.get("/ui/keys")).text).toMatch(/ \/registry\/ 10,001 [\d.]+ MiB/);
   await put({ "z/large": "x".repeat(5_000) });
   const first = await visitor.finished("/ui/keys?sort=size");
@@ -107,7 +107,7 @@ test("levels with one child are joined, and columns sort over all pages", async 
   );
 });
 
-test("actions beside a search take its hits and nothing else", async () => {
+test("actions on a search apply only to its matches", async () => {
   await put({ "act/old-1": "1", "act/old-2": "2", "act/kept": "3" });
   const hits = await visitor.finished("/ui/keys?find=act/old");
   const file = await visitor.get(link(await visitor.get(link(hits, "/export")), "format=yaml"));
@@ -138,7 +138,7 @@ test("deleting several selected keys under a protected prefix requires the prefi
   expect(await below("ticked/")).toEqual({});
 });
 
-test("a protected prefix has to be typed, for its range and for hits in it", async () => {
+test("a protected prefix must be typed to delete its range or matches in it", async () => {
   await server.ask("PUT", "/protected/safe/");
   for (const query of ["prefix=safe/", "find=safe/a"]) {
     await put({ "safe/a": "1" });
@@ -154,7 +154,7 @@ test("a protected prefix has to be typed, for its range and for hits in it", asy
   expect(await below("safe")).toEqual({});
 });
 
-test("a rename is one revision, keeps leases, and refuses names that chase each other", async () => {
+test("a rename is one revision, keeps leases, and rejects overlapping source and target names", async () => {
   const rename = async (prefix: string, to: string) =>
     send(await visitor.get(`/ui/keys/rename?prefix=${prefix}`), "/keys/rename/preview", { to });
   const lease = await grant();
@@ -171,7 +171,7 @@ test("a rename is one revision, keeps leases, and refuses names that chase each 
   expect(await below("n/")).toEqual({ ab: "3", c: "1", "n/a": "2" });
 });
 
-test("a slip stays in its field, a copied revision is read, and steps go to changes of the prefix", async () => {
+test("invalid input stays in its field, pasted revisions parse, and stepping follows the prefix's changes", async () => {
   for (const [path, name] of [
     ["/ui/keys", "at"],
     ["/ui/watch", "since"],
@@ -188,7 +188,7 @@ test("a slip stays in its field, a copied revision is read, and steps go to chan
   expect((await visitor.get("/ui/keys?prefix=step/&rev=50&step=after")).text).toContain(`Revision ${at} `);
 });
 
-test("undo takes a part or all in one revision, and never overwrites what it has not shown", async () => {
+test("undo reverts some or all keys in one revision, and never overwrites changes that it has not shown", async () => {
   const lease = await grant();
   await put({ "u/leased": "1" }, lease);
   const from = await put({ "u/json": '{"a":1,"b":2}', "u/gone": "1", "u/same": "1", "u/busy": "1" });
@@ -247,7 +247,7 @@ test("the editor numbers its lines, and returns to a syntax error", async () => 
   expect(await accessFindings(page)).toEqual([]);
 });
 
-test("an undo that deletes many keys, or protected ones, asks as a deletion does", async () => {
+test("an undo that deletes many or protected keys requires the same confirmation as a delete", async () => {
   const from = revision();
   for (let at = 0; at < 11; at++) await put({ [`safe/${at}`]: "1" });
   let shown = await send(await visitor.finished(`/ui/keys/compare?from=${from}`), "/keys/undo", {
@@ -270,7 +270,7 @@ test("the palette finds members, actions, and a deleted key by its name", async 
   expect([await first("grant"), await first("u/new")]).toEqual(["/ui/leases/new", "/ui/key/history?k=u/new"]);
 });
 
-test("a click in the palette counts although the server's answer arrives during it", async () => {
+test("a click in the palette works even if the server's response arrives during it", async () => {
   await visit(page, `${server.url}/ui/help`);
   const pressed = Promise.withResolvers<void>();
   await page.route(/palette/, (route) => pressed.promise.then(() => route.continue()));
@@ -395,7 +395,7 @@ test("the commands of the export and import pages work as shown", async () => {
   expect(await below("it's/")).toEqual({ color: "", "hosts/0": "\u0414" });
 });
 
-test("a transaction is tried without writing, and its button and commands do the same", async () => {
+test("a transaction dry run writes nothing, and its button and commands are equivalent", async () => {
   const value = 'it\'s "new"\nhere';
   const typed = {
     "if-0-kind": "version",
@@ -448,7 +448,7 @@ test("the queue of a real lock is live, and revoking its holder passes it on", a
   }
 });
 
-test("a figure is copied as plain digits, and a value as it is", async () => {
+test("a number is copied as plain digits, and a value verbatim", async () => {
   await visit(page, `${server.url}/ui/keys?prefix=/registry/events/`);
   await page.locator(".list-state [role=status]").selectText();
   await page.keyboard.press("Control+c");
@@ -463,7 +463,7 @@ test("a figure is copied as plain digits, and a value as it is", async () => {
   expect(await page.inputValue("#palette-input")).toBe("2,800");
 });
 
-test("a figure with thousands separators is accepted where it is pasted", async () => {
+test("a pasted number with thousands separators is accepted", async () => {
   const preview = await visitor.get("/ui/keys/delete?prefix=/registry/events/");
   expect(preview.title).toBe("Delete 2,800 keys?");
   // A write after the preview makes the accepted deletion a conflict, so the keys remain.
@@ -484,7 +484,7 @@ test("a granted lease counts down, and its row stays selected", async () => {
   expect(await page.locator("tr.chosen").count()).toBe(1);
 });
 
-test("key and list follow the store, but wait while something is ticked", async () => {
+test("the key and list pages update live, but pause while rows are selected", async () => {
   await put({ "live/a": "first" });
   await page.mouse.move(0, 0);
   await visit(page, `${server.url}/ui/key?k=live/a`);
@@ -516,7 +516,7 @@ test("the watch filters, shows differences, and loses nothing in a pause", async
   expect(await page.locator("tbody ins").allTextContents()).toEqual(["x", "2", '{"n":1}']);
 });
 
-test("a value saved with a way back can be rolled back from its page", async () => {
+test("a value saved with automatic rollback can be rolled back from its page", async () => {
   const preview = await send(await visitor.get("/ui/key/edit?k=w/b"), "/key/preview", { value: "risky" });
   await visit(page, server.url + (await send(preview, "/key/save", { "way-back": "on" })).url);
   expect((await send(preview, "/key/save", { "way-back": "on" })).status).toBe(409);
@@ -524,7 +524,7 @@ test("a value saved with a way back can be rolled back from its page", async () 
   expect(await below("w/")).toEqual({ b: "x" });
 });
 
-test("hostile keys stay text, axe finds nothing serious, and nothing scrolls sideways", async () => {
+test("hostile keys are escaped, axe finds no serious violations, and no page scrolls horizontally", async () => {
   const [from, lease] = [revision(), await grant()];
   const evil = `evil<img src=x>\u{202e}\0${"w".repeat(300)}`;
   await put({ [`${evil}/${lease.toString(16)}`]: evil, "/registry/pods/shop/web": pod(evil, evil) }, lease);

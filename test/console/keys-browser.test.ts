@@ -44,7 +44,7 @@ const values = [
 ];
 
 test.each([true, false])(
-  "a value edited in a real text area comes back to the byte (scripts %p)",
+  "a value edited in a real text area round-trips byte for byte (scripts %p)",
   async (scripts) => {
     const page = await browser.page([server.url], { scripts });
     for (const value of values) {
@@ -67,7 +67,7 @@ test.each([true, false])(
   },
 );
 
-test("from a new key to its deletion, without scripts", async () => {
+test("a key is managed from creation to deletion without scripts", async () => {
   const page = await browser.page([server.url], { scripts: false });
   await visit(page, `${server.url}/ui/keys?prefix=config/`);
   await clickThrough(page.locator("text=New key").first());
@@ -144,7 +144,7 @@ async function open(page: Page, path: string): Promise<void> {
   expect([path, answer.status()]).toEqual([path, path.endsWith("k=nope") ? 404 : 200]);
 }
 
-test.each(["light", "dark"] as const)("axe finds nothing serious in %s", async (theme) => {
+test.each(["light", "dark"] as const)("axe finds no serious violations in %s", async (theme) => {
   const page = await browser.page([server.url], { theme });
   for (const path of pages) {
     await open(page, path);
@@ -163,7 +163,7 @@ test.each(["light", "dark"] as const)("axe finds nothing serious in %s", async (
   await page.context().close();
 });
 
-test("nothing scrolls sideways at 390 pixels", async () => {
+test("no page scrolls horizontally at 390 pixels", async () => {
   const page = await browser.page([server.url], { width: 390 });
   for (const path of pages) {
     await open(page, path);

@@ -31,7 +31,7 @@ test("keys are written and read on leader and followers alike", async () => {
   }
 });
 
-test("every member shows the time that the leader gives a lease", async () => {
+test("every member shows the lease TTL that the leader reports", async () => {
   await (await cluster.etcdctl()).ok(["lease", "grant", "600"]);
   for (const { clientUrl } of cluster.members)
     expect((await new Visitor(clientUrl).get("/ui/leases")).text).toMatch(/ 9 min \d+ s /);
@@ -77,7 +77,7 @@ test("a snapshot taken on another member is downloaded, checked and restored by 
   }
 });
 
-test("without a leader reading goes on, with the age of what is shown, and writing says why not", async () => {
+test("without a leader, reads show the age of the data, and writes explain why they fail", async () => {
   const [first, ...others] = cluster.members;
   const visitor = new Visitor(first!.clientUrl);
   await visitor.get("/ui/");

@@ -65,7 +65,7 @@ const emptyPut = {
   ignoreLease: false,
 };
 
-test("a search finds keys by a part of them and counts them", async () => {
+test("a search finds and counts keys by substring", async () => {
   const found = await visitor.finished("/ui/keys?find=0123");
   expect(found.links).toContain("/ui/key?k=wide/00123/x");
   expect(found.text).toContain("11 matches At revision");
@@ -103,7 +103,7 @@ test.each(kept)("saving %j unchanged writes nothing, and one edit changes nothin
   expect(await get("text/kept")).toBe(Buffer.from(`${value}X`).toString("latin1"));
 });
 
-test("what a text field would change is edited by upload only", async () => {
+test("a value that a text field would alter can be edited only by upload", async () => {
   for (const value of ["a\r\nb\nc", "a\rb", Buffer.from([0, 255])]) {
     await put("text/binary", value);
     const edit = await visitor.get(keyPath("/edit", "text/binary"));
@@ -137,7 +137,7 @@ test("a conflicting edit is shown with both sides and never overwrites", async (
   expect(await get("text/conflict")).toBe("mine\nsecond\n");
 });
 
-test("a save without room says what to do in the console's words, and keeps the key", async () => {
+test("a save without free space explains the fix in the console's terms, and keeps the key", async () => {
   await put("text/full", "old\n");
   const edit = await visitor.get(keyPath("/edit", "text/full"));
   const preview = await visitor.submit(edit.form("/ui/key/preview"), { value: "new\n" });
@@ -185,7 +185,7 @@ test.each([
   expect(await get("text/settings")).toBe(value);
 });
 
-test("a lone level is opened, and rows show short values except for Secrets and huge values", async () => {
+test("a single level is expanded, and rows preview values except for Secrets and huge values", async () => {
   await put("/lone/only/text", `first\nsecond ${"x".repeat(500)}`);
   await put("/lone/only/huge", "h".repeat(300_000));
   await put("/lone/only/secrets/db", "hunter2");
@@ -229,7 +229,7 @@ test("leases are counted, filtered, sorted and paged", async () => {
   expect((await visitor.get("/ui/leases?find=nowhere")).text).toContain("No matching leases");
 });
 
-test("a new key is created only when nobody was faster", async () => {
+test("a new key is created only if it does not exist yet", async () => {
   const page = await visitor.get("/ui/key/new?prefix=text/");
   const preview = await visitor.submit(page.form("/ui/key/preview"), { key: "text/new", value: "1" });
   expect(preview.title).toBe("Create new?");
@@ -242,7 +242,7 @@ test("a new key is created only when nobody was faster", async () => {
   expect(empty.form("/ui/key/preview").fields).toContainEqual(["value", "kept\n"]);
 });
 
-test("deleting asks for the number, and stops when something was written since", async () => {
+test("a delete asks for the key count, and aborts if there was a write in the meantime", async () => {
   for (let at = 0; at < 12; at++) await put(`gone/${at}`, "x");
   const plan = await visitor.get("/ui/keys/delete?prefix=gone/");
   expect(plan.text).toContain("12 keys will be deleted");
@@ -260,7 +260,7 @@ test("deleting asks for the number, and stops when something was written since",
   expect(await get("gone/0")).toBeUndefined();
 });
 
-test("chosen keys and prefixes go together, overlapping ones once", async () => {
+test("selected keys and prefixes are deleted together, and overlapping ones only once", async () => {
   for (const key of ["pick/a", "pick/b/1", "pick/b/2", "pick/c"]) await put(key, "x");
   const query = `k64=${coded("pick/a")}&k64=${coded("pick/b/1")}&prefix64=${coded("pick/b/")}`;
   const plan = await visitor.get(`/ui/keys/delete?${query}`);
@@ -273,7 +273,7 @@ test("chosen keys and prefixes go together, overlapping ones once", async () => 
   ]);
 });
 
-test("the past is shown as it was, with writes off", async () => {
+test("a past revision is shown read-only", async () => {
   await put("past/key", "old");
   const then = revision();
   await put("past/key", "new");
@@ -311,7 +311,7 @@ test("history compares any two revisions and restores one as a new revision", as
   expect((await visitor.get(`/ui/keys?rev=${first}`)).status).toBe(410);
 });
 
-test("a leased key says how long it has, and keeps its lease through an edit", async () => {
+test("a leased key shows its remaining TTL, and keeps its lease through an edit", async () => {
   const granted = await server.ask("POST", "/leases", { body: { ttl: 600 } });
   const { id } = granted.json as { readonly id: string };
   expect((await server.ask("PUT", `/kv/leased?lease=${id}`, { body: Buffer.from("1") })).status).toBe(201);
@@ -329,7 +329,7 @@ test("a leased key says how long it has, and keeps its lease through an edit", a
   expect((await server.ask("GET", "/kv/leased")).headers["keelson-lease"]).toBeUndefined();
 });
 
-test("hostile keys and values are shown as what they are", async () => {
+test("hostile keys and values are displayed as plain text", async () => {
   const keys = [
     "evil/<script>alert(1)</script>",
     "evil/\u202egnp.exe",
@@ -364,7 +364,7 @@ test("hostile keys and values are shown as what they are", async () => {
   expect(Buffer.from(download.bytes).toString()).toBe(values[0] as string);
 });
 
-test("secrets of Kubernetes are hidden until asked for, and its registry warns", async () => {
+test("Kubernetes secrets are hidden until requested, and the registry prefix shows a warning", async () => {
   const secret = "/registry/secrets/default/db";
   await put(secret, "hunter1");
   await put(secret, "hunter2");
@@ -379,7 +379,7 @@ test("secrets of Kubernetes are hidden until asked for, and its registry warns",
   expect((await visitor.get(keyPath("/edit", "/registry/pods/web"))).text).toContain("managed by Kubernetes");
 });
 
-test("export and import are each other's inverse, and a dry run writes nothing", async () => {
+test("export and import round-trip, and a dry run writes nothing", async () => {
   const bytes = Buffer.from("io/\xff\0", "latin1");
   await put("io/a", "1");
   await put("io/b", "two\n");
@@ -413,7 +413,7 @@ test("export and import are each other's inverse, and a dry run writes nothing",
   expect([bad.status, bad.text.includes("Line 2")]).toEqual([422, true]);
 });
 
-test("a prefix is copied, existing keys only when that is asked for", async () => {
+test("a prefix is copied, and existing keys are overwritten only on request", async () => {
   await put("from/a", "1");
   await put("from/b", "2");
   await put("to/b", "stays");
@@ -444,7 +444,7 @@ test("snapshots are taken, checked, downloaded and deleted", async () => {
   expect((await visitor.get(href)).status).toBe(404);
 });
 
-test("no page writes by being looked at, and no link is broken", async () => {
+test("viewing a page never writes, and no link is broken", async () => {
   await put("crawl/a/b", "1");
   const before = revision();
   const waiting = ["/ui/keys?prefix=crawl/", "/ui/key?k=crawl/a/b", "/ui/snapshots", "/ui/keys/import"];

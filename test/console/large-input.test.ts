@@ -51,7 +51,7 @@ test("a large form is rejected unread if its sender may not write", async () => 
       expect(await statusBeforeBody(path, 4_000_000, basic(user))).toBe(403);
 });
 
-test("slow uploads of large forms do not block another user, and end below a minimum rate", async () => {
+test("slow uploads of large forms do not block another user, and are aborted below a minimum rate", async () => {
   const ended: (number | undefined)[] = [];
   const slow = [1, 2].map(async () =>
     ended.push(await statusBeforeBody("/ui/key/preview", 600_000, basic("writer"))),

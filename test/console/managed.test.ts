@@ -38,7 +38,7 @@ function audited(): string[] {
     .map(({ as, action, detail }) => `${as} ${action} ${detail}`);
 }
 
-test("scaling down returns when it is committed, although it removes the leader that was asked", async () => {
+test("scaling down returns once committed, even if it removes the leader that handles the request", async () => {
   const ids = await cluster.voters();
   const headers = { "content-type": "application/json" };
   await until("the last member leads", async () => {
@@ -57,7 +57,7 @@ test("scaling down returns when it is committed, although it removes the leader 
   await waitsWith(third, "removed");
 });
 
-test("while paused, scaling says so at once, and status, doctor, metrics and console show why members wait", async () => {
+test("scaling reports a pause immediately, and status, doctor, metrics and console show why members wait", async () => {
   const visitor = new Visitor(first.clientUrl);
   const paused = await visitor.submit((await visitor.get("/ui/members/pause")).form("/ui/members/pause"));
   expect(paused.text).toContain("Repair and scaling Paused");

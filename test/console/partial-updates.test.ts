@@ -46,16 +46,19 @@ async function failing(path: string, fail: (route: Route) => Promise<void>, caus
   await failed.promise;
 }
 
-test.each(failures)("a key that cannot be updated says that it has changed (%s)", async (_name, fail) => {
-  await put("followed", "first");
-  await open("/key?k=followed");
-  await failing("/ui/key", fail, () => put("followed", "second"));
-  await page.getByText("out of date").waitFor();
-  expect(await page.innerText(".content")).toContain("first");
-  await stopFailing();
-  await says(page, ".content", "second");
-  await page.getByText("out of date").waitFor({ state: "hidden" });
-});
+test.each(failures)(
+  "a key page that cannot be updated reports that the key has changed (%s)",
+  async (_name, fail) => {
+    await put("followed", "first");
+    await open("/key?k=followed");
+    await failing("/ui/key", fail, () => put("followed", "second"));
+    await page.getByText("out of date").waitFor();
+    expect(await page.innerText(".content")).toContain("first");
+    await stopFailing();
+    await says(page, ".content", "second");
+    await page.getByText("out of date").waitFor({ state: "hidden" });
+  },
+);
 
 test("an update preserves the scroll position, and a deletion updates the page's buttons", async () => {
   await put("long", "first\n".repeat(500));
@@ -83,7 +86,7 @@ test("a history follows its key, and selects the two newest versions", async () 
   ]);
 });
 
-test.each(failures)("a watch says that its polls fail, and then catches up (%s)", async (_name, fail) => {
+test.each(failures)("a watch reports failed polls, and then catches up (%s)", async (_name, fail) => {
   await open("/watch?prefix=watched/");
   await failing("/ui/watch", fail, () => put("watched/a", "1"));
   await says(page, "#watching", "Update failed");
@@ -155,16 +158,13 @@ test("a refused form shows the reason, and keeps what was typed", async () => {
   expect(await accessFindings(page)).toEqual([]);
 });
 
-test.each(failures)(
-  "a form without a response says that its outcome is unknown (%s)",
-  async (_name, fail) => {
-    await open("/protected");
-    await page.fill("#prefix", "unknown/");
-    await failing("/ui/protected/add", fail, () => clickRefused(protectButton()));
-    expect(await page.innerText(".form-outcome")).toContain("Check whether the change was applied");
-    expect(await page.inputValue("#prefix")).toBe("unknown/");
-  },
-);
+test.each(failures)("a form without a response reports an unknown outcome (%s)", async (_name, fail) => {
+  await open("/protected");
+  await page.fill("#prefix", "unknown/");
+  await failing("/ui/protected/add", fail, () => clickRefused(protectButton()));
+  expect(await page.innerText(".form-outcome")).toContain("Check whether the change was applied");
+  expect(await page.inputValue("#prefix")).toBe("unknown/");
+});
 
 test("a list under the pointer is updated only after the pointer has left", async () => {
   await open("/activity");

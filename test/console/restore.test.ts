@@ -45,7 +45,7 @@ async function newPage(scripts: boolean) {
 
 const countsOn = (page: Page) => page.locator(".key-facts dd").allTextContents();
 
-test("an uploaded snapshot replaces the store of all members; the state from before can be read until that is confirmed", async () => {
+test("an uploaded snapshot replaces the store on all members; the previous state is readable until confirmed", async () => {
   await api.put({ "app/b": "new", "app/added": "new" });
   const { page, follow, press } = await newPage(true);
   // Larger than a form may be.
@@ -109,7 +109,7 @@ test.each(["kept", "uploaded"])(
   },
 );
 
-test("the commands shown before a key or a prefix is copied back do that", async () => {
+test("the commands shown for copying back a key or a prefix work", async () => {
   await api.put({ "app/<b>a": "new", "app/b": "new", "app/added": "new", other: "new" });
   const { page, follow, press } = await newPage(true);
   await press("Preview snapshot");
@@ -130,7 +130,7 @@ test("the commands shown before a key or a prefix is copied back do that", async
   await page.context().close();
 });
 
-test("a prefix goes back to a revision without any backup, and a wrong point is rejected", async () => {
+test("a prefix is restored to a revision without a backup, and an invalid point is rejected", async () => {
   await api.put({ "past/a": "old" });
   const { revision } = await api.ok<{ revision: string }>("GET", "/revision?at=now");
   await api.put({ "past/a": "new", "past/added": "new", other: "later" });

@@ -87,7 +87,7 @@ test.each([
   ["writer", ["/account"], ["/key"]],
   ["guest", ["/members", "/account"], ["/key", "/key/edit"]],
 ])(
-  "a crawl as %s finds no dead link, nothing foreign, no key of others, and writes nothing",
+  "a crawl as %s finds no dead link, external resource or other user's key, and writes nothing",
   async (user, offered, hidden) => {
     const before = await written();
     const page = await browser.page([url]);
@@ -117,7 +117,7 @@ test.each([
   },
 );
 
-test("what is not linked is refused too: every page, action and REST operation", async () => {
+test("unlinked pages, actions and REST operations are denied too", async () => {
   const before = await written();
   const visitor = await signedIn(url, "reader");
   const form = (await visitor.get("/ui/")).form("/ui/logout");
@@ -166,7 +166,7 @@ test("a changed password ends sessions and open pages on all members", async () 
   expect([live.status, await live.text()]).toEqual([200, expect.stringContaining("event: boot")]);
 });
 
-test("the audit log has who, from where, what and the result, of every API, also after a restart", async () => {
+test("the audit log records user, address, action and result for every API, also after a restart", async () => {
   // The refusals of the tests before have used up this minute's lines.
   await cluster.members[0]!.stop();
   await cluster.members[0]!.start();

@@ -233,7 +233,7 @@ test.each([
   "for key in a b; do keelson ctl get $key; done",
   "curl x | while read key",
   "keelson get a",
-])("%s would be a fault", async (text) => {
+])("%s is detected as an invalid command", async (text) => {
   const faults = await Promise.all(shownOn({ url: "/ui/", commands: [text] } as Visited).map(faultOf));
   expect(faults.filter(Boolean)).not.toBeEmpty();
 });
@@ -260,7 +260,7 @@ test("each page shows a command of its row in test/parity", async () => {
   expect(lacking.sort()).toEqual(withoutCommand);
 });
 
-test("the commands that only read work as pasted", async () => {
+test("read-only commands work as pasted", async () => {
   const endpoints = new Set([secure.url, root.base]);
   const lines = new Map(
     seen

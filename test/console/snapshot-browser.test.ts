@@ -35,7 +35,7 @@ async function put(base: string, key: string, value: string | Uint8Array<ArrayBu
   expect(answer.ok).toBe(true);
 }
 
-test.each([true, false])("a snapshot comes back with the same data (scripts %p)", async (scripts) => {
+test.each([true, false])("a restored snapshot has the same data (scripts %p)", async (scripts) => {
   const [first, second] = cluster.members;
   const base = first!.clientUrl;
   for (let at = 0; at < 50; at++) await put(base, `small/${at}`, `value ${at}`);

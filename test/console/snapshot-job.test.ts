@@ -54,7 +54,7 @@ test("the page and REST show the progress, although another member does the work
   expect((await visitor.get(page.url)).text).toMatch(/Done +Progress +100\s%/);
 });
 
-test("a page that says that the job is done lists its snapshot", async () => {
+test("the page of a completed job lists its snapshot", async () => {
   const { page, finish } = await startHeldSnapshot();
   const list = StoredSnapshots.prototype.list;
   // The job ends after the members have listed their snapshots, and before the page is rendered.

@@ -67,7 +67,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     expect(await main().locator("a:focus").allInnerTexts()).toEqual(scripts ? ["registry/pods/"] : []);
   });
 
-  test("a moment is named, outlives a previewed compaction, and is deleted", async () => {
+  test("a moment is created, survives a previewed compaction, and is deleted", async () => {
     await open("/moments");
     await page.fill("#name", "before <b>deploy</b> 42");
     await page.fill("#until", "soon");
@@ -123,7 +123,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await sees("No moments");
   });
 
-  test("a prefix is protected, and then no longer", async () => {
+  test("a prefix is protected and unprotected", async () => {
     const deletion = async () => (await store.ask("DELETE", "/keys?prefix=registry/new/")).status;
     await open("/protected");
     await page.fill("#prefix", "registry/");

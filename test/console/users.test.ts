@@ -159,7 +159,7 @@ test.each([true, false])("roles, users, tester, wizard and sign-in, with scripts
 });
 
 test.each([true, false])(
-  "the command below a form has what is typed, and does the form's work (scripts %p)",
+  "the command below a form reflects the input, and has the same effect (scripts %p)",
   async (scripts) => {
     const url = await start();
     const page = await browser.page([url], { scripts });

@@ -120,7 +120,7 @@ test.each([
   expect(await page.getByLabel(`Value as ${view}`).textContent()).toContain(shown);
 });
 
-test("links stay in the past, and the history restores a version unless the key has changed", async () => {
+test("links keep the past revision, and the history restores a version unless the key has changed", async () => {
   const before = await put("past/motd", "sunday");
   await put("past/motd", "monday");
   await put("past/later", "");
@@ -142,7 +142,7 @@ test("links stay in the past, and the history restores a version unless the key 
   expect(await get("past/motd")).toBe("sunday");
 });
 
-test("a moment hides a Kubernetes secret until it is asked for", async () => {
+test("a moment hides a Kubernetes secret until it is requested", async () => {
   await put("/registry/secrets/shop/tls", "not for the room");
   await open("/moments");
   await send(page, "Create moment", { Name: "release" });
@@ -186,7 +186,7 @@ test("backups are scheduled with a retention, one replaces the store, and they a
   expect((await backupStatus(origin)).destinations).toEqual([]);
 });
 
-test("an alarm names its member and its cure", async () => {
+test("an alarm names its member and the fix", async () => {
   const { id, name } = (await listed(cluster.members[0]!)).find(({ leader }) => !leader)!;
   const alarm = { memberID: BigInt(`0x${id}`), alarm: AlarmType.CORRUPT };
   await client.call(Maintenance.method.alarm, { ...alarm, action: AlarmAction.ACTIVATE });

@@ -9,7 +9,7 @@ const seeds = Number(process.env["KEELSON_DIFFERENTIAL_SEEDS"] ?? "6");
 const requests = Number(process.env["KEELSON_DIFFERENTIAL_REQUESTS"] ?? "2500");
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 
-test(`${seeds} seeds of ${requests} requests are answered as by a real etcd, field by field`, async () => {
+test(`${seeds} seeds of ${requests} requests get the same responses as from a real etcd`, async () => {
   const firstSeed = Number(process.env["KEELSON_DIFFERENTIAL_FIRST_SEED"] ?? "1");
   const { failures, known, codes } = await runSeeds({ firstSeed, seeds, requests, shrinkMs: 20_000 });
   expect(failures).toEqual([]);

@@ -16,7 +16,7 @@ const answer = (revision: bigint, value: string): unknown =>
     }),
   );
 
-test("answers that differ only in ids and term are equal", () => {
+test("responses that differ only in ids and term are equal", () => {
   const other = canonical(
     create(RangeResponseSchema, {
       header: { clusterId: 1n, memberId: 2n, revision: 5n, raftTerm: 40n },
@@ -27,7 +27,7 @@ test("answers that differ only in ids and term are equal", () => {
   expect(differences(answer(5n, "x"), other)).toEqual([]);
 });
 
-test("another revision, another value, a missing header and a missing id are seen", () => {
+test("a different revision or value, a missing header and a missing id are detected", () => {
   expect(differences(answer(5n, "x"), answer(6n, "x"))).toEqual(['header.revision: "5" | "6"']);
   expect(differences(answer(5n, "x"), answer(5n, "y"))).toEqual(['kvs.0.value: "x" | "y"']);
   const headless = canonical(create(RangeResponseSchema, { count: 1n }));
@@ -36,13 +36,13 @@ test("another revision, another value, a missing header and a missing id are see
   expect(JSON.stringify(noMember)).toContain('"memberId":"unset"');
 });
 
-test("large values that differ in one byte are seen", () => {
+test("large values that differ in one byte are detected", () => {
   const [a, b] = [new Uint8Array(5000).fill(1), new Uint8Array(5000).fill(1)];
   b[2500] = 2;
   expect(differences(canonical(a), canonical(b))).toHaveLength(1);
 });
 
-test("a lease's remaining time may differ, but not whether it lives, nor what it was granted", () => {
+test("a lease's remaining TTL may differ, but not its existence or granted TTL", () => {
   const lease = (ttl: string, granted: string): unknown =>
     withoutLeaseTimes({ TTL: ttl, grantedTTL: granted, keys: ["b", "a"] });
   expect(differences(lease("300", "301"), lease("299", "301"))).toEqual([]);
@@ -50,7 +50,7 @@ test("a lease's remaining time may differ, but not whether it lives, nor what it
   expect(differences(lease("300", "301"), lease("300", "300"))).not.toEqual([]);
 });
 
-test("a seed draws the same steps each time, and covers every kind of step", () => {
+test("a seed generates the same steps each time, and covers every kind of step", () => {
   const draw = (seed: number): string[] => {
     const generator = new Generator(seed, { revision: 50n, compacted: 10n });
     return Array.from({ length: 3000 }, () => describeStep(generator.next()));

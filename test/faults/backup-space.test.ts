@@ -9,7 +9,7 @@ import { TestCluster } from "../../src/backup/test-support";
 import { scratchDir } from "../tools/server";
 import { SmallDisk } from "./disks";
 
-test("nothing is left behind, a member's reserve stays free, and a second run succeeds", async () => {
+test("a full destination keeps no partial files and its reserve stays free, and a second run succeeds", async () => {
   const disk = SmallDisk.mount(join(scratchDir("backup-room"), "disk"), 16);
   try {
     const store = new FolderStore(disk.path);

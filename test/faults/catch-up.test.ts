@@ -50,7 +50,7 @@ function describe(durations: Float64Array): string {
   return `p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, longest ${at(0.9999)} ms of ${durations.length} puts`;
 }
 
-test(`a follower catches up ${throughLog ? "through the log" : "by snapshot"} while clients write, and then holds the same`, async () => {
+test(`a follower catches up ${throughLog ? "through the log" : "by snapshot"} under load, and has the same data`, async () => {
   const cluster = await startCluster({
     size: 3,
     flags: [

@@ -28,7 +28,7 @@ function idle(port: number): Promise<void> {
   });
 }
 
-test("400 connections at a limit of 300 descriptors end nothing: members and probes have places of their own", async () => {
+test("400 connections at a limit of 300 descriptors are survived: peers and probes have reserved slots", async () => {
   const [metricsPort = 0] = await freePorts(1);
   for (let position = 0; position < 3; position++) await cluster.newMember();
   cluster.founders = [...cluster.members];

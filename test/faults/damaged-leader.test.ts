@@ -18,7 +18,7 @@ async function damage(dataDir: string): Promise<void> {
   }
 }
 
-test("a leader that finds damage during a backup hands over and fails its health checks", async () => {
+test("a leader that finds corruption during a backup transfers leadership and fails its health checks", async () => {
   const flags = ["--backup-schedule=@yearly", `--backup-to=${join(scratchDir("damaged"), "backups")}`];
   const cluster = await startCluster({ size: 3, kind: "keelson", flags });
   try {

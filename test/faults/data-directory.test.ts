@@ -23,7 +23,7 @@ function strew(directory: string): string[] {
 }
 
 test.skipIf(calibrating)(
-  "other people's files in the directories of data and log do no harm, and stay",
+  "unrelated files in the data and log directories are ignored and preserved",
   async () => {
     const dataDir = scratchDir("strewn");
     const logDir = scratchDir("strewn-log");
@@ -37,7 +37,7 @@ test.skipIf(calibrating)(
   },
 );
 
-test.skipIf(calibrating)("a member whose data directory is moved away for a while goes on", async () => {
+test.skipIf(calibrating)("a member keeps running while its data directory is temporarily moved", async () => {
   const dataDir = join(scratchDir("moved"), "data");
   const server = await startKeelson({ dataDir, logFile: `${dataDir}.log` });
   renameSync(dataDir, `${dataDir}-away`);
@@ -48,22 +48,19 @@ test.skipIf(calibrating)("a member whose data directory is moved away for a whil
   expect((await server.stop()).code).toBe(0);
 });
 
-test.skipIf(calibrating)(
-  "the log's directory may lie below a folder that this user may only pass through",
-  async () => {
-    const parent = scratchDir("hidden");
-    const dataDir = scratchDir("hidden-data");
-    const logDir = join(parent, "log");
-    mkdirSync(logDir);
-    // Root reads everything, so it becomes somebody else here.
-    const isRoot = process.getuid?.() === 0;
-    for (const path of [logDir, dataDir]) chmodSync(path, 0o777);
-    chmodSync(parent, isRoot ? 0o711 : 0o311);
-    const wrapper = isRoot ? ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] : [];
-    const server = await startKeelson({ dataDir, flags: ["--wal-dir", logDir], wrapper });
-    await put(server, "key");
-    expect((await server.stop()).code).toBe(0);
-    // Only root can remove a folder that it cannot list.
-    chmodSync(parent, 0o700);
-  },
-);
+test.skipIf(calibrating)("the log directory may have a parent with only execute permission", async () => {
+  const parent = scratchDir("hidden");
+  const dataDir = scratchDir("hidden-data");
+  const logDir = join(parent, "log");
+  mkdirSync(logDir);
+  // Root reads everything, so it becomes somebody else here.
+  const isRoot = process.getuid?.() === 0;
+  for (const path of [logDir, dataDir]) chmodSync(path, 0o777);
+  chmodSync(parent, isRoot ? 0o711 : 0o311);
+  const wrapper = isRoot ? ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] : [];
+  const server = await startKeelson({ dataDir, flags: ["--wal-dir", logDir], wrapper });
+  await put(server, "key");
+  expect((await server.stop()).code).toBe(0);
+  // Only root can remove a folder that it cannot list.
+  chmodSync(parent, 0o700);
+});

@@ -86,7 +86,7 @@ async function expectRestored(cluster: ManagedCluster, keys: readonly string[], 
   expect(hashes.size).toBe(1);
 }
 
-test("three members return from a bucket after each of two disasters", async () => {
+test("three members are restored from a bucket after each of two disasters", async () => {
   let isDown = false;
   using s3 = startS3Mock({ intercept: () => (isDown ? s3Error(403, "AccessDenied") : undefined) });
   const cluster = await startManagedCluster({

@@ -49,7 +49,7 @@ async function keysOf(client: GrpcClient): Promise<string[]> {
 }
 
 test.skipIf(calibrating)(
-  "a full disk refuses writes as etcd's full quota does, reads and deletes go on, and nothing acknowledged is lost",
+  "a full disk rejects writes like etcd's quota, allows reads and deletes, and loses no acknowledged write",
   async () => {
     const disk = SmallDisk.mount(join(scratchDir("disk"), "small"), 384);
     // Its output goes to a disk with room, or the test itself would fail to write.
@@ -103,7 +103,7 @@ const places = {
 } as const;
 
 test.skipIf(calibrating).each(Object.entries(places))(
-  "others fill the disk of %s to the last byte: reads go on, also over restarts, and writes as soon as there is room",
+  "when the disk of %s is full, reads continue across restarts, and writes resume once space is freed",
   async (_name, place) => {
     const disk = SmallDisk.mount(join(scratchDir("disk"), "small"), 160);
     const { dataDir, flags } = place(disk.path);
@@ -159,7 +159,7 @@ test.skipIf(calibrating).each(Object.entries(places))(
 );
 
 test.skipIf(calibrating)(
-  "a disk that is full only at a sync: the write is done again elsewhere, nothing ends and nothing is lost",
+  "ENOSPC during a sync rewrites the entry elsewhere, without a crash or data loss",
   async () => {
     const dataDir = scratchDir("late");
     const wrapper = refusedSyncs(30, 40, `${dataDir}.strace`);
@@ -187,7 +187,7 @@ function databaseDescriptorCount({ pid, dataDir }: Server): number {
 }
 
 test.skipIf(calibrating)(
-  "a member without a free descriptor waits with the next file of its log, and goes on",
+  "a member without a free descriptor delays its next log file, and keeps running",
   async () => {
     const server = await startKeelson();
     const client = new GrpcClient(server.url);
@@ -216,7 +216,7 @@ test.skipIf(calibrating)(
 );
 
 test.skipIf(calibrating)(
-  "the first sync that fails ends the process, and a restart has every acknowledged write",
+  "the first failed sync exits the process, and a restart recovers every acknowledged write",
   async () => {
     const strace = ensureStrace();
     const load = new Load();

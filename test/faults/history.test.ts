@@ -15,23 +15,23 @@ const event = (revision: number, key: string, id: number): HistoryEvent => ({
   value: valueOf(id, ""),
 });
 
-test("a history of exactly what was acknowledged is fine, with or without the unknown", () => {
+test("a history of exactly the acknowledged writes passes, with or without indeterminate ones", () => {
   const operations = [put(1, "a", acknowledged(2)), put(2, "b", { kind: "unknown" })];
   expect(violations(operations, [event(2, "a", 1)], 2)).toEqual([]);
   expect(violations(operations, [event(2, "a", 1), event(3, "b", 2)], 3)).toEqual([]);
 });
 
-test("a lost acknowledged write is seen", () => {
+test("a lost acknowledged write is detected", () => {
   expect(violations([put(1, "a", acknowledged(2))], [], 1)).toHaveLength(1);
 });
 
-test("an acknowledged write at another revision, or with another value, is seen", () => {
+test("an acknowledged write with a different revision or value is detected", () => {
   const operations = [put(1, "a", acknowledged(3)), put(2, "b", { kind: "unknown" })];
   expect(violations(operations, [event(2, "a", 1), event(3, "b", 2)], 3)).not.toEqual([]);
   expect(violations([put(1, "a", acknowledged(2))], [event(2, "a", 9)], 2)).not.toEqual([]);
 });
 
-test("a gap, a repeated write, a refused write that happened and half a txn are seen", () => {
+test("a gap, a duplicate write, an applied rejected write and a partial txn are detected", () => {
   const operations = [put(1, "a", acknowledged(2)), put(2, "b", acknowledged(4))];
   expect(violations(operations, [event(2, "a", 1), event(4, "b", 2)], 4)).not.toEqual([]);
   const unknown = [put(1, "a", { kind: "unknown" })];
@@ -46,12 +46,12 @@ test("a gap, a repeated write, a refused write that happened and half a txn are 
   expect(violations([txn], [event(2, "a", 1), event(2, "b", 1)], 2)).toEqual([]);
 });
 
-test("an answer that goes back in time is seen", () => {
+test("a stale response is detected", () => {
   const operations = [put(1, "a", acknowledged(2)), put(2, "b", acknowledged(3), 3)];
   expect(violations(operations, [event(2, "a", 1), event(3, "b", 2)], 3)).not.toEqual([]);
 });
 
-test("deletes end a key", () => {
+test("a delete removes a key", () => {
   const deleted: HistoryEvent = { revision: 3, key: "a", value: undefined };
   expect(finalState([event(2, "a", 1), deleted])).toEqual(new Map());
 });

@@ -62,7 +62,7 @@ function keelson(...args: string[]): Promise<number> {
 }
 
 // A second repair of one member has to wait, so each test has its own member.
-describe("at the start", () => {
+describe("at startup", () => {
   let cluster: ManagedCluster;
   const walOf = ({ dataDir }: ClusterMember) => `${dataDir}-wal`;
   const launch = (member: ClusterMember) => cluster.launch(member, { flags: [`--wal-dir=${walOf(member)}`] });
@@ -79,7 +79,7 @@ describe("at the start", () => {
   });
   afterAll(() => cluster.kill());
 
-  test("a newer format is not damage: the member exits and changes nothing", async () => {
+  test("a newer format is not treated as corruption: the member exits and changes nothing", async () => {
     const member = cluster.members[0]!;
     const before = await cluster.voters();
     await member.stop();
@@ -101,7 +101,7 @@ describe("at the start", () => {
     expect(await cluster.voters()).toEqual(before);
   });
 
-  test("a database that cannot be opened is not damaged either", async () => {
+  test("a database that cannot be opened is not treated as corrupt", async () => {
     const member = cluster.members[0]!;
     const before = await cluster.voters();
     await member.stop();
@@ -186,7 +186,7 @@ describe("in a cluster that keeps running", () => {
     expect(member.server!.log()).toContain('"cause":"rolled-back"');
   });
 
-  test("damage that ends the process is repaired at the next start", async () => {
+  test("fatal corruption is repaired at the next start", async () => {
     const member = await nextFollower();
     const leader = await cluster.leader();
     const doomedValue = "a value that only this key has";

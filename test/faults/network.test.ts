@@ -83,7 +83,7 @@ test("after a block connections may break instead", async () => {
   await until("it is closed", () => later.closed());
 });
 
-test("delay and rate", async () => {
+test("delay and rate limits are applied", async () => {
   const { network, port } = await echo();
   const client = dial(port);
   client.socket.write("a");
@@ -100,7 +100,7 @@ test("delay and rate", async () => {
   expect(performance.now() - slowFrom).toBeGreaterThan(250);
 });
 
-test("who dialled is known from the process that holds the socket", async () => {
+test("the dialing member is identified by the process that owns the socket", async () => {
   const { network } = await echo();
   const server = createServer((socket) => void socket.on("error", () => {}).end("hello"));
   const { promise, resolve } = Promise.withResolvers<void>();

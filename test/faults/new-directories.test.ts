@@ -7,7 +7,7 @@ import { scratchDir, startKeelson } from "../tools/server";
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 
-test.skipIf(calibrating)("a first start syncs every folder in which it made a name", async () => {
+test.skipIf(calibrating)("the first start syncs every directory in which it created an entry", async () => {
   const base = realpathSync(scratchDir("folders"));
   const present = join(base, "present");
   mkdirSync(present);

@@ -81,7 +81,7 @@ async function settledBytes(below: number, withinMs: number): Promise<number> {
   }
 }
 
-test("after ten seconds of cancelled lists of everything, a list is answered and memory is back", async () => {
+test("after ten seconds of cancelled full lists, a list succeeds and memory is released", async () => {
   await answersPromptly();
   await Bun.sleep(4_000);
   const before = server.residentBytes();
@@ -102,7 +102,7 @@ test("after ten seconds of cancelled lists of everything, a list is answered and
   expect(await settledBytes(allowed, 60_000)).toBeLessThan(allowed);
 });
 
-test("of more lists than may wait some are refused at once; half a second later all is as before", async () => {
+test("lists beyond the queue limit are rejected immediately, and the server recovers in half a second", async () => {
   const crowd = connect(server.url);
   crowd.on("error", () => {});
   const answers = Array.from({ length: waitingRangesMax + 1_000 }, () => list(crowd, true));

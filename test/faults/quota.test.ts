@@ -4,7 +4,7 @@ import { startCluster } from "../tools/cluster";
 import { until } from "../tools/until";
 import { randomText } from "../tools/random-text";
 
-test("with 10 s kept, a full store heals by policy and writes go on", async () => {
+test("with a retention of 10 s, a full store recovers automatically and writes continue", async () => {
   const quotaBytes = 8 * 1024 ** 2;
   const flags = [`--quota-backend-bytes=${quotaBytes}`, "--quota-compaction-keep=10s"];
   const cluster = await startCluster({ size: 3, kind: "keelson", flags });

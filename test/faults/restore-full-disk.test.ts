@@ -6,7 +6,7 @@ import { RestoreClient } from "../tools/restores";
 import { untilAnswered } from "../tools/until";
 import { SmallDisk } from "./disks";
 
-test("it passes writes to the leader, also after a restart, and catches up when there is space", async () => {
+test("the member forwards writes to the leader, also after a restart, and catches up once it has space", async () => {
   const cluster = await startCluster({
     size: 3,
     kind: "keelson",

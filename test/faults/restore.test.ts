@@ -58,7 +58,7 @@ async function prepared() {
   return { leader, coordinator, other, api, restore: `${await api.open()}/restore` };
 }
 
-test("one step: each acknowledged write is before or behind it, watchers are told, and there is a way back", async () => {
+test("a restore is atomic for acknowledged writes, notifies watchers, and can be undone", async () => {
   const { leader, other, api, restore } = await prepared();
   await other.kill();
   const watch = (await cluster.etcdctl([leader])).start(["watch", "--prefix", "w/"]);
@@ -91,7 +91,7 @@ test("one step: each acknowledged write is before or behind it, watchers are tol
   expect(await api.values("w/")).toEqual(written((at) => at < Number(revision)));
 });
 
-test("all are killed while they apply it, and lose or damage staged files: all end up restored", async () => {
+test("all members end up restored after being killed during apply with lost or corrupt staged files", async () => {
   const { leader, other, api, restore } = await prepared();
   const generation = generationOf(leader);
   await api.ok("POST", restore, keysOnly);
@@ -105,7 +105,7 @@ test("all are killed while they apply it, and lose or damage staged files: all e
 });
 
 test.each(["leader", "coordinator"] as const)(
-  "the %s is killed while the file is handed out: all agree with what is told",
+  "if the %s is killed during file distribution, all members agree with the reported outcome",
   async (role) => {
     const { api, restore, ...members } = await prepared();
     const [files, restores] = [filesOf(members.other), (await api.restores()).length];
@@ -149,7 +149,7 @@ test("after confirming, a new member still follows the log", async () => {
   expect(joiner.server!.log()).toContain("replaced the store with a snapshot");
 });
 
-test("a member that cannot apply it waits, until the leader's database comes; then no log needs the files", async () => {
+test("a member that cannot apply a restore waits for the leader's snapshot; then no log needs the files", async () => {
   // Members cut their logs every minute. With this flag, that would make the earlier tests depend on their duration.
   const shortLog = { flags: ["--snapshot-catchup-entries=5"] };
   await cluster.kill();

@@ -31,7 +31,7 @@ beforeAll(() => {
   if (subject === "keelson") process.env["KEELSON_BINARY"] ??= buildExecutable();
 });
 
-test.each(short)("%s: three members lose nothing and lie to nobody", async (name) => {
+test.each(short)("%s: three members lose no data and return no wrong results", async (name) => {
   const scenario = scenarios.find((one) => one.name === name)!;
   // On a slow machine, too few requests may succeed. In that case retry once, with a longer fault.
   for (let attempt = 1; ; attempt++) {

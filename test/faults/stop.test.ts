@@ -30,7 +30,7 @@ async function outcome(
   return { code, output };
 }
 
-test("SIGTERM under load ends the process within 10 s, loses nothing, and leaves hardly a request unanswered", async () => {
+test("SIGTERM under load stops the process within 10 s, loses nothing, and answers nearly all requests", async () => {
   const load = new Load();
   let server = await startKeelson();
   const idle = new GrpcClient(server.url);
@@ -58,7 +58,7 @@ test("SIGTERM under load ends the process within 10 s, loses nothing, and leaves
   await server.stop();
 });
 
-test("a put that was under way at SIGTERM is answered", async () => {
+test("a put in flight at SIGTERM is answered", async () => {
   const server = await startKeelson();
   const client = new GrpcClient(server.url);
   await client.call(KV.method.put, { key: utf8("a"), value: utf8("0") });

@@ -63,7 +63,7 @@ afterAll(async () => {
   await cluster.kill();
 });
 
-test("malformed tokens and headers", async () => {
+test("the server survives malformed tokens and headers", async () => {
   for (const token of [
     "",
     ".",
@@ -94,7 +94,7 @@ test("malformed tokens and headers", async () => {
   }
 });
 
-test("malformed permissions and huge passwords", async () => {
+test("the server survives malformed permissions and huge passwords", async () => {
   const root = await loggedIn(client, "root");
   const password = "p".repeat(1_000_000);
   const replies = await Promise.all([
@@ -114,7 +114,7 @@ test("malformed permissions and huge passwords", async () => {
   ]);
 });
 
-test("1,000 bad logins per second, while the same user logs in from the same address", async () => {
+test("a user can log in during 1,000 bad logins per second from the same address", async () => {
   const answers = new Map<string, number>();
   const stop = guessPasswords(leader.clientPort, "alice", answers);
   try {
@@ -135,7 +135,7 @@ test("1,000 bad logins per second, while the same user logs in from the same add
   expect(leader.server!.log().match(/"user":"alice".*"refused"/g)!.length).toBeLessThan(10);
 });
 
-test("5,000 idle TLS connections, and handshakes that stop halfway", async () => {
+test("the server survives 5,000 idle TLS connections and stalled handshakes", async () => {
   const sockets = [
     ...(await idleConnections(leader.clientPort, 5_000)),
     ...(await halfHandshakes(leader.clientPort, 200)),
@@ -150,7 +150,7 @@ test("5,000 idle TLS connections, and handshakes that stop halfway", async () =>
   for (let round = 0; round < 20; round++) await put();
 });
 
-test("renegotiation ends the connection", async () => {
+test("TLS renegotiation closes the connection", async () => {
   const command = [
     ensureDebianProgram("openssl"),
     "s_client",

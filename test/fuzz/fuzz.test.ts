@@ -84,7 +84,7 @@ async function bounded(attack: Attack, rng: SeededRng, amount: number, findings:
 describe("bad input", () => {
   const memory: number[] = [];
 
-  test("is survived, writes nothing when refused, and leaves no memory behind", async () => {
+  test("causes no crash, writes nothing when rejected, and leaks no memory", async () => {
     await warmUp();
     // One small round shows the server every kind of work once, so that code is loaded and compiled.
     const firstRng = new SeededRng(seed);
@@ -118,7 +118,7 @@ describe("bad input", () => {
     if (!calibrating) for (const bytes of after) expect(bytes).toBeLessThanOrEqual(before * 1.2);
   });
 
-  test("leaves a server that still does its work", async () => {
+  test("leaves the server functional", async () => {
     const client = new GrpcClient(server.url);
     const put = await client.call(KV.method.put, { key: utf8("after"), value: utf8("all") });
     const range = await client.call(KV.method.range, { key: utf8("after") });

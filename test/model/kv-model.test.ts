@@ -8,7 +8,7 @@ import { modelRecord } from "./kv-model";
 const text = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString("latin1"));
 const number = fc.integer({ min: 1, max: 2 ** 40 });
 
-test("a record is what the protobuf library encodes", () => {
+test("a record matches the protobuf library's encoding", () => {
   fc.assert(
     fc.property(
       text,

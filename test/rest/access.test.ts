@@ -175,7 +175,7 @@ test("the permission test and auth can-i agree", async () => {
   expect(JSON.parse(own.out)).toEqual({ user: "root", access: "write", allowed: true, roles: ["root"] });
 });
 
-test("root can change its own password, which ends the old one", async () => {
+test("root can change its own password, which invalidates the old one", async () => {
   await ok("PUT", `${root}/password`, { password: "secret-new" });
   expect((await send("GET", "/auth")).status).toBe(401);
   passwords["root"] = "secret-new";

@@ -17,7 +17,7 @@ interface Described {
 const listOf = (answer: Response, name: string): Set<string> =>
   new Set((answer.headers.get(name) ?? "").toLowerCase().split(", "));
 
-test("a page may send and read every header that REST's document names, with each of its methods", async () => {
+test("CORS allows every header and method in the OpenAPI document", async () => {
   const preflight = await fetch(`${store.url}/api/v1/kv/a`, {
     method: "OPTIONS",
     headers: { origin, "access-control-request-method": "PUT", "access-control-request-headers": "if-match" },

@@ -18,7 +18,7 @@ const leaderOf = async (member: RestHarness): Promise<string> =>
   at((await member.ask("GET", "/status")).json, "leader");
 
 describe("leadership", () => {
-  test("moves to the member that is named, whichever is asked", async () => {
+  test("moves to the named member, whichever member receives the request", async () => {
     for (const asked of members) {
       for (const target of [...ids, ids[0]!]) {
         const answer = await asked.ask("POST", `/members/${target}/lead`);
@@ -30,7 +30,7 @@ describe("leadership", () => {
     }
   });
 
-  test("stays where it is when nobody has the id, and when it is only thought about", async () => {
+  test("does not move for an unknown id or in a dry run", async () => {
     const before = await leaderOf(members[0]!);
     const other = ids.find((id) => id !== before)!;
     expect((await members[1]!.ask("POST", "/members/00000000000000ff/lead")).status).toBe(404);
@@ -46,7 +46,7 @@ describe("leadership", () => {
 describe("dryRun", () => {
   const url = "http://127.0.0.1:12380";
 
-  test("changes nothing, and its quorums are those of the change that follows", async () => {
+  test("changes nothing, and predicts the quorums of the real change", async () => {
     const [one] = members;
     const dry = (await one!.ask("POST", "/members?dryRun=true", { body: { peerUrls: [url] } })).json;
     expect(dry).toMatchObject({ before: { quorum: 2, spare: 1 }, after: { quorum: 2, spare: 1 } });
@@ -78,7 +78,7 @@ describe("dryRun", () => {
     expect((await one!.ask("DELETE", `/members/${learner}`)).status).toBe(200);
   });
 
-  test("sees who does not answer, and what then breaks does break", async () => {
+  test("detects unreachable members, and predicts failures correctly", async () => {
     const [one, two, three] = members;
     await one!.ask("POST", `/members/${ids[0]!}/lead`);
     await three!.stop();
@@ -113,7 +113,7 @@ describe("jobs", () => {
     return job;
   };
 
-  test("of hashes count members, and end when they are given up", async () => {
+  test("for hashing count members, and can be cancelled", async () => {
     const whole = await ended(at((await members[0]!.ask("POST", "/maintenance/hashes")).json, "id"));
     expect(whole).toMatchObject({
       state: "done",
@@ -125,7 +125,7 @@ describe("jobs", () => {
     expect(await ended(id)).toMatchObject({ state: "canceled" });
   });
 
-  test("of defragmentation and compaction tell their progress, and end when they are given up", async () => {
+  test("for defragmentation and compaction report progress, and can be cancelled", async () => {
     const [one] = members;
     const value = randomText(100_000);
     for (let round = 0; round < 200; round++)

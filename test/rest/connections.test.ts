@@ -41,8 +41,8 @@ function raw(bytes: string | Uint8Array, enough?: string): Promise<string> {
   });
 }
 
-describe("a client that leaves", () => {
-  test("takes everything with it that it had asked for ahead", async () => {
+describe("a client that disconnects", () => {
+  test("cancels all its pipelined requests", async () => {
     const { hub } = store.server.member;
     const before = hub.stats.watchers;
     for (let round = 0; round < 20; round++) {
@@ -59,8 +59,8 @@ describe("a client that leaves", () => {
   });
 });
 
-describe("requests that are sent ahead", () => {
-  test("begin when the one before is answered: a range behind a put sees it, over /v3 too", async () => {
+describe("pipelined requests", () => {
+  test("start when the previous one is answered: a range sees the preceding put, also over /v3", async () => {
     for (let round = 0; round < 30; round++) {
       const value = base64(`round ${round}`);
       const text = await raw(
@@ -72,7 +72,7 @@ describe("requests that are sent ahead", () => {
     }
   });
 
-  test("wait with the client beyond a few", async () => {
+  test("are not read beyond a small limit", async () => {
     const socket = await open();
     const request = get("/health");
     const megabytes = 48;
@@ -86,8 +86,8 @@ describe("requests that are sent ahead", () => {
   });
 });
 
-describe("requests that are turned away", () => {
-  test("hear of it in a problem document, and writes that nothing was written", async () => {
+describe("rejected requests", () => {
+  test("get a problem document, which for writes states that nothing was written", async () => {
     const ask = async (method: string, head: string): Promise<unknown> => {
       const text = await raw(
         `${method} /api/v1/kv/away HTTP/1.1\r\n${head}Content-Length: 0\r\nConnection: close\r\n\r\n`,
@@ -110,7 +110,7 @@ describe("requests that are turned away", () => {
   });
 });
 
-test("what nginx passes on as it does by itself is nobody's on this machine, for REST and console", async () => {
+test("a request proxied by a default nginx is not treated as local by REST or the console", async () => {
   const asked = (path: string, head: string) => raw(`GET ${path} HTTP/1.0\r\nHost: 127.0.0.1\r\n${head}\r\n`);
   for (const path of ["/api/v1/status", "/ui/"]) {
     const passedOn = await asked(path, "Connection: close\r\n");
@@ -120,8 +120,8 @@ test("what nginx passes on as it does by itself is nobody's on this machine, for
   }
 });
 
-describe("odd requests", () => {
-  test("a HEAD of an endless answer ends", async () => {
+describe("unusual requests", () => {
+  test("a HEAD request for an unbounded response completes", async () => {
     const head = get("/api/v1/watch?prefix=a").replace("GET", "HEAD");
     const text = await raw(head + get("/api/v1/keys?prefix=nothing"), '"more":false');
     expect(text.match(/HTTP\/1\.1 200/g)).toHaveLength(2);
@@ -129,7 +129,7 @@ describe("odd requests", () => {
     expect((await store.ask("GET", "/watchers/a")).json).toMatchObject({ watches: 0 });
   });
 
-  test("two Hosts, no version and other transfer codings are refused, and write nothing", async () => {
+  test("two Host headers, a missing version and other transfer codings are rejected, and write nothing", async () => {
     const put = "PUT /api/v1/kv/odd";
     const length = "Content-Length: 1\r\n";
     expect(

@@ -41,7 +41,7 @@ describe("a single local member", () => {
   beforeAll(async () => void (member = await RestHarness.start(["--bcrypt-cost=4"])));
   afterAll(() => member.stop());
 
-  test("is neutral everywhere, but keeps its JSON values and its exit code", async () => {
+  test("is labelled neutrally everywhere, but keeps its JSON values and its exit code", async () => {
     const overview = await get<OverviewJson>(member, "/overview");
     expect(overview.verdict).toMatchObject({ kind: "at-risk", word: "At risk", label: "Single member" });
     expect(await keelson(member, "status", "--events")).toEqual({
@@ -154,7 +154,7 @@ describe("three members", () => {
     expect((await first.ask("GET", "/series?window=2d")).status).toBe(400);
   });
 
-  test("show a stopped one as unreachable, and the log says which", async () => {
+  test("show a stopped member as unreachable, and name it in the log", async () => {
     await members[2]!.stop();
     const overview = await get<OverviewJson>(first, "/overview");
     expect(statusLines(overview, plainScreen).join("\n")).toMatch(/^m2 +Follower +Unreachable/m);

@@ -166,7 +166,7 @@ function undeclared(route: Route, answer: Asked): string | undefined {
 
 const leaving = (route: Route): AskOptions => (route.operationId === "watch" ? { leaveAfterMs: 3 } : {});
 
-describe("the document", () => {
+describe("the OpenAPI document", () => {
   test("is valid OpenAPI 3.0.3", async () => {
     expect(document.openapi).toBe("3.0.3");
     const result = await new Validator().validate(
@@ -180,7 +180,7 @@ describe("the document", () => {
     expect(text).not.toContain("patternProperties");
   });
 
-  test("the validator would have noticed", async () => {
+  test("fails validation if it is broken", async () => {
     const broken = structuredClone(document) as unknown as Record<string, unknown> & {
       paths: Record<string, Record<string, { responses: unknown }>>;
     };
@@ -188,7 +188,7 @@ describe("the document", () => {
     expect((await new Validator().validate(broken)).valid).toBe(false);
   });
 
-  test("is served, and each operation says what it is, what it needs and what it answers", async () => {
+  test("is served, and describes each operation, its requirements and its responses", async () => {
     const served = await fetch(`${store.url}${base}/openapi.json`);
     expect(served.headers.get("content-type")).toBe("application/json");
     expect(await served.json()).toEqual(JSON.parse(await store.server.rest.document()));
@@ -206,7 +206,7 @@ describe("the document", () => {
     }
   });
 
-  test("whatever is sent or answered has a name of its own, which generated clients take over", () => {
+  test("names every request and response schema, for use by generated clients", () => {
     for (const name of ["Key", "Member", "Lease", "Lock", "Job", "Snapshot", "Alarm", "Status"])
       expect(document.components.schemas).toHaveProperty(name);
     const isNamed = (schema: { readonly $ref?: string; readonly anyOf?: readonly object[] }): boolean =>
@@ -231,7 +231,7 @@ describe("the document", () => {
     expect(required.toSorted()).toEqual(["compareKeys from", "releaseLock lease"]);
   });
 
-  test("an empty value is allowed exactly where it is taken", () => {
+  test("an empty value is allowed exactly where the server accepts it", () => {
     for (const { route } of routes()) {
       const { query } = operations.find(({ id }) => id === route.operationId)!;
       for (const { name, in: place, allowEmptyValue = false } of route.parameters ?? []) {
@@ -264,7 +264,7 @@ describe("the document", () => {
     }
   });
 
-  test("yes and no are booleans, in every spelling that was ever taken", async () => {
+  test("booleans accept every spelling that was ever supported", async () => {
     const prefix = routes().find(({ route }) => route.operationId === "listKeys")!.route.parameters!;
     expect(prefix.find(({ name }) => name === "keysOnly")?.schema).toEqual({ type: "boolean" });
     await store.ask("PUT", "/kv/spelled", { body: "value" });
@@ -282,7 +282,7 @@ describe("the document", () => {
     expect((await store.ask("GET", "/keys?keysOnly=yes")).status).toBe(400);
   });
 
-  test("an id that nothing has is not found, also 0", async () => {
+  test("an unknown id is not found, including 0", async () => {
     for (const [method, path, kind] of [
       ["GET", "/leases/0", "lease"],
       ["GET", "/leases/5", "lease"],

@@ -10,7 +10,7 @@ beforeAll(async () => {
 afterAll(() => store.stop());
 
 describe("one key", () => {
-  test("PUT creates with 201 and overwrites with 200; GET gives the bytes and what the key is", async () => {
+  test("PUT creates with 201 and overwrites with 200; GET returns the value and its metadata", async () => {
     const created = await store.ask("PUT", "/kv/greeting", { body: "hello" });
     expect(created).toMatchObject({ status: 201, json: { created: true, version: "1" } });
     const again = await store.ask("PUT", "/kv/greeting?prev", { body: "hello again" });
@@ -32,7 +32,7 @@ describe("one key", () => {
     expect(old.text).toBe("hello");
   });
 
-  test("what is not there is 404, and a deleted key says how many went", async () => {
+  test("a missing key is 404, and a delete returns the number of deleted keys", async () => {
     expect(await store.ask("GET", "/kv/none")).toMatchObject({ status: 404 });
     expect(await store.ask("DELETE", "/kv/none?prev")).toMatchObject({
       status: 200,
@@ -46,7 +46,7 @@ describe("one key", () => {
     expect((await store.ask("GET", "/kv/gone")).status).toBe(404);
   });
 
-  test("paths are bytes: literal and escaped slashes are one, doubled and trailing ones count, plus is plus", async () => {
+  test("paths are bytes: escaped and literal slashes are equal, extra slashes count, and + is literal", async () => {
     const same = async (a: string, b: string): Promise<void> => {
       const body = `for ${a}`;
       await store.ask("PUT", `/kv/${a}`, { body });
@@ -66,7 +66,7 @@ describe("one key", () => {
     expect((await store.ask("GET", `/kv64/${raw.toString("base64url")}`)).text).toBe("bytes");
   });
 
-  test("bad escapes, dot segments and empty keys are 400, with what to do", async () => {
+  test("bad escapes, dot segments and empty keys are 400, with a suggested fix", async () => {
     for (const path of [
       "/kv/",
       "/kv/%",
@@ -130,7 +130,7 @@ describe("conditions", () => {
     expect((await store.ask("GET", "/kv/once")).text).toBe("1");
   });
 
-  test("If-Match takes lists, weak tags and *, and anything else fails", async () => {
+  test("If-Match accepts lists, weak tags and *, and anything else fails", async () => {
     const { path, tag } = await fresh();
     const put = async (ifMatch: string): Promise<number> =>
       (await store.ask("PUT", path, { body: "2", headers: { "If-Match": ifMatch } })).status;
@@ -152,7 +152,7 @@ describe("conditions", () => {
     expect((await store.ask("DELETE", path, { headers: { "If-Match": "*" } })).status).toBe(200);
   });
 
-  test("GET answers 304 to a tag that still fits, and 412 to one that has to", async () => {
+  test("GET returns 304 for a matching If-None-Match, and 412 for a failed If-Match", async () => {
     const { path, tag } = await fresh();
     const get = (headers: Record<string, string>) => store.ask("GET", path, { headers });
     const same = await get({ "If-None-Match": `"1", W/${tag}` });
@@ -164,14 +164,14 @@ describe("conditions", () => {
     expect((await get({ "If-Match": tag })).status).toBe(200);
   });
 
-  test("a key that is not there is not found, whatever was to match", async () => {
+  test("a missing key is 404 regardless of preconditions", async () => {
     for (const headers of [{ "If-Match": "*" }, { "If-Match": '"1"' }, { "If-None-Match": "*" }]) {
       expect((await store.ask("GET", "/kv/never", { headers })).status).toBe(404);
       expect((await store.ask("HEAD", "/kv/never", { headers })).status).toBe(404);
     }
   });
 
-  test("of many that compare-and-set at once, one wins each round", async () => {
+  test("exactly one of many concurrent compare-and-set requests wins each round", async () => {
     const { path, tag } = await fresh();
     const tries = await Promise.all(
       Array.from({ length: 20 }, (_, at) =>
@@ -184,7 +184,7 @@ describe("conditions", () => {
 });
 
 describe("over a socket", () => {
-  test("HEAD has the headers alone, an unfit method says which fit, and limits hold", async () => {
+  test("HEAD returns only headers, an unsupported method lists the allowed ones, and limits apply", async () => {
     const head = await fetch(`${store.url}/api/v1/kv/greeting`, { method: "HEAD" });
     expect([head.status, await head.text()]).toEqual([200, ""]);
     expect(head.headers.get("keelson-version")).toBe("2");
@@ -209,7 +209,7 @@ describe("over a socket", () => {
   });
   let pulls = 0;
 
-  test("a part of a value does not take its place", async () => {
+  test("a partial upload does not replace the value", async () => {
     await store.ask("PUT", "/kv/resumed", { body: "all of it" });
     for (const path of ["/kv/resumed", `/kv64/${Buffer.from("resumed").toString("base64url")}`]) {
       const answer = await fetch(`${store.url}/api/v1${path}`, {
@@ -222,7 +222,7 @@ describe("over a socket", () => {
     expect((await store.ask("GET", "/kv/resumed")).text).toBe("all of it");
   });
 
-  test("a packed body is what was packed, small or large, value or JSON", async () => {
+  test("a compressed body is decompressed, small or large, value or JSON", async () => {
     const put = (path: string, text: string, headers: Record<string, string>) =>
       fetch(`${store.url}/api/v1${path}`, { method: "PUT", headers, body: gzipSync(text) });
     const packed = { "content-encoding": "gzip" };
@@ -246,14 +246,14 @@ describe("over a socket", () => {
     expect((await store.ask("GET", "/kv/packed/bomb")).status).toBe(404);
   });
 
-  test("a granted lease says where it is", async () => {
+  test("a lease grant returns its location", async () => {
     const granted = await store.ask("POST", "/leases", { body: { ttl: 60 } });
     const location = granted.headers["location"]!;
     expect(location).toBe(`/api/v1/leases/${at(granted.json, "id")}`);
     expect((await fetch(store.url + location)).status).toBe(200);
   });
 
-  test("the raw target counts, whatever clients usually make of it", async () => {
+  test("the raw request target is used, without normalization", async () => {
     const ask = (target: string): Promise<string> =>
       new Promise((resolve) => {
         const { port } = new URL(store.url);
@@ -275,7 +275,7 @@ describe("over a socket", () => {
     expect((await store.ask("GET", "/kv/absolute")).status).toBe(200);
   });
 
-  test("a request that was passed on is not from this machine, and needs a token", async () => {
+  test("a proxied request is not local, and requires a token", async () => {
     const passedOn = await fetch(`${store.url}/api/v1/kv/greeting`, {
       headers: { "x-forwarded-for": "10.0.0.1" },
     });
@@ -285,7 +285,7 @@ describe("over a socket", () => {
 });
 
 describe("a transaction with a large answer", () => {
-  test("says the same as with a small one, and the store goes on beside it", async () => {
+  test("returns the same as with a small one, and does not block the store", async () => {
     const value = (place: number): string => String.fromCharCode(97 + place).repeat(200_000);
     for (let place = 0; place < 10; place++)
       await store.ask("PUT", `/kv/large-txn/${place}`, { body: value(place) });

@@ -26,7 +26,7 @@ async function pages(path: string): Promise<string[][]> {
 }
 
 describe("lists", () => {
-  test("by prefix, by range, everything; values as text or base64url", async () => {
+  test("select by prefix, by range or all keys, with values as text or base64url", async () => {
     const all = await store.ask("GET", "/keys");
     expect(at(all.json, "count")).toBe("26");
     expect(keysOf(all).at(-1)).toBe("64:_wA");
@@ -47,7 +47,7 @@ describe("lists", () => {
     });
   });
 
-  test("pages show one revision, whatever is written meanwhile", async () => {
+  test("pages show one revision, despite concurrent writes", async () => {
     const first = await store.ask("GET", "/keys?prefix=list/&limit=10");
     expect(keysOf(first)).toHaveLength(10);
     await store.ask("PUT", "/kv/list/10a", { body: "new" });
@@ -66,7 +66,7 @@ describe("lists", () => {
     expect((await store.ask("GET", "/keys?cursor=AAAA")).status).toBe(400);
   });
 
-  test("pages go on behind keys of many kilobytes", async () => {
+  test("pagination continues after keys of many kilobytes", async () => {
     const long = (digit: number): string => `long/${"k".repeat(20_000)}${digit}`;
     const bodies = [1, 2, 3].map((digit) => ({ put: { key: long(digit), value: "v" } }));
     expect((await store.ask("POST", "/txn", { body: { then: bodies } })).status).toBe(200);
@@ -85,7 +85,7 @@ describe("lists", () => {
     await store.ask("DELETE", "/keys?prefix=sorted/");
   });
 
-  test("sorted lists and searches page too", async () => {
+  test("sorted lists and searches are paginated too", async () => {
     expect((await pages("/keys?prefix=list/&limit=7&order=desc&keysOnly")).flat()).toEqual(
       Array.from({ length: 25 }, (_, i) => `list/${String(24 - i).padStart(2, "0")}`),
     );
@@ -109,7 +109,7 @@ describe("lists", () => {
     for (const { key, value } of keys) expect((await store.ask("GET", `/kv/${key}`)).text).toBe(value);
   });
 
-  test("lines end with the word that they are complete", async () => {
+  test("line-delimited output ends with a completion marker", async () => {
     const lines = await store.ask("GET", "/keys?prefix=list/", {
       headers: { accept: "application/x-ndjson" },
     });
@@ -123,7 +123,7 @@ describe("lists", () => {
     expect(parsed.at(-1)).toMatchObject({ end: true, count: "25", more: false });
   });
 
-  test("a compacted page is 410 and says what is left", async () => {
+  test("a compacted page is 410, and reports the oldest available revision", async () => {
     const first = await store.ask("GET", "/keys?limit=1");
     const put = await store.ask("PUT", "/kv/moves", { body: "1" });
     await store.server.member.write({
@@ -139,7 +139,7 @@ describe("lists", () => {
     await store.ask("DELETE", "/kv/moves");
   });
 
-  test("range deletes need a bound or the word all", async () => {
+  test("range deletes require a bound or an explicit all", async () => {
     for (let i = 0; i < 5; i++) await store.ask("PUT", `/kv/bulk/${i}`, { body: "x" });
     for (const query of ["", "?prefix=", "?from=bulk/", "?to=zzz", "?prefix=&all=false"]) {
       expect([query, (await store.ask("DELETE", `/keys${query}`)).status]).toEqual([query, 400]);
@@ -153,7 +153,7 @@ describe("lists", () => {
 describe("transactions", () => {
   const txn = (body: unknown) => store.ask("POST", "/txn", { body });
 
-  test("compare, then and else, nested, with previous values", async () => {
+  test("support compare, then and else, nesting and previous values", async () => {
     const body = {
       compare: [{ key: "t/a", target: "exists", exists: false }],
       then: [
@@ -202,7 +202,7 @@ describe("transactions", () => {
     });
   });
 
-  test("what is unclear is refused, and nothing happens", async () => {
+  test("ambiguous transactions are rejected without effect", async () => {
     const bad: unknown[] = [
       { compare: [{ target: "exists", exists: true }] },
       { compare: [{ key: "a", key64: "YQ", target: "exists", exists: true }] },
@@ -235,7 +235,7 @@ describe("transactions", () => {
 });
 
 describe("leases and locks", () => {
-  test("grant, attach, look, renew, revoke", async () => {
+  test("a lease is granted, attached, inspected, renewed and revoked", async () => {
     const granted = await store.ask("POST", "/leases", { body: { ttl: 100 } });
     expect(granted).toMatchObject({ status: 201, json: { ttl: "100" } });
     const id = at(granted.json, "id");
@@ -271,7 +271,7 @@ describe("leases and locks", () => {
     expect((await store.ask("GET", "/leases/zz")).status).toBe(400);
   });
 
-  test("a lock has one holder, others wait or are told, and the fencing revision grows", async () => {
+  test("a lock has one holder, others wait or are rejected, and the fencing revision increases", async () => {
     const first = await store.ask("POST", "/locks/jobs/nightly", { body: { ttl: 60 } });
     expect(first.status).toBe(200);
     const lease = at(first.json, "lease");
@@ -299,7 +299,7 @@ describe("leases and locks", () => {
   });
 });
 
-test("long keys of leases are cut short, and every lease is still listed", async () => {
+test("long keys of leases are truncated, and every lease is still listed", async () => {
   const own = await RestHarness.start();
   try {
     for (let lease = 1; lease <= 11; lease++) {
@@ -319,7 +319,7 @@ test("long keys of leases are cut short, and every lease is still listed", async
   }
 });
 
-test("at most 64 lists are read at a time, and the others follow when clients leave", async () => {
+test("at most 64 lists are read at a time, and the others start when clients disconnect", async () => {
   const leave: (() => void)[] = [];
   let answered = 0;
   const lists = Array.from({ length: 65 }, async () => {

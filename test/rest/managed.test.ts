@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { RestHarness } from "./harness";
 
-test("without managed mode, the state says so, changes are refused, and nothing else mentions it", async () => {
+test("without managed mode, the state reports it as off, changes are rejected, and nothing else mentions it", async () => {
   const server = await RestHarness.start();
   try {
     expect((await server.ask("GET", "/managed")).json).toMatchObject({

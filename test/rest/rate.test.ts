@@ -18,7 +18,7 @@ async function statuses(store: RestHarness, path: string, requests: number): Pro
   return found;
 }
 
-test("too many requests of one address are 429 with Retry-After, keys and the rest alike", async () => {
+test("too many requests from one address get 429 with Retry-After, on key and other routes alike", async () => {
   const store = await RestHarness.start(["--rest-requests-per-second=2"]);
   stores.push(store);
   await store.ask("PUT", "/kv/a", { body: "x" });

@@ -12,7 +12,7 @@ describe("Idempotency-Key", () => {
     headers: { "Idempotency-Key": name },
   });
 
-  test("a write that is sent again is applied once, and answered as the first time", async () => {
+  test("a retried write is applied once, and gets the original response", async () => {
     const put = () => store.ask("PUT", "/kv/i/a", { body: "1", ...key("put-1") });
     const first = await put();
     await store.ask("PUT", "/kv/i/a", { body: "2" });
@@ -27,7 +27,7 @@ describe("Idempotency-Key", () => {
     expect((await store.ask("GET", "/kv/i/b")).headers["keelson-version"]).toBe("1");
   });
 
-  test("conditional puts, deletes, range deletes, txns and leases too", async () => {
+  test("also applies to conditional puts, deletes, range deletes, txns and leases", async () => {
     const twice = async (method: string, path: string, options: object): Promise<void> => {
       const first = await store.ask(method, path, options);
       expect([path, first.status < 300]).toEqual([path, true]);
@@ -57,7 +57,7 @@ describe("Idempotency-Key", () => {
 });
 
 describe("history and time", () => {
-  test("all revisions of a key, deletions too, in pages, with their times", async () => {
+  test("all revisions of a key are paginated with their times, including deletions", async () => {
     for (const body of ["1", "2", "3"]) await store.ask("PUT", "/kv/past", { body });
     await store.ask("DELETE", "/kv/past");
     await store.ask("PUT", "/kv/past", { body: "4" });
@@ -72,7 +72,7 @@ describe("history and time", () => {
     expect((await store.ask("GET", "/history/never")).json).toMatchObject({ versions: [], more: false });
   });
 
-  test("a read as of a time sees what was there then", async () => {
+  test("a read at a point in time returns the data of that time", async () => {
     await store.ask("PUT", "/kv/timed", { body: "before" });
     await Bun.sleep(1_100);
     const between = new Date().toISOString();

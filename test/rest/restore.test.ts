@@ -64,7 +64,7 @@ test("a prefix is compared exactly, follows the store through a compaction, and 
   );
 });
 
-test("a prefix comes back with its leases, but without the locks of holders that are gone", async () => {
+test("a prefix is restored with its leases, but without the locks of expired holders", async () => {
   for (const id of ["a1", "a2"]) await api.ok("POST", "/leases", { id, ttl: 600 });
   await api.put({ "lock/alive?lease=a1": "1", "lock/dead?lease=a2": "1" });
   await api.run("/snapshots");
@@ -89,7 +89,7 @@ test("keys that are copied back are counted by a full quota, but not refused", a
     expect((await api.send("DELETE", path)).ok).toBe(true);
 });
 
-test("a wrong, cut, altered or interrupted upload says so and leaves nothing", async () => {
+test("an invalid, truncated, modified or interrupted upload fails with a reason and leaves no files", async () => {
   const files = () => new Set(readdirSync(join(server.dataDir, "previews")));
   // The files of a closed preview are removed in the background, so only new ones count.
   const before = files();
@@ -148,7 +148,7 @@ test("a snapshot of an earlier release replaces the store; a repeated write is s
   );
 });
 
-test("a snapshot of etcd brings its users only when asked, and only root may look into it", async () => {
+test("an etcd snapshot restores its users only on request, and only root may preview it", async () => {
   const { snapshot, expected } = etcdFixture("3.6.16/auth");
   const preview = await api.open(Bun.file(snapshot));
   expect(await api.ok("GET", preview)).toMatchObject({

@@ -141,7 +141,7 @@ function overSocket(target: string, value: Buffer): Promise<{ status: number; bo
   });
 }
 
-test("keys of any bytes and values of any size survive the way over a socket", async () => {
+test("keys of any bytes and values of any size round-trip over a socket", async () => {
   const rng = new SeededRng(seed + 1);
   for (let round = 0; round < keys / 7; round++) {
     const key = someKey(rng);
@@ -160,7 +160,7 @@ test("keys of any bytes and values of any size survive the way over a socket", a
   }
 });
 
-test("keys of any bytes and values of any size survive every route", async () => {
+test("keys of any bytes and values of any size round-trip through every route", async () => {
   const rng = new SeededRng(seed);
   let requests = 0;
   const ask: RestHarness["ask"] = (...asked) => {

@@ -87,7 +87,7 @@ test("a range in a protected prefix is deleted only with keelson-confirm, in eve
   }
 });
 
-test("a moment is read page by page after a compaction, which etcd's clients see as always", async () => {
+test("a moment is read page by page after a compaction, which etcd clients see as usual", async () => {
   for (const key of "abc") await http(`PUT /kv/app/${key}`, `old ${key}`);
   const path = "/moments/before%20deploy%2F42";
   const revision = BigInt(at((await http(`PUT ${path}`, { prefix: "app/" })).json, "revision"));
@@ -115,7 +115,7 @@ test("a moment is read page by page after a compaction, which etcd's clients see
   expect(refused.map(({ status }) => status)).toEqual([400, 409, 400, 400, 410, 404]);
 });
 
-test("a value that nobody keeps is rolled back, and its watchers on other members are known and told", async () => {
+test("an unconfirmed value is rolled back, and its watchers on other members are listed and notified", async () => {
   await http("PUT /kv/route", "good");
   const stream = client.stream(Watch.method.watch);
   stream.send({
@@ -145,7 +145,7 @@ test("a value that nobody keeps is rolled back, and its watchers on other member
   expect((await http(`POST /rollbacks/${at(json, "revision")}/keep`)).status).toBe(404);
 });
 
-test("all of it travels in a snapshot", async () => {
+test("a snapshot preserves all safeguards", async () => {
   const pending = at((await http("POST /rollbacks", { key: "route", value: "tried" })).json, "revision");
   await members[0]!.ask("GET", "/kv/route");
   const cwd = scratchDir("safeguards");
@@ -179,7 +179,7 @@ test("all of it travels in a snapshot", async () => {
   }
 });
 
-test("a user is named as the writer, and reaches only her own keys", async () => {
+test("a user is recorded as the writer, and can access only their own keys", async () => {
   const foreign = at((await http("POST /rollbacks", { key: "app/x", value: "" })).json, "revision");
   await http("PUT /moments/all");
   for (const name of ["root", "alice"]) {
@@ -222,7 +222,7 @@ test("a user is named as the writer, and reaches only her own keys", async () =>
   }
 });
 
-test("a moment that needs more than a tenth of the quota is given up, and everybody is told", async () => {
+test("a moment that needs more than a tenth of the quota is dropped, and this is reported", async () => {
   const store = await RestHarness.start(["--quota-backend-bytes=1000000"]);
   try {
     await store.ask("PUT", "/kv/large", { body: "v".repeat(100_000) });

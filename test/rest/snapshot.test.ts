@@ -124,7 +124,7 @@ describe("snapshots over REST", () => {
   });
 });
 
-test("what a process left that ended while it took a snapshot is removed by the next", async () => {
+test("files left by a crash during a snapshot are removed at the next start", async () => {
   const directory = join(folder, "unfinished");
   const snapshots = join(directory, "snapshots");
   mkdirSync(snapshots, { recursive: true });
@@ -139,7 +139,7 @@ test("what a process left that ended while it took a snapshot is removed by the 
 });
 
 describe("a snapshot that is only downloaded", () => {
-  test("takes no room in the data directory, and is the same as one that is kept", async () => {
+  test("uses no space in the data directory, and is identical to a stored one", async () => {
     const taken = await job(await store.ask("POST", "/snapshots", { body: { keep: false } }));
     expect(taken).toMatchObject({ state: "done", result: { revision: String(revision) } });
     const name = at(taken, "result", "name");
@@ -162,7 +162,7 @@ describe("a snapshot that is only downloaded", () => {
 });
 
 describe("keelson snapshot", () => {
-  test("save downloads one from the first member that answers, and leaves none behind; status says what it holds", async () => {
+  test("save downloads from the first reachable member and leaves no copy; status describes the file", async () => {
     const [nobody = 0] = await freePorts(1);
     const endpoints = `127.0.0.1:${nobody},${store.url.replace("http://", "")}`;
     const saved = await snapshotMeanwhile("save", file, "--endpoints", endpoints, "-w", "json");
@@ -176,7 +176,7 @@ describe("keelson snapshot", () => {
     expect((await snapshotMeanwhile("save", file, "--endpoint", store.url)).code).toBe(1);
   });
 
-  test("a wrong, cut, altered or newer file is refused before anything is written", async () => {
+  test("an invalid, truncated, modified or newer file is rejected before anything is written", async () => {
     const bytes = readFileSync(file);
     const bad: [name: string, content: Buffer, said: string][] = [
       ["empty", Buffer.alloc(0), "not a complete snapshot"],
@@ -222,7 +222,7 @@ describe("keelson snapshot", () => {
     expect(snapshot("status", join(folder, "absent")).code).toBe(1);
   });
 
-  test("flags that could make no member are refused before anything is written, and the flag is named", () => {
+  test("invalid member flags are rejected by name before anything is written", () => {
     const parent = join(folder, "flags");
     mkdirSync(parent);
     const data = join(parent, "member");
@@ -252,7 +252,7 @@ describe("keelson snapshot", () => {
     expect(save(join(parent, "x.db"), "--token-file", join(parent, "t"))).toContain("--token-file: ");
   });
 
-  test("a restored member has the keys, a new identity, and watchers that go on where they were", async () => {
+  test("a restored member has the keys and a new identity, and watchers resume where they stopped", async () => {
     const directory = join(folder, "restored");
     const ran = snapshot("restore", file, "--data-dir", directory, "-w", "json");
     expect([ran.code, ran.err]).toEqual([0, ""]);
@@ -292,7 +292,7 @@ describe("keelson snapshot", () => {
     await restarted.stop();
   });
 
-  test("with a bumped revision watchers from before are told that history is gone, and none sees a revision twice", async () => {
+  test("with a bumped revision, old watchers get a compaction error and see no revision twice", async () => {
     const directory = join(folder, "bumped");
     const ran = snapshot(
       "restore",
@@ -326,7 +326,7 @@ describe("keelson snapshot", () => {
     }
   });
 
-  test("several members are restored from one file, one run each, and are one cluster", async () => {
+  test("several members restored separately from one file form one cluster", async () => {
     const names = ["a", "b", "c"];
     const ports = await freePorts(3);
     const cluster = names.map((name, at) => `${name}=http://127.0.0.1:${ports[at]}`).join(",");

@@ -64,12 +64,12 @@ afterAll(async () => {
   await server.stop(3_000);
 });
 
-test("most commands say what they answer", () => {
+test("most commands document their output", () => {
   const answers = pages.flatMap((page) => markedBlocks(page)).flatMap(({ text }) => steps(text));
   expect(answers.filter(({ expected }) => expected !== undefined).length).toBeGreaterThan(25);
 });
 
-test.each(pages)("each command of %s answers what stands behind it", async (page) => {
+test.each(pages)("each command of %s prints its documented output", async (page) => {
   const { etcdutl } = await ensureEtcd();
   const all = markedBlocks(page)
     .filter(({ mark }) => mark === "tour")
@@ -97,7 +97,7 @@ test.each(pages)("each command of %s answers what stands behind it", async (page
   }
 });
 
-test("the manual's load can be put on a server", () => {
+test("the manual's load example runs against a server", () => {
   const load = manualBlock("load").trim().replace("127.0.0.1:2379", server.url);
   const ran = shell(`${load} --duration 300ms --no-progress`);
   expect(ran.stderr).toBe("");

@@ -62,7 +62,7 @@ describe("[E17] one member with users", () => {
   }
   const basic = (user: string) => `Basic ${Buffer.from(user).toString("base64")}`;
 
-  test("REST knows users by password and by token, and being on this machine gives no rights", async () => {
+  test("REST authenticates by password and by token, and local callers get no extra rights", async () => {
     const put = { method: "PUT", body: "1" };
     expect(await asked("/kv/b1")).toBe("401 unauthorized");
     expect(await asked("/kv/b1", basic("alice:wrong"))).toBe("401 unauthorized");
@@ -84,7 +84,7 @@ describe("[E17] one member with users", () => {
     expect(await asked("/kv/a1", `Bearer ${adminToken}x`)).toBe("401 unauthorized");
   });
 
-  test("a changed password ends all logins", async () => {
+  test("a password change invalidates all sessions", async () => {
     const root = { metadata: await tokenOf(client, "root", rootPassword) };
     await client.call(Auth.method.userAdd, { name: "bob", password: "old" }, root);
     const old = await tokenOf(client, "bob", "old");
@@ -98,7 +98,7 @@ describe("[E17] one member with users", () => {
     expect(await asked("/members", basic("bob:new"))).toBe("200");
   });
 
-  test("the console signs in users, and says what they may not see", async () => {
+  test("the console signs users in, and reports denied access", async () => {
     const browse = async (path: string, init: RequestInit = {}) => {
       const answer = await fetch(`${server.url}/ui${path}`, { redirect: "manual", ...init });
       return { status: answer.status, headers: answer.headers, text: await answer.text() };
@@ -128,7 +128,7 @@ describe("[E17] one member with users", () => {
     expect((await browse("/snapshots", { headers: { cookie: cookieIn(admin.headers) } })).status).toBe(200);
   });
 
-  test("keelson snapshot save takes a user", async () => {
+  test("keelson snapshot save accepts a user", async () => {
     const file = join(scratchDir("users"), "backup.db");
     const saving = (user: string) =>
       Bun.spawn([...keelsonCommand(), "snapshot", "save", file, "--endpoint", server.url, "--user", user], {
@@ -141,7 +141,7 @@ describe("[E17] one member with users", () => {
     expect(existsSync(file)).toBe(true);
   });
 
-  test("a watch ends when its permission goes", async () => {
+  test("a watch ends when its permission is revoked", async () => {
     const root = { metadata: await tokenOf(client, "root", rootPassword) };
     await client.call(Auth.method.roleAdd, { name: "w" }, root);
     const perm = { permType: Type.READ, key: bytes("w") };
@@ -165,7 +165,7 @@ describe("[E17] one member with users", () => {
     stream.cancel();
   });
 
-  test("a watch of REST ends too, and does not say that history is missing", async () => {
+  test("a REST watch ends too, without reporting missing history", async () => {
     const root = { metadata: await tokenOf(client, "root", rootPassword) };
     const perm = { permType: Type.READ, key: bytes("r") };
     await client.call(Auth.method.roleGrantPermission, { name: "b", perm }, root);
@@ -177,7 +177,7 @@ describe("[E17] one member with users", () => {
     expect(await asked("/watch?key=r", basic("alice:a:b"))).toBe("403 permission-denied");
   });
 
-  test("no password and no token is logged, and all is as before after a restart", async () => {
+  test("no password or token is logged, and the state is unchanged after a restart", async () => {
     const root = { metadata: await tokenOf(client, "root", rootPassword) };
     const before = await client.call(Auth.method.authStatus, {}, root);
     const log = JSON.stringify(server.log);
@@ -193,7 +193,7 @@ describe("[E17] one member with users", () => {
   });
 });
 
-test("[E17] a token of one member is good on all others at once, and so is each change", async () => {
+test("[E17] a token from one member is valid on all others immediately, and so is each change", async () => {
   const members = await RestHarness.startCluster(3);
   const clients = members.map(({ url }) => new GrpcClient(url));
   try {
@@ -216,7 +216,7 @@ test("[E17] a token of one member is good on all others at once, and so is each 
   }
 });
 
-test("[E17] the name in a client certificate is a user, over gRPC, unless another one logs in", async () => {
+test("[E17] over gRPC, a client certificate's name is the user unless another user logs in", async () => {
   const authority = new TestCa(scratchDir("users"));
   const { certFile, keyFile } = authority.issue("server");
   const [port] = await freePorts(1);

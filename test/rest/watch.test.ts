@@ -89,7 +89,7 @@ const put = async (key: string, body: string | Uint8Array): Promise<string> =>
   at((await store.ask("PUT", `/kv/${key}`, { body })).json, "revision");
 
 describe("watch", () => {
-  test("one message per revision, with all its events, ids to go on behind, and previous values when asked", async () => {
+  test("sends one message per revision, with all its events, a resume id and optional previous values", async () => {
     const watch = await LineWatch.open("prefix=w1/&prev");
     expect(watch.response.headers.get("x-accel-buffering")).toBe("no");
     const began = await watch.next();
@@ -128,7 +128,7 @@ describe("watch", () => {
     from.cut();
   });
 
-  test("server-sent events carry id, event and data; the header counts more than the query", async () => {
+  test("server-sent events carry id, event and data, and the header overrides the query", async () => {
     const revision = await put("sse", "a\nb");
     const second = await put("sse", "2");
     const stop = new AbortController();
@@ -147,7 +147,7 @@ describe("watch", () => {
     expect(JSON.parse(first.split("\n")[2]!.slice(6))).toMatchObject({ events: [{ value: "a\nb" }] });
   });
 
-  test("heartbeats carry a progress id that vouches for everything before", async () => {
+  test("heartbeats carry a progress id that covers all earlier events", async () => {
     const watch = await LineWatch.open("key=quiet&heartbeatSeconds=1");
     const began = await watch.next();
     const revision = await put("elsewhere", "x");
@@ -161,7 +161,7 @@ describe("watch", () => {
     watch.cut();
   });
 
-  test("a revision above a mebibyte comes in parts, and every part is a place to go on", async () => {
+  test("a revision above 1 MiB is sent in parts, and a watch can resume after any part", async () => {
     const value = "v".repeat(400_000);
     const txn = await store.ask("POST", "/txn", {
       body: { then: Array.from({ length: 3 }, (_, i) => ({ put: { key: `parts/${i}`, value } })) },
@@ -226,7 +226,7 @@ describe("watch", () => {
     watch.cut();
   });
 
-  test("history that is gone is 410 when the watch opens", async () => {
+  test("a watch from compacted history fails with 410", async () => {
     const revision = await put("compact", "1");
     await store.server.member.write({
       case: "compaction",
@@ -237,7 +237,7 @@ describe("watch", () => {
     expect(await watch.response.text().catch(() => "")).toBe("");
   });
 
-  test("what to watch has to be said, and clearly", async () => {
+  test("the watch target is required and must be unambiguous", async () => {
     for (const query of [
       "",
       "?key=",
@@ -256,7 +256,7 @@ describe("watch", () => {
   });
 });
 
-test("a watch that is cut and resumed on another member at random times misses nothing and repeats nothing", async () => {
+test("a watch interrupted at random and resumed on another member misses and repeats nothing", async () => {
   const members = await RestHarness.startCluster(3);
   const [first] = members as [RestHarness];
   const rng = new SeededRng(20_261_122);

@@ -38,7 +38,7 @@ async function open(
 }
 
 describe("WebSocket", () => {
-  test("a watch takes requests and gives responses as messages, both ways at once", async () => {
+  test("a watch exchanges requests and responses as messages in both directions at once", async () => {
     const { socket, next } = await open("/v3/watch");
     socket.send(JSON.stringify({ create_request: { key: base64("ws/a"), watch_id: 1 } }));
     expect(JSON.parse(await next())).toMatchObject({ result: { created: true, watch_id: "1" } });
@@ -59,7 +59,7 @@ describe("WebSocket", () => {
     await closed;
   });
 
-  test("leases are kept alive, a unary call is answered and closed, and Bearer is taken from the sub-protocol", async () => {
+  test("leases are kept alive, a unary call is answered and closed, and Bearer is read from the subprotocol", async () => {
     const granted = await store.ask("POST", "/leases", { body: { ttl: 60, id: "bb" } });
     expect(granted.status).toBe(201);
     const alive = await open("/v3/lease/keepalive", ["Bearer", "some-token"]);
@@ -75,7 +75,7 @@ describe("WebSocket", () => {
     expect((await store.ask("GET", "/kv/ws/c")).text).toBe("3");
   });
 
-  test("opens at whichever request of a connection it is asked for: proxies keep theirs", async () => {
+  test("can be opened by any request on a connection, since proxies reuse connections", async () => {
     const socket = connect(Number(new URL(store.url).port), "127.0.0.1");
     let text = "";
     socket.on("data", (chunk: Buffer) => (text += chunk.toString("latin1")));
@@ -100,14 +100,14 @@ describe("WebSocket", () => {
     socket.destroy();
   });
 
-  test("a close is answered with its own reason", async () => {
+  test("a close frame is echoed with its status code", async () => {
     const { socket } = await open("/v3/watch");
     const closed = new Promise<CloseEvent>((resolve) => socket.addEventListener("close", resolve));
     socket.close(4321, "enough");
     expect(await closed).toMatchObject({ code: 4321, wasClean: true });
   });
 
-  test("pages of other sites, foreign hosts and broken frames are turned away, and the port lives on", async () => {
+  test("cross-site pages, foreign hosts and malformed frames are rejected, and the port keeps serving", async () => {
     const raw = (head: string, then: Buffer = Buffer.alloc(0)): Promise<string> =>
       new Promise((resolve) => {
         let text = "";

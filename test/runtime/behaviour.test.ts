@@ -155,7 +155,7 @@ test("small byte arrays stay inside the heap until subarray is called", async ()
   expect(viewed).toBeGreaterThan(4e6);
 });
 
-test("the binding tty_wrap tells terminals from pipes", async () => {
+test("the tty_wrap binding distinguishes terminals from pipes", async () => {
   const output = JSON.stringify(join(import.meta.dir, "../../src/command/framework/output"));
   const command = [
     process.execPath,

@@ -22,7 +22,7 @@ function titlesIn(path: string): string[] {
   return Array.from(read(path).matchAll(/\btest(?:\.if\(.*?\))?\(\s*"(.+?)",/g), ([, title]) => title!);
 }
 
-test("the list is for the version of Bun that runs", () => {
+test("the list matches the running version of Bun", () => {
   expect(list).toContain(`runs on Bun ${Bun.version},`);
 });
 

@@ -35,7 +35,7 @@ function numbered(count: number, options: Omit<SeedRequest, "seed">): SeedReques
   return Array.from({ length: count }, (_, i) => ({ seed: i + 1, ...options }));
 }
 
-test("100 seeds of a virtual minute keep every promise, and what they should meet occurs", async () => {
+test("100 seeds of a virtual minute satisfy every invariant and reach their coverage goals", async () => {
   const results = await run(numbered(100, { seconds: 60 }));
   expect(failures(results)).toEqual([]);
   const totals = new Map<string, number>();
@@ -93,7 +93,7 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     expect(`${name} ${totals.get(name) ?? 0}`).not.toBe(`${name} 0`);
 });
 
-test("30 seeds in managed mode keep every promise, repeatably, and what they should meet occurs", async () => {
+test("30 seeds in managed mode reproducibly satisfy every invariant and reach their coverage goals", async () => {
   const seeds = numbered(30, { seconds: 60, managed: true });
   const results = await run(seeds.map((seed, at) => ({ ...seed, twice: at < 3 })));
   expect(failures(results)).toEqual([]);

@@ -18,7 +18,7 @@ test("events run in order of time, equal times in order of scheduling", () => {
   );
 });
 
-test("a cancelled timer does not fire, and a promise is followed through time", () => {
+test("a cancelled timer does not fire, and time advances until a promise settles", () => {
   const clock = new VirtualClock();
   let fired = false;
   clock.after(5, () => {
@@ -31,7 +31,7 @@ test("a cancelled timer does not fire, and a promise is followed through time", 
   expect(() => clock.settle(new Promise(() => {}), 10)).toThrow("within 10 virtual ms");
 });
 
-test("the traps catch real time and files, and go away again", () => {
+test("the traps catch real time and file access, and can be removed", () => {
   const release = setTraps();
   try {
     expect(() => Date.now()).toThrow("virtual world");

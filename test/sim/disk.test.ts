@@ -19,7 +19,7 @@ async function withUnsyncedWrite(seed = 1): Promise<SimulatedDisk> {
   return disk;
 }
 
-describe("a power cut", () => {
+describe("a power failure", () => {
   test("does not tear the Buffer that was written", async () => {
     const disk = await withUnsyncedWrite();
     const written = Buffer.alloc(2048, 3);
@@ -47,7 +47,7 @@ describe("a power cut", () => {
     expect(await namesAfterSyncing(["/e", "/d"])).toEqual(["file,before"]);
   });
 
-  test("spares what was synced, whatever becomes of the rest", async () => {
+  test("preserves synced data, whatever happens to the rest", async () => {
     for (let seed = 1; seed <= 100; seed++) {
       const disk = await withUnsyncedWrite(seed);
       disk.cutPower();
@@ -93,7 +93,7 @@ describe("a power cut", () => {
     expect(seen).toEqual(new Set(["old whole", "old behind", "old before", "noise"]));
   });
 
-  test("keeps no order among unsynced writes", async () => {
+  test("may reorder unsynced writes", async () => {
     const values = new Set<number>();
     for (let seed = 1; seed <= 50; seed++) {
       const disk = await withUnsyncedWrite(seed);
@@ -105,7 +105,7 @@ describe("a power cut", () => {
     expect(values).toEqual(new Set([2, 3]));
   });
 
-  test("may take names that were not synced with their directory, and bring removed ones back", async () => {
+  test("may lose directory entries that were not synced, and restore removed ones", async () => {
     const outcomes = new Set<string>();
     for (let seed = 1; seed <= 60; seed++) {
       const disk = await withUnsyncedWrite(seed);
@@ -118,7 +118,7 @@ describe("a power cut", () => {
     expect(outcomes).toEqual(new Set(["file", "file,new", "renamed", "new,renamed"]));
   });
 
-  test("spares names that were synced with their directory", async () => {
+  test("preserves synced directory entries", async () => {
     const disk = await withUnsyncedWrite();
     disk.rename(path, "/d/renamed");
     disk.syncDirectory("/d");
@@ -127,7 +127,7 @@ describe("a power cut", () => {
     expect(disk.list("/d")).toEqual(["renamed"]);
   });
 
-  test("comes at the operation asked for, ends running syncs, and kills handles for good", async () => {
+  test("occurs at the requested operation, aborts running syncs, and invalidates handles", async () => {
     const disk = new SimulatedDisk(new SeededRng(1), { manualSync: true });
     const file = disk.open(path, "create");
     const sync = file.sync();
@@ -154,7 +154,7 @@ describe("a power cut", () => {
   });
 });
 
-describe("a kill of the process alone", () => {
+describe("a process kill without a power failure", () => {
   test("loses nothing that was written", async () => {
     const disk = await withUnsyncedWrite();
     disk.restart();
@@ -163,7 +163,7 @@ describe("a kill of the process alone", () => {
 });
 
 describe("syncs", () => {
-  test("cover what was written before they began, and complete when told", async () => {
+  test("cover the writes made before they started, and complete on demand", async () => {
     const disk = new SimulatedDisk(new SeededRng(1), { manualSync: true });
     const file = disk.open(path, "create");
     disk.syncDirectory("/d");
@@ -179,7 +179,7 @@ describe("syncs", () => {
     expect(disk.content(path)).toEqual(filled(10, 1));
   });
 
-  test("that fail lose their bytes at the next power cut, though a later sync succeeds", async () => {
+  test("that fail lose their data at the next power failure, even if a later sync succeeds", async () => {
     const disk = await withUnsyncedWrite();
     const file = disk.open(path, "open");
     disk.failSyncs(1);
@@ -193,7 +193,7 @@ describe("syncs", () => {
 });
 
 describe("a full disk", () => {
-  test("refuses growth, leaves the part of a write that fitted, and goes on when there is room", () => {
+  test("rejects growth, keeps the part of a write that fits, and recovers when space is freed", () => {
     const disk = new SimulatedDisk(new SeededRng(1), { budgetBytes: 100 });
     const file = disk.open(path, "create");
     file.write(0, filled(60, 1));

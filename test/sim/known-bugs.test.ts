@@ -77,7 +77,7 @@ function isolate({ links, hosts }: Simulation, host: SimulatedHost): void {
   }
 }
 
-test("[#20418] a leader that stood still answers no read from before the others went on", () => {
+test("[#20418] a paused leader serves no stale read after the others have moved on", () => {
   play((simulation, leader, others) => {
     simulation.settle(leader, put("k", "old"));
     // Some reads are in progress when the member pauses, and more arrive during the pause.
@@ -99,7 +99,7 @@ test("[#20418] a leader that stood still answers no read from before the others 
   });
 });
 
-test("[#741] a leader that is cut off serves no read as consistent", () => {
+test("[#741] a partitioned leader serves no linearizable read", () => {
   play((simulation, leader, others) => {
     simulation.settle(leader, put("k", "old"));
     isolate(simulation, leader);
@@ -114,7 +114,7 @@ test("[#741] a leader that is cut off serves no read as consistent", () => {
   });
 });
 
-test("[#12528] [#15247] a leader that stood still past a lease's time does not end what the next one renewed", () => {
+test("[#12528] [#15247] a leader paused past a lease's TTL does not revoke it after the next one renewed it", () => {
   play((simulation, leader) => {
     const id = 7n;
     simulation.leases.newId();
@@ -137,7 +137,7 @@ test("[#12528] [#15247] a leader that stood still past a lease's time does not e
   });
 });
 
-test("[#14098] [#14140] [#14143] [#20271] what was acknowledged survives when power fails at every member, again and again", () => {
+test("[#14098] [#14140] [#14143] [#20271] acknowledged writes survive repeated power failures on all members", () => {
   play((simulation) => {
     for (let round = 0; round < 12; round++) {
       const [host] = simulation.hosts;
@@ -155,7 +155,7 @@ test("[#14098] [#14140] [#14143] [#20271] what was acknowledged survives when po
   });
 });
 
-test("[#14685] a defragmentation that a crash cuts off does not apply anything twice", () => {
+test("[#14685] a crash during defragmentation does not apply any entry twice", () => {
   play((simulation, leader) => {
     for (let round = 0; round < 8; round++) {
       for (let i = 0; i < 10; i++) simulation.settle(leader, put(`k${i}`, "x".repeat(3_000)));
@@ -207,7 +207,7 @@ test("[#18667] a txn that reads a compacted revision has the same outcome on eve
   });
 });
 
-test("[#20221] [3.4.3] a watch of a future revision is silent until then at every member, one from 0 begins now", () => {
+test("[#20221] [3.4.3] on every member, a watch of a future revision waits for it, and one from 0 starts now", () => {
   play((simulation, leader, others) => {
     for (let i = 0; i < 5; i++) simulation.settle(leader, put("k", `v${i}`));
     const behind = others[0]!;

@@ -6,12 +6,15 @@ import { expect, test } from "bun:test";
 import { changedFiles, patched } from "./planted";
 import { plantedBugs } from "./planted-bugs";
 
-test.each(plantedBugs.map((bug) => [bug.name, bug] as const))("%s changes what it means to", (_name, bug) => {
-  const texts = changedFiles(bug);
-  expect(texts.size).toBeGreaterThan(0);
-  const transpiler = new Bun.Transpiler({ loader: "ts" });
-  for (const text of texts.values()) transpiler.transformSync(text);
-});
+test.each(plantedBugs.map((bug) => [bug.name, bug] as const))(
+  "the planted bug %s still applies to the source",
+  (_name, bug) => {
+    const texts = changedFiles(bug);
+    expect(texts.size).toBeGreaterThan(0);
+    const transpiler = new Bun.Transpiler({ loader: "ts" });
+    for (const text of texts.values()) transpiler.transformSync(text);
+  },
+);
 
 test("the list of bugs loads none of the files that they change", () => {
   const script = `import "./planted"; console.log(JSON.stringify(Object.keys(require.cache)))`;
@@ -22,7 +25,7 @@ test("the list of bugs loads none of the files that they change", () => {
   expect(files.filter((file) => loaded.some((path) => path.endsWith(file)))).toEqual([]);
 });
 
-test("a snippet that is gone, or is there twice, is noticed", () => {
+test("a missing or duplicate snippet is detected", () => {
   const patch = { file: "f", find: "a", replace: "b" };
   expect(patched("xay", patch)).toBe("xby");
   expect(() => patched("xy", patch)).toThrow("has no");

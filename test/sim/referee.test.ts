@@ -39,7 +39,7 @@ function refereeWith(...given: LogBatch[]): Referee {
   return referee;
 }
 
-test("what was durable is there after a restart, with a beginning of what was given besides", () => {
+test("durable entries survive a restart, with a prefix of the entries submitted after them", () => {
   for (const found of [
     [1, 1, 1],
     [1, 1, 1, 1],
@@ -51,7 +51,7 @@ test("what was durable is there after a restart, with a beginning of what was gi
   expect(() => refereeWith().logOpened(host, log([1, 1, 1], 2))).not.toThrow();
 });
 
-test("a batch that was being written may have overwritten what was durable", () => {
+test("a batch in flight may have overwritten durable entries", () => {
   for (const found of [
     [1, 1, 1],
     [1, 2],
@@ -61,7 +61,7 @@ test("a batch that was being written may have overwritten what was durable", () 
   }
 });
 
-test("a lost, another or an invented entry is found out", () => {
+test("a lost, changed or invented entry is detected", () => {
   const violates = (found: readonly number[], ...given: LogBatch[]) =>
     expect(() => refereeWith(...given).logOpened(host, log(found))).toThrow(/^P1: /);
   violates([1, 1]);

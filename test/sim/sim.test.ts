@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { runSeed } from "./simulation";
 
-test("the same seed has the same trace, and another seed another one", () => {
+test("the same seed gives the same trace, and a different seed a different one", () => {
   const seconds = 4;
   const [first, second, other] = [runSeed(7, { seconds }), runSeed(7, { seconds }), runSeed(8, { seconds })];
   expect(first.violation).toBeUndefined();
@@ -11,6 +11,9 @@ test("the same seed has the same trace, and another seed another one", () => {
 });
 
 // `batch.system.test.ts` has the seeds up to 100.
-test.each([101, 102, 103, 104, 105])("seed %d keeps every promise for half a virtual minute", (seed) => {
-  expect(runSeed(seed, { seconds: 30 }).violation).toBeUndefined();
-});
+test.each([101, 102, 103, 104, 105])(
+  "seed %d satisfies every invariant for half a virtual minute",
+  (seed) => {
+    expect(runSeed(seed, { seconds: 30 }).violation).toBeUndefined();
+  },
+);

@@ -26,7 +26,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
   beforeAll(async () => void (server = await (kind === "etcd" ? startEtcd() : startKeelson({ executable }))));
   afterAll(() => server.kill());
 
-  test("ls opens lone levels, counts levels beyond one page, searches and sorts", async () => {
+  test("ls expands single levels, counts levels beyond one page, searches and sorts", async () => {
     const pods = Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`/registry/pods/${at}`, "x"]));
     await put(server, {
       ...pods,

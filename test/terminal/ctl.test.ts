@@ -50,7 +50,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     ).toMatch(/^5\nError: .*compacted\nexit 1\n$/);
   });
 
-  test("edit keeps the lease, adds no newline, and never overwrites somebody else", async () => {
+  test("edit keeps the lease, adds no newline, and never overwrites a concurrent change", async () => {
     const lease = await run("id=$(k lease grant 600 | cut -d' ' -f2); q put e old --lease $id; echo -n $id");
     expect(
       await run(
@@ -65,7 +65,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     ).toMatch(/changed by another client.* your changes are saved in .*\nexit 1\nmine\ne\ntheirs\n$/);
   });
 
-  test("rename moves keys and prefixes, and replaces nothing unasked", async () => {
+  test("rename moves keys and prefixes, and overwrites nothing by default", async () => {
     expect(
       await run("q put r 1; q put s 2; k rename r s; q rename r s --overwrite; k rename r t; k get r t"),
     ).toMatch(/"s" already exists.*\nexit 1\n.*key "r" not found\nexit 1\ns\n1\n$/);
@@ -80,7 +80,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     expect(await run("k diff --rev 6 to/ --keys-only | grep -c ^added")).toBe("300\n");
   });
 
-  test("a closed pipe is no error, a full disk is one, and a slow reader gets everything", async () => {
+  test("a closed pipe is not an error, a full disk is, and a slow reader gets all output", async () => {
     await run("head -c 1000000 /dev/zero | q put large");
     expect(
       await run(
@@ -89,7 +89,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     ).toBe("large\n0\n1000007\nError: cannot write to standard output (ENOSPC)\n6\n");
   });
 
-  test("a short value is added to a file, and waits for a full pipe", async () => {
+  test("a short value is appended to a file, and waits for a full pipe", async () => {
     await run("q put short v");
     expect(await run("{ echo a; k get short; echo b; } >f; k get short >>f; cat f")).toBe(
       "a\nshort\nv\nb\nshort\nv\n",
@@ -113,7 +113,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
   });
 });
 
-test("each failure is one line with endpoint and cause", async () => {
+test("each failure prints one line with the endpoint and the cause", async () => {
   const [port = 0, secure, closed] = await freePorts(3);
   const authority = new TestCa(scratchDir("tls"));
   const strangers = new TestCa(scratchDir("tls"));

@@ -68,7 +68,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-test("it has data, load and backups, survives failovers, and leaves another server alone", async () => {
+test("the demo has data, load and backups, survives failovers, and leaves another server alone", async () => {
   const other = await startKeelson({ executable });
   try {
     const variables = { ETCD_CLIENT_CERT_AUTH: "x", KEELSON_JOIN: other.url, KEELSON_ENDPOINTS: other.url };
@@ -142,7 +142,7 @@ test("it has data, load and backups, survives failovers, and leaves another serv
   }
 });
 
-test("it outlives its input, reports a crash, and no member outlives a killed demo", async () => {
+test("the demo survives closed input, reports a crash, and leaves no member running when killed", async () => {
   using demo = startDemo([executable], ["--ports=0", "--no-load"]);
   await demo.child.stdin.end();
   const { members = [] } = await demo.next("ready");
@@ -159,7 +159,7 @@ test("a signal during startup cleans up", async () => {
   expect([await demo.child.exited, demo.leftovers()]).toEqual([0, []]);
 });
 
-test("it runs from the sources in any directory, and SIGHUP cleans up", async () => {
+test("the demo runs from source in any directory, and SIGHUP cleans up", async () => {
   using demo = startDemo(["node", join(repositoryDir, "bin/keelson.js")], ["--ports=0", "--no-load"]);
   const { members = [] } = await demo.next("ready");
   expect(await (await fetch(`${members[0]!.url}/ui/keys`)).text()).toContain("config/");
@@ -168,7 +168,7 @@ test("it runs from the sources in any directory, and SIGHUP cleans up", async ()
   expect([members.filter(({ pid }) => isAlive(pid)), demo.leftovers()]).toEqual([[], []]);
 });
 
-test("in a terminal, it keeps running as a background job, and Ctrl+C cleans up", async () => {
+test("in a terminal, the demo keeps running as a background job, and Ctrl+C cleans up", async () => {
   using terminal = new Terminal(100, { TMPDIR: scratchDir("demo") });
   terminal.press(`${executable} demo --ports 0 --no-load &`, "Enter");
   const [, directory = ""] = /Directory +(\S+)/.exec(await terminal.shows(/Press Ctrl\+C/))!;

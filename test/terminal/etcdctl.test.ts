@@ -44,7 +44,7 @@ test.concurrent.each([
   expect((await differencesOn(kind, script)).join("\n")).toBe("");
 });
 
-test.concurrent("mistakes get the same answers", async () => {
+test.concurrent("invalid commands produce the same errors", async () => {
   const endpoint = `127.0.0.1:${(await freePorts(1))[0]}`;
   expect((await differences("mistakes", (run) => run({ endpoint }))).join("\n")).toBe("");
 });
@@ -52,7 +52,7 @@ test.concurrent("mistakes get the same answers", async () => {
 test.each([
   ["etcdctl", ctlTree],
   ["etcdutl", utlTree],
-] as const)("every command and flag that %s offers is there", async (name, tree) => {
+] as const)("every command and flag of %s is supported", async (name, tree) => {
   const program = (await ensureEtcd())[name];
   let seen = 0;
   const walk = async (command: Command, path: string, inherited: readonly string[]) => {

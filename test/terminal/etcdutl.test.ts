@@ -33,7 +33,7 @@ beforeAll(async () => {
   }
 });
 
-test("same output, exit codes and effects", async () => {
+test("etcdutl commands have the same output, exit codes and effects", async () => {
   expect((await differences("files", (run) => run({ files }))).join("\n")).toBe("");
 });
 
@@ -52,7 +52,7 @@ test.each(["etcd", "keelson"])("%s has all its data after keelson defrag", async
   );
 });
 
-test("etcdutl's forms work under keelson too", async () => {
+test("etcdutl's syntax also works under keelson", async () => {
   const { out } = await shell(
     `keelson snapshot status ${files}/etcd.db -w table; keelson migrate --data-dir ${own} --target-version 3.6 -w json`,
   );
@@ -61,7 +61,7 @@ test("etcdutl's forms work under keelson too", async () => {
   );
 });
 
-test("a member starts with what etcdutl has restored, and keelson hashkv tells its hash before", async () => {
+test("a member starts from an etcdutl restore, and keelson hashkv reports its hash beforehand", async () => {
   const dataDir = join(scratchDir("restored"), "data");
   const { out } = await shell(
     `etcdutl snapshot restore ${files}/etcd.db --data-dir ${dataDir} && keelson hashkv ${files}/etcd.db | cut -d, -f1,2`,

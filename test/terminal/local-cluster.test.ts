@@ -4,7 +4,7 @@ import { freePorts, scratchDir } from "../tools/server";
 import { Terminal } from "../tools/terminal";
 import { shell, waitingFunctions } from "./programs";
 
-test("it has TLS, users and backups, and an emptied member is replaced", async () => {
+test("the local cluster has TLS, users and backups, and a wiped member is replaced", async () => {
   const cwd = scratchDir("local");
   const directory = String.raw`./a\ \"b\"\ \$c`;
   const steps = (await shell(`keelson init local ${directory}`, {}, cwd)).out;

@@ -77,7 +77,7 @@ async function problemOf(texts: readonly string[]): Promise<string> {
   return code === 0 && !out.includes("command not found") ? "" : `exit ${code}: ${out.slice(-2000)}`;
 }
 
-test.each(manualPages.filter((page) => runnable(page).length > 0))("%s", async (page) => {
+test.each(manualPages.filter((page) => runnable(page).length > 0))("the commands of %s run", async (page) => {
   expect(await problemOf(runnable(page))).toBe("");
 });
 

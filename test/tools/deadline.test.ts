@@ -11,7 +11,7 @@ function taking(durationMs: number, deadlineMs: number): Promise<string> {
   return withinDeadline(deadlineMs, work, () => nowMs);
 }
 
-test("work that ends in time gives its result, and work that ends late fails", async () => {
+test("work that finishes in time returns its result, and late work fails", async () => {
   expect(await taking(2_000, 2_000)).toBe("done");
   expect(await taking(2_001, 2_000).catch(String)).toContain("took 2001 ms");
 });

@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import { ConnectionLost, GrpcClient } from "./grpc-client";
 
-test("a server that goes away takes nothing new, although its old streams still run", async () => {
+test("a server that sent GOAWAY accepts no new calls, although its existing streams continue", async () => {
   const server = createServer();
   const sessions: ServerHttp2Session[] = [];
   server.on("session", (session) => sessions.push(session));

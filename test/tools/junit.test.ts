@@ -17,7 +17,7 @@ const report = `<?xml version="1.0" encoding="UTF-8"?>
   </testsuite>
 </testsuites>`;
 
-test("a report is summed, and its failures say where, which and what", () => {
+test("a report is totalled, and each failure has its file, test and message", () => {
   expect(tallyOf(report)).toEqual({
     passed: 1,
     failed: 2,
@@ -29,7 +29,7 @@ test("a report is summed, and its failures say where, which and what", () => {
   });
 });
 
-test("groups add up", () => {
+test("group totals add up", () => {
   const total = emptyTally();
   addTally(total, tallyOf(report));
   addTally(total, tallyOf(report));

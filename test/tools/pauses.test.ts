@@ -16,7 +16,7 @@ test("a pause lets no timer fire, and the timers can still be cleared and keep t
   expect(fired).toEqual([100, 140]);
 });
 
-test("at the end the real time returns, and no timer is lost", async () => {
+test("real time is restored at the end, and no timer is lost", async () => {
   const beganMs = performance.now();
   const pauses = ignorePauses();
   const slept = steadySleep(100);

@@ -39,14 +39,14 @@ test("a test that passes leaves no files and no server behind", async () => {
 test.each([
   ["fails", "throw new Error()"],
   ["is killed", "process.kill(process.pid, 'SIGKILL')"],
-])("the files of a test that %s are kept and named", (_, ending) => {
+])("the files of a test that %s are kept, and their location is printed", (_, ending) => {
   const { output, left } = run(`scratchDir("evidence"); ${ending};`);
   expect(output).toContain("passed: 0 failed: 1");
   expect(output).toContain(`kept for inspection: ${left[0]}\n`);
   expect(readdirSync(left[0] ?? "").join()).toContain("keelson-evidence-");
 });
 
-test("plain bun test leaves no files either", () => {
+test("plain bun test leaves no files", () => {
   const { output, left } = run('console.log(scratchDir("plain"));', { plain: true });
   expect(output).toContain("keelson-plain-");
   expect(left).toEqual([]);

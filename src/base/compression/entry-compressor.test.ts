@@ -24,7 +24,7 @@ test("a run ends at a large entry, a new term and its size limit", () => {
   expect(calls).toEqual([70_000, 100_000, 40_000, 33_000]);
 });
 
-test("a run is compressed once, but not used for other entries that begin alike", () => {
+test("a run is compressed once, and not reused for other entries with the same start", () => {
   const { compressor, calls } = setUp();
   const entries = entriesOf([20_000, 20_000, 20_000]);
   expect(compressor.runsOf([...entries])![0]).toBe(compressor.runsOf(entries)![0]!);
@@ -33,7 +33,7 @@ test("a run is compressed once, but not used for other entries that begin alike"
   expect(calls).toEqual([60_000, 40_000, 41_000]);
 });
 
-test("incompressible data is tried ever more rarely, until a run compresses", async () => {
+test("incompressible data is retried with backoff until a run compresses", async () => {
   const { compressor, calls } = setUp();
   const random = randomBytes(40_000);
   for (let i = 0; i < 100; i++) await compressor.runsOf([{ term: 1, data: random.subarray() }])?.[0]!.busy;

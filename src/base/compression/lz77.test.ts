@@ -36,7 +36,7 @@ function compressed(value: Uint8Array, dictionary = emptyDictionary): Uint8Array
   return compress(value, 0, value.length, dictionary, Infinity)!.slice();
 }
 
-test("any part of a value comes back exactly, and its compressed form does not depend on earlier calls", () => {
+test("any slice of a value round-trips, and its compressed form is independent of earlier calls", () => {
   fc.assert(
     fc.property(related, fc.nat(40), fc.nat(40), ({ dictionary, value }, head, tail) => {
       const from = Math.min(head, value.length);

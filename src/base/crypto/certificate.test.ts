@@ -9,7 +9,7 @@ const authority = makeCertificate({ commonName: "authority", uses: ["authority"]
 const issue = (request: Partial<CertificateRequest> = {}, issuer = authority) =>
   makeCertificate({ commonName: "m1", uses: ["server", "client"], from, until, ...request }, issuer);
 
-test("a certificate says whose it is, where, for what and how long", () => {
+test("a certificate has the requested subject, hosts, key usage and validity period", () => {
   const hosts = ["m1.example", "*.m1.example", "10.0.0.1", "::1", "fd00:1::ffff:0:2", "::ffff:10.0.0.1"];
   const { certificate, key } = issue({ hosts });
   const read = new X509Certificate(certificate);
@@ -28,7 +28,7 @@ test("a certificate says whose it is, where, for what and how long", () => {
   expect([signer.ca, read.verify(signer.publicKey), read.checkIssued(signer)]).toEqual([true, true, true]);
 });
 
-test("authorities of other kinds sign too, and a given key is kept", () => {
+test("CAs with other key types can sign, and a supplied key is reused", () => {
   const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
   const key = String(privateKey.export({ type: "pkcs8", format: "pem" }));
   const issuer = makeCertificate({ commonName: "Ünïcode", uses: ["authority"], from, until }, undefined, key);

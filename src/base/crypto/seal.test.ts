@@ -16,7 +16,7 @@ test("sealing into a buffer writes the same bytes", () => {
   expect([...buffer]).toEqual([9, 9, plainKeyId, 5, 6, 9, 9, 9]);
 });
 
-test("a payload with a key id is not taken for an unencrypted one, and neither is an empty one", () => {
+test("neither a payload with a key id nor an empty one is mistaken for plaintext", () => {
   expect(() => openPlain(Uint8Array.of(7, 1))).toThrow("found an encryption key ID");
   expect(() => openPlain(new Uint8Array(0))).toThrow("found an encryption key ID");
 });

@@ -12,7 +12,7 @@ test("one user may fill the pool, and eight more each get their share", () => {
   expect(Array.from({ length: 10 }, takeAll)).toEqual([80, 10, 10, 10, 10, 10, 10, 10, 10, 0]);
 });
 
-test("only a user who competes and holds more than a share is named", () => {
+test("a user is reported only when over their share under contention", () => {
   const pool = new SharedPool("jobs", 4, 1_000);
   expect(pool.breachOf("alice", { total: 4, own: 4 })).toBeUndefined();
   expect(pool.breachOf("alice", { total: 8, own: 0 })).toBeUndefined();

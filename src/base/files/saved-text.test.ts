@@ -8,22 +8,22 @@ const utf16 = (text: string, order: "le" | "be"): Buffer => {
   return order === "le" ? buffer : buffer.swap16();
 };
 
-describe("the same text as from a clean file comes from", () => {
+describe("decodes to the same text as a plain file", () => {
   const clean = "name: Köln\ntoken: 😀\n";
   test.each([
     ["a clean file", bytes(clean)],
     ["a byte-order mark", bytes(`\ufeff${clean}`)],
-    ["Windows line ends", bytes(clean.replaceAll("\n", "\r\n"))],
-    ["old Mac line ends", bytes(clean.replaceAll("\n", "\r"))],
-    ["DOS's mark of the end", bytes(`${clean}\u001a`)],
-    ["UTF-16 with a mark, little end first", utf16(`\ufeff${clean}`, "le")],
-    ["UTF-16 with a mark, big end first", utf16(`\ufeff${clean}`, "be")],
-    ["UTF-16 without a mark, little end first", utf16(clean, "le")],
-    ["UTF-16 without a mark, big end first", utf16(clean, "be")],
+    ["Windows line endings", bytes(clean.replaceAll("\n", "\r\n"))],
+    ["classic Mac line endings", bytes(clean.replaceAll("\n", "\r"))],
+    ["a DOS end-of-file marker", bytes(`${clean}\u001a`)],
+    ["UTF-16LE with a BOM", utf16(`\ufeff${clean}`, "le")],
+    ["UTF-16BE with a BOM", utf16(`\ufeff${clean}`, "be")],
+    ["UTF-16LE without a BOM", utf16(clean, "le")],
+    ["UTF-16BE without a BOM", utf16(clean, "be")],
   ])("%s", (_, saved) => {
     expect(readSavedText(saved)).toBe(clean);
   });
-  test("nothing is nothing", () => expect(readSavedText(new Uint8Array())).toBe(""));
+  test("an empty file decodes to an empty string", () => expect(readSavedText(new Uint8Array())).toBe(""));
 });
 
 test.each([

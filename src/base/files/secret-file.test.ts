@@ -16,4 +16,5 @@ test.each([
   ["USER=root\nexport PASSWORD=one\n", "is an environment file"],
 ])("%j is refused", (text, cause) => expect(() => passwordIn(text)).toThrow(cause));
 
-test("an endless file is refused", () => expect(() => readSmallFile("/dev/zero")).toThrow("is larger than"));
+test("an unbounded file is rejected", () =>
+  expect(() => readSmallFile("/dev/zero")).toThrow("is larger than"));

@@ -43,7 +43,7 @@ test.each([
 });
 
 test.each([0, 0.25, 100, 1500, 60_000, 5_400_000, 3_661_001, -1000])(
-  "a formatted duration of %d ms reads as itself",
+  "a formatted duration of %d ms parses back",
   (durationMs) => {
     expect(parseDurationMs(formatDurationMs(durationMs))).toBe(durationMs);
   },

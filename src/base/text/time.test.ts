@@ -30,7 +30,7 @@ test.each(["soon", "25:00", "5 months ago", "Z", "0", "812", "+5m", "ago", "9:05
   },
 );
 
-test("a day that does not exist is refused, instead of meaning a day of the next month", () => {
+test("a nonexistent date is rejected instead of rolling over into the next month", () => {
   expect(parseTimeMs("2030-02-28T03:04:05+01:00")).toBe(Date.UTC(2030, 1, 28, 2, 4, 5));
   expect(parseTimeMs("2030-02-30T03:04:05Z")).toBeUndefined();
   expect(parseInformalTimeMs("2030-02-30", nowMs)).toBeUndefined();
@@ -93,7 +93,7 @@ test("a displayed time and an RFC 3339 time parse back in every zone", () => {
   );
 });
 
-test("a time of day from the last 22 hours means that occurrence", () => {
+test("a time of day within the last 22 hours resolves to that occurrence", () => {
   fc.assert(
     fc.property(seconds, fc.nat((dayMs * 22) / 24_000), zones, (timeMs, ageSeconds, timeZone) => {
       const text = new Date(timeMs).toLocaleTimeString("en-GB", { timeZone });

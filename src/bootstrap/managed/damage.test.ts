@@ -54,7 +54,7 @@ test.each<[string, boolean, (path: string) => void]>([
   expect([error instanceof Error, isDamagedData(error)]).toEqual([true, expected]);
 });
 
-test("only errors about the contents are damage", () => {
+test("only errors about the contents count as corruption", () => {
   const withCode = (code: string) => Object.assign(new Error("damaged"), { code });
   const damage = [
     new LogDamagedError("log", 0, ""),
@@ -81,7 +81,7 @@ test("only errors about the contents are damage", () => {
   expect([...damage, ...others].filter(isDamagedData)).toEqual(damage);
 });
 
-test("a note of damage is used once, and only by the member that wrote it", () => {
+test("a corruption marker is used once, and only by the member that wrote it", () => {
   const disk = systemDisk();
   noteDamage(root, 7n, "page 3 is broken", disk);
   expect([takeDamageNote(root, 7n, disk), takeDamageNote(root, 7n, disk)]).toEqual([

@@ -122,13 +122,8 @@ test.each<[string, StartOptions, string, string]>([
   ["another size", { size: 5 }, "size-mismatch", "--cluster-size is 3 on this member, but differs on c"],
   ["the same name", { name: "b" }, "duplicate", "two members are named b"],
   ["the same peer URL", { peerUrls: [urlOf("b")] }, "duplicate", "advertise the same peer URL"],
-  [
-    "a peer URL that leads nowhere",
-    { peerUrls: [urlOf("x")] },
-    "unreachable",
-    "no response from http://x:2380",
-  ],
-])("nothing forms if one member has %s", (_what, options, reason, text) => {
+  ["an unreachable peer URL", { peerUrls: [urlOf("x")] }, "unreachable", "no response from http://x:2380"],
+])("no cluster forms if one member has %s", (_what, options, reason, text) => {
   const site = new Site();
   const peers = [site.start("a"), site.start("b"), site.start("c", options)];
   expect(site.clusters(peers.slice(0, 2))).toBe(0);
@@ -140,7 +135,7 @@ test.each([
   ["too many", ["a", "b", "c", "d"], "size-mismatch", "--peers resolves to 4 members"],
   ["a stale address", ["a", "b", "c", "gone"], "unreachable", "http://gone:2380"],
   ["nothing", [], "discovery", "--peers does not resolve to any address"],
-])("nothing forms while DNS answers with %s", (_what, names, reason, text) => {
+])("no cluster forms while DNS returns %s", (_what, names, reason, text) => {
   const site = new Site();
   site.listed = () => names;
   const peers = ["a", "b", "c", "d"].map((name) => site.start(name));
@@ -188,7 +183,7 @@ test.each<[string, (disk: SimulatedDisk) => void]>([
   );
 });
 
-test("a volume whose promise was counted does not move to another set of founders", () => {
+test("a volume that has committed to one set of founding members does not join another", () => {
   const site = new Site();
   site.isCut = (from, url) => from !== "a" && url === urlOf("a") && peers.every(hasPromised);
   const hasPromised = ({ disk }: Peer) => Buffer.from(disk.content(notePath)).includes("founders");
@@ -266,7 +261,7 @@ test("--force-new-cluster-on is refused while the cluster has a leader, and for 
   expect(node.waiting?.message).toContain("requires an intact member, but its data is damaged: bad checksum");
 });
 
-test("a full disk is waited for", () => {
+test("a member waits while its disk is full", () => {
   const site = new Site();
   const disk = new SimulatedDisk(site.rng, { budgetBytes: 0 });
   const peers = [site.start("a", { disk }), site.start("b"), site.start("c")];
@@ -275,7 +270,7 @@ test("a full disk is waited for", () => {
   site.expectOneCluster(peers);
 });
 
-test("all founders restore the same point, and none starts empty", () => {
+test("all founding members restore the same point, and none starts empty", () => {
   const site = new Site();
   const built: string[] = [];
   let isReachable = false;

@@ -26,7 +26,7 @@ test.each<[string, string, Zone, string]>([
   ["the item with its name", "db-0.x,db-1.x,db-2.x", {}, "db-1.x"],
   ["the item with its address", `10.0.0.1,${own},10.0.0.3`, {}, own],
   ["the item that resolves to it", "a,b,c", { a: ["10.0.0.1"], b: [own] }, "b"],
-  ["its host name if no item fits", "a,b,c", {}, "db-1"],
+  ["its host name if no item matches", "a,b,c", {}, "db-1"],
   ["the SRV target with its name", "srv:s", { s: ["db-10.x.", "DB-1.x."] }, "db-1.x"],
   ["its name below the DNS name", "dns:x", { x: [own], "db-1.x": [own] }, "db-1.x"],
   ["its host name if there is no such name", "dns:x", { x: [own] }, "db-1"],
@@ -52,7 +52,7 @@ test.each<[string, string, Zone]>([
   expect(discovery.advertised.advertiseClientUrls).toEqual(["http://stored:2379"]);
 });
 
-test("each round has the current answer, and one failed lookup fails the round", async () => {
+test("each round uses the current DNS answer, and one failed lookup fails the round", async () => {
   const zone: Zone = { x: [own, "fd00::2"] };
   const discovery = discoveryOf("dns:x,seed:99", zone);
   expect(await discovery.discover()).toEqual([`http://${own}:2380`, "http://seed:99"]);

@@ -12,7 +12,7 @@ const keys = fc.uniqueArray(
 const plain = (all: readonly ImportedKey[]): string[] =>
   all.map(({ key, value }) => `${Buffer.from(key).toString("hex")}=${Buffer.from(value).toString("hex")}`);
 
-test("what was exported is read back, in every form", async () => {
+test("an export round-trips in every format", async () => {
   await fc.assert(
     fc.asyncProperty(keys, async (all) => {
       const objects = all.map(({ key, value }) => ({
@@ -66,7 +66,7 @@ describe("keys from etcdctl", () => {
   const expected = { "app/limit": "10", "app/name": "K\u00f6ln", "app/empty": "" };
   const answer = { header: { revision: 3 }, kvs, count: 3 };
 
-  test("are decoded: an answer, its list, its lines, laid out or not", async () => {
+  test("are decoded from a response, an array or JSON lines, compact or pretty-printed", async () => {
     for (const indent of [0, 2]) {
       const json = (value: unknown): string => JSON.stringify(value, undefined, indent);
       for (const file of [json(answer), json(kvs), kvs.map(json).join("\n")]) {
@@ -77,18 +77,18 @@ describe("keys from etcdctl", () => {
     expect(await doubt(JSON.stringify(kvs[0]))).toContain("does not include a key count");
   });
 
-  test("without values are refused, for they would empty what is stored", async () => {
+  test("are rejected without values, which would erase the stored values", async () => {
     expect(
       await problem(JSON.stringify({ header: {}, kvs: [ofEtcd("a"), ofEtcd("b")], count: 2 })),
     ).toContain("has a value");
   });
 
-  test("an answer without any key has none", async () => {
+  test("an empty response yields no keys", async () => {
     expect(await texts('{"header":{"revision":3}}')).toEqual({});
   });
 });
 
-test("what is not all there is told, in every form", async () => {
+test("incomplete input is reported in every format", async () => {
   const line = '{"key":"a","value":"1"}';
   expect(await doubt(line)).toContain("may be truncated");
   expect(await doubt(`${line}\n{"end":true,"count":"2","more":false}`)).toContain(
@@ -101,7 +101,7 @@ test("what is not all there is told, in every form", async () => {
   expect(await doubt(`${line}\n{"end":true,"count":"1","more":false}`)).toBeUndefined();
 });
 
-test("the same file saved another way is the same file", async () => {
+test("the result does not depend on how the file was saved", async () => {
   const file =
     '{"key":"app/name","value":"K\u00f6ln"}\r\n\r\n{"value":"10","key":"app/limit"}\r\n{"end":true}\r\n';
   const little = Buffer.from(file, "utf16le");
@@ -115,7 +115,7 @@ test("the same file saved another way is the same file", async () => {
     expect(await texts(saved)).toEqual({ "app/name": "K\u00f6ln", "app/limit": "10" });
 });
 
-test("what is wrong is said with its place", async () => {
+test("errors include their position", async () => {
   expect(await problem('{"key":"a","value":"1"}\n{"key":"b"}\n')).toContain("Line 2");
   expect(await problem('{"key":"a","value":"1"}\n{"key":"a","value":"2"}\n')).toContain(
     'Line 2: duplicate key "a", first defined on line 1',
@@ -221,7 +221,7 @@ describe("every format", () => {
     expect(await texts(text, { format })).toEqual(expected);
   });
 
-  test("accepts or rejects damaged input, and never fails in another way", async () => {
+  test("accepts or rejects corrupt input without crashing", async () => {
     const damage = fc.tuple(
       fc.constantFrom(...files),
       fc.nat(),
@@ -346,7 +346,7 @@ test.each([
   });
 });
 
-test("options resolve what is ambiguous", async () => {
+test("options resolve ambiguous input", async () => {
   const ambiguous = '{"key": "a", "value": "1", "port": "2"}';
   expect(await texts(ambiguous, { format: "json-map" })).toEqual({ key: "a", value: "1", port: "2" });
   expect(await texts(ambiguous, { format: "json-list" })).toEqual({ a: "1" });

@@ -9,8 +9,8 @@ const piecesOf = (text: string): [string, number, string][] =>
     Buffer.from(bytes).toString().trim(),
   ]);
 
-describe("JSON in pieces", () => {
-  test("whatever form the list has, its items come with their lines", () => {
+describe("incremental JSON parsing", () => {
+  test("items have their line numbers in every list layout", () => {
     expect(piecesOf('{"a":1}\n\n{"b":\n[2]} {"c":3}')).toEqual([
       ["value", 1, '{"a":1}'],
       ["value", 3, '{"b":\n[2]}'],
@@ -29,7 +29,7 @@ describe("JSON in pieces", () => {
     expect(piecesOf('{"key":"keys","value":"x"}')).toHaveLength(1);
   });
 
-  test("a fault stays in its piece", () => {
+  test("a syntax error affects only its own item", () => {
     expect(piecesOf('{"a":1\n{"b":2}\n{"c":"\n{"d":4}')).toEqual([
       ["value", 1, '{"a":1'],
       ["value", 2, '{"b":2}'],
@@ -48,7 +48,7 @@ describe("JSON in pieces", () => {
     ]);
   });
 
-  test("together they say what the parser finds, laid out or not", () => {
+  test("the result matches the parser's, for compact and pretty-printed input", () => {
     fc.assert(
       fc.property(fc.array(fc.jsonValue({ maxDepth: 3 })), fc.constantFrom(0, 1), (items, indent) => {
         const parsed = (text: string, kind: string) =>

@@ -11,7 +11,7 @@ const read = async (file: string | Uint8Array): Promise<string[][]> =>
     [key, value].map((bytes) => Buffer.from(bytes).toString()),
   );
 
-test("any key and value come back to the byte", () => {
+test("any key and value round-trip byte for byte", () => {
   const unit = fc.constantFrom(
     ..."a1 \t\n\n\r#:-|\"'\\é\0\u{85}\u{a0}\u{feff}",
     "a\n",
@@ -47,7 +47,7 @@ test("any key and value come back to the byte", () => {
   );
 });
 
-test("values are taken as written, however the file was saved", async () => {
+test("values are read verbatim, however the file was saved", async () => {
   const text =
     "%YAML 1.2\n---\n# about\nversion: 1.10\non: no # why\nempty:\n\ntext: |\n  one\n\n  two\n...\n";
   for (const file of [
@@ -65,12 +65,12 @@ test("values are taken as written, however the file was saved", async () => {
 });
 
 test.each(["b: [c]", "- b", "a: 2", 'b: "open', "b: *a", '"": 1', `b: ${"[".repeat(500)}`])(
-  "a fault is told with its line: %#",
+  "an error includes its line number: %#",
   async (line) => {
     await expect(read(`a: 1\n${line}\n`)).rejects.toThrow("Line 2: ");
   },
 );
 
-test("an export without its last line is doubted", async () => {
+test("an export without its last line is reported as possibly truncated", async () => {
   expect((await readImport(Buffer.from(`${yamlStart} 7\na: b\n`))).warnings[0]).toContain("truncated");
 });

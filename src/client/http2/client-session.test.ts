@@ -112,7 +112,7 @@ describe("with the runtime's server", () => {
     expect(closed).toEqual([]);
   });
 
-  test("bodies larger than every window go there and come back whole", async () => {
+  test("bodies larger than the flow-control windows round-trip intact", async () => {
     const bytes = 20 * 1024 ** 2;
     const { session } = await serving((stream) => {
       let received = 0;
@@ -139,7 +139,7 @@ describe("with the runtime's server", () => {
     await until("both answers", () => heard.ended && client.pings === 1);
   });
 
-  test("a cancelled stream hears nothing more", async () => {
+  test("a cancelled stream receives no further events", async () => {
     let closedThere = false;
     const { session } = await serving((stream) => {
       stream.respond({ ":status": 200 });
@@ -189,7 +189,7 @@ describe("with a raw server", () => {
     return Object.assign(client, { there, frames: () => wireFrames(got.subarray(preface.length)) });
   }
 
-  test("what is sent keeps to the windows, of the stream and of the connection", async () => {
+  test("sending respects the stream and connection flow-control windows", async () => {
     const client = await raw(settingOf(setting.initialWindowSize, 100_000));
     const sentBytes = () =>
       client
@@ -215,7 +215,7 @@ describe("with a raw server", () => {
     expect(client.frames().every(({ payload }) => payload.length <= 16_384)).toBe(true);
   });
 
-  test("padding, priority and continuations are understood, byte by byte", async () => {
+  test("padding, priority and CONTINUATION frames are parsed when received byte by byte", async () => {
     const client = await raw();
     const heard = new Heard();
     client.session.request("GET", "/", [], false, heard);
@@ -235,7 +235,7 @@ describe("with a raw server", () => {
     expect([heard.status, heard.text, heard.headers.get("content-length")]).toEqual([200, "abcde", "5"]);
   });
 
-  test("a reset ends its stream alone", async () => {
+  test("a reset closes only its own stream", async () => {
     const client = await raw();
     const [reset, fine] = [new Heard(), new Heard()];
     client.session.request("GET", "/reset", [], false, reset);
@@ -247,7 +247,7 @@ describe("with a raw server", () => {
     expect(client.closed).toEqual([]);
   });
 
-  test("GOAWAY without an error lets open streams end, and begins no more", async () => {
+  test("a graceful GOAWAY lets open streams finish and prevents new ones", async () => {
     const client = await raw();
     const heard = new Heard();
     client.session.request("GET", "/", [], false, heard);
@@ -261,7 +261,7 @@ describe("with a raw server", () => {
     expect(client.closed).toEqual([]);
   });
 
-  test("whatever breaks the protocol ends the connection once, with its streams", async () => {
+  test("a protocol error closes the connection and its streams once", async () => {
     const broken: readonly [string, Buffer][] = [
       ["too large", Buffer.concat([Buffer.of(0xff, 0xff, 0xff, 0, 0), uint32(1)])],
       ["HEADERS on stream 0", frameOf(frameType.headers, flag.endHeaders, 0, ok)],
@@ -290,7 +290,7 @@ describe("with a raw server", () => {
     }
   });
 
-  test("an answer in HTTP/1 is named as such", async () => {
+  test("an HTTP/1 response is reported as such", async () => {
     const server = createServer((socket) => {
       sockets.push(socket);
       socket.write("HTTP/1.1 400 Bad Request\r\n\r\n");
@@ -300,7 +300,7 @@ describe("with a raw server", () => {
     expect(client.closed).toEqual(["the response is HTTP/1, not HTTP/2"]);
   });
 
-  test("what was written before the end leaves, and then the end", async () => {
+  test("pending writes are flushed before the connection closes", async () => {
     const client = await raw();
     await until("the settings", () => client.frames().some(({ flags }) => flags === flag.acknowledge));
     const heard = new Heard(Buffer.from("last words"));

@@ -11,7 +11,7 @@ function decodeAll(decoder: HpackDecoder, block: Uint8Array): string[] {
   return headers;
 }
 
-test("what the encoder writes, the decoder reads, for every mix of paths, and later calls take five bytes", () => {
+test("headers round-trip for any mix of paths, and later calls take five bytes", () => {
   const encoder = new RequestHeaderEncoder("127.0.0.1:2379", false, 4096);
   const decoder = new HpackDecoder();
   for (const path of ["/a.B/C", "/a.B/C", "/a.B/D", "/a.B/C", "/a.B/D", "/x.Y/Z", "/a.B/C"]) {
@@ -27,7 +27,7 @@ test("what the encoder writes, the decoder reads, for every mix of paths, and la
   expect(encoder.encode("/a.B/C").length).toBe(6);
 });
 
-test("a server without a table gets literals, the first time behind a size update", () => {
+test("a server without a dynamic table gets literals, after an initial size update", () => {
   const encoder = new RequestHeaderEncoder("h:1", true, 0);
   expect(encoder.encode("/p")[0]).toBe(0x20);
   const decoder = new HpackDecoder();

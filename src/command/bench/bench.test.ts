@@ -190,7 +190,7 @@ function bench(port: number, line: string) {
 
 const small = "--clients 4 --connections 2 --in-flight 2 --key-space 50 --value-size 32";
 
-describe("each workload counts what the server did", () => {
+describe("each workload's counts match the server's", () => {
   test.each([
     [`put ${small} --total 200 --no-probe`, 200],
     [`txn-put ${small} --total 100 --no-probe`, 100],
@@ -210,7 +210,7 @@ describe("each workload counts what the server did", () => {
     expect(code).toBe(0);
   });
 
-  test("a duration ends the run, and a rate holds it back", async () => {
+  test("the duration ends the run, and the rate throttles it", async () => {
     using _pauses = ignorePauses();
     const { out } = await bench(
       await startStore(),
@@ -236,21 +236,21 @@ describe("a warm-up", () => {
     expect(code).toBe(0);
   });
 
-  test("that fails does not hide that the run does", async () => {
+  test("that fails does not mask the failure of the run", async () => {
     const port = await startStore({ refusesEvery: 1, refusal: { code: 14, text: "no leader" } });
     const { code, out } = await bench(port, `put ${small} --warm-up 100ms --total 4 --no-probe`);
     expect(out).toContain("Unavailable: no leader");
     expect(code).toBe(1);
   });
 
-  test("cannot be had where every event is counted", async () => {
+  test("is rejected for workloads that count every event", async () => {
     const { code, error } = await bench(1, "watch --warm-up 1s");
     expect(error).toContain("--warm-up cannot be used with the watch workload");
     expect(code).toBe(2);
   });
 });
 
-describe("a server that does something wrong is found out", () => {
+describe("server misbehaviour is detected", () => {
   test("an acknowledged put that did not happen fails the revision check", async () => {
     const { code, out } = await bench(
       await startStore({ losesEvery: 50 }),
@@ -260,7 +260,7 @@ describe("a server that does something wrong is found out", () => {
     expect(code).toBe(1);
   });
 
-  test("refusals are counted by code and text, and need not advance the revision", async () => {
+  test("rejections are counted by code and message, and need not advance the revision", async () => {
     const refusal = { code: 8, text: "etcdserver: mvcc: database space exceeded" };
     const port = await startStore({ refusesEvery: 10, refusal });
     const { code, out } = await bench(port, `put ${small} --total 100 --no-probe`);
@@ -279,7 +279,7 @@ describe("a server that does something wrong is found out", () => {
     expect(code).toBe(1);
   });
 
-  test("an answer that is too short is no success", async () => {
+  test("an incomplete response counts as a failure", async () => {
     const { code, out } = await bench(
       await startStore({ emptyRanges: true }),
       `range ${small} --total 20 --no-probe`,
@@ -289,7 +289,7 @@ describe("a server that does something wrong is found out", () => {
     expect(code).toBe(1);
   });
 
-  test("keys that cannot be written for ranges are told at once", async () => {
+  test("a failure to write the keys for a range workload is reported immediately", async () => {
     const refusal = { code: 8, text: "etcdserver: mvcc: database space exceeded" };
     const port = await startStore({ refusesEvery: 1, refusal });
     // Writing this many keys would take minutes.
@@ -298,7 +298,7 @@ describe("a server that does something wrong is found out", () => {
     expect(code).toBe(1);
   });
 
-  test("Ctrl-C ends a run that still writes keys, and may come twice", async () => {
+  test("Ctrl-C, even pressed twice, stops a run that is still writing keys", async () => {
     const port = await startStore();
     const running = bench(port, "range --clients 2 --key-space 10000000 --no-probe");
     await Bun.sleep(0);
@@ -314,7 +314,7 @@ describe("a server that does something wrong is found out", () => {
     });
   });
 
-  test("the probe sees a stall", async () => {
+  test("the probe detects a stall", async () => {
     using _pauses = ignorePauses();
     const { out } = await bench(
       await startStore({ stallMs: 120 }),
@@ -326,7 +326,7 @@ describe("a server that does something wrong is found out", () => {
   });
 });
 
-describe("bad input gets one line and exit code 2", () => {
+describe("invalid input produces a one-line error and exit code 2", () => {
   test.each([
     ["putt", "did you mean put?"],
     ["put --totl 5", "unknown flag: --totl; did you mean --total?"],
@@ -347,35 +347,32 @@ describe("bad input gets one line and exit code 2", () => {
     expect(error.trimEnd()).not.toContain("\n");
   });
 
-  test.if(process.platform === "linux")(
-    "an endpoint that neither takes nor refuses connections is one line, too",
-    async () => {
-      const [port = 0] = await freePorts(1);
-      const { socket, bind, listen } = openLibrary({
-        socket: { args: ["i32", "i32", "i32"], returns: "i32" },
-        bind: { args: ["i32", "ptr", "u32"], returns: "i32" },
-        listen: { args: ["i32", "i32"], returns: "i32" },
-      });
-      // struct sockaddr_in of 127.0.0.1. The socket never accepts connections, so its queue is full after one or two.
-      const address = Buffer.from([2, 0, port >> 8, port & 255, 127, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0]);
-      const listener = socket(2, 1, 0);
-      expect([bind(listener, address, address.length), listen(listener, 0)]).toEqual([0, 0]);
-      const waiting = Array.from({ length: 4 }, () => connect(port, "127.0.0.1").on("error", () => {}));
-      closers.push(() => {
-        for (const one of waiting) one.destroy();
-        closeSync(listener);
-      });
-      await Bun.sleep(100);
-      const command = [...keelsonCommand(), "bench", "put", "--clients=2", `--endpoints=127.0.0.1:${port}`];
-      const child = Bun.spawn(command, { stdout: "ignore", stderr: "pipe" });
-      expect(await new Response(child.stderr).text()).toMatch(
-        /^keelson bench: cannot connect to 127.0.0.1:\d+: no response within 5000 ms\n$/,
-      );
-      expect(await child.exited).toBe(1);
-    },
-  );
+  test.if(process.platform === "linux")("an unresponsive endpoint produces a one-line error", async () => {
+    const [port = 0] = await freePorts(1);
+    const { socket, bind, listen } = openLibrary({
+      socket: { args: ["i32", "i32", "i32"], returns: "i32" },
+      bind: { args: ["i32", "ptr", "u32"], returns: "i32" },
+      listen: { args: ["i32", "i32"], returns: "i32" },
+    });
+    // struct sockaddr_in of 127.0.0.1. The socket never accepts connections, so its queue is full after one or two.
+    const address = Buffer.from([2, 0, port >> 8, port & 255, 127, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0]);
+    const listener = socket(2, 1, 0);
+    expect([bind(listener, address, address.length), listen(listener, 0)]).toEqual([0, 0]);
+    const waiting = Array.from({ length: 4 }, () => connect(port, "127.0.0.1").on("error", () => {}));
+    closers.push(() => {
+      for (const one of waiting) one.destroy();
+      closeSync(listener);
+    });
+    await Bun.sleep(100);
+    const command = [...keelsonCommand(), "bench", "put", "--clients=2", `--endpoints=127.0.0.1:${port}`];
+    const child = Bun.spawn(command, { stdout: "ignore", stderr: "pipe" });
+    expect(await new Response(child.stderr).text()).toMatch(
+      /^keelson bench: cannot connect to 127.0.0.1:\d+: no response within 5000 ms\n$/,
+    );
+    expect(await child.exited).toBe(1);
+  });
 
-  test("an endpoint that nobody listens on is one line and exit code 1", async () => {
+  test("a refused connection produces a one-line error and exit code 1", async () => {
     const { code, error } = await bench(1, "put --total 5");
     expect(code).toBe(1);
     expect(error).toContain("cannot connect to 127.0.0.1:1");
@@ -437,7 +434,7 @@ describe("the HTTP/2 client", () => {
     connection.close();
   });
 
-  test("tells every open call when the connection breaks, and later ones too", async () => {
+  test("fails all open and later calls when the connection breaks", async () => {
     const port = await startStore({ stallMs: 5000 });
     const connection = await open(port);
     const range = toBinary(RangeRequestSchema, create(RangeRequestSchema, { serializable: true }));

@@ -24,7 +24,7 @@ test("percentiles are within 1.6 % or one microsecond above the true value, and 
   );
 });
 
-test("the rows by doubling hold every observation", () => {
+test("the power-of-two buckets contain every observation", () => {
   const histogram = new Histogram();
   for (const duration of [0.01, 0.05, 0.5, 1, 3, 1000]) histogram.record(duration, 2);
   const rows = histogram.byDoubling();
@@ -32,7 +32,7 @@ test("the rows by doubling hold every observation", () => {
   for (const [i, row] of rows.entries()) if (i > 0) expect(row.fromMs).toBe(rows[i - 1]!.toMs);
 });
 
-test("adding two histograms is recording into one", () => {
+test("merging two histograms equals recording into one", () => {
   const [one, two, both] = [new Histogram(), new Histogram(), new Histogram()];
   for (let i = 1; i < 500; i++) {
     (i % 3 === 0 ? one : two).record(i / 7);
@@ -45,7 +45,7 @@ test("adding two histograms is recording into one", () => {
   expect(one.meanMs).toBeCloseTo(both.meanMs, 9);
 });
 
-test("an empty histogram answers zeros", () => {
+test("an empty histogram returns zeros", () => {
   const histogram = new Histogram();
   expect([histogram.minMs, histogram.meanMs, histogram.maxMs, histogram.percentileMs(99)]).toEqual([
     0, 0, 0, 0,

@@ -48,7 +48,7 @@ test("the file has the certificate and key under its password, and follows a ren
   expect(statSync(p12).mode & 0o777).toBe(0o600);
 });
 
-test("a password of one's own may be long, not ASCII, and saved on Windows", async () => {
+test("a custom password may be long, non-ASCII and saved on Windows", async () => {
   const folder = join(scratchDir("p12"), "certs");
   const password = "Jürgen's pass ".repeat(5);
   mkdirSync(folder);

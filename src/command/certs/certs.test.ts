@@ -45,14 +45,14 @@ describe("members", () => {
     "fe80::1%eth0",
     "unix:///run/a",
     "-a",
-  ])("%p is no host", (text) => expect(() => parseHost(text)).toThrow(JSON.stringify(text)));
+  ])("%p is not a valid host", (text) => expect(() => parseHost(text)).toThrow(JSON.stringify(text)));
 
   test.each(["../m1=a", ".m1=a", "a/b", "=a", `${"m".repeat(65)}=a`])("%p has no usable name", (word) =>
     expect(() => parseMembers([word])).toThrow(/name|characters/),
   );
 });
 
-test("keys are readable by their owner alone, and each member's folder has all that it needs", () => {
+test("keys are readable only by their owner, and each member's directory is complete", () => {
   const folder = newFolder();
   const made = new CertificateFolder(folder).create(wishes);
   expect(made.length).toBe(7);
@@ -74,7 +74,7 @@ test("keys are readable by their owner alone, and each member's folder has all t
   );
 });
 
-test("nothing is replaced, and nothing written when one file is in the way", () => {
+test("no file is overwritten, and nothing is written if one file conflicts", () => {
   const folder = newFolder();
   new CertificateFolder(folder).create(wishes);
   const before = readFileSync(join(folder, "m1/server.crt"), "utf8");
@@ -140,7 +140,7 @@ test("a renewed certificate keeps key and hosts, and its key may be elsewhere", 
   expect(read(folder, "m1/peer.crt").subjectAltName).toStartWith("IP Address:10.0.0.9, DNS:localhost");
 });
 
-test("certificates that others put into the folder are not renewed", () => {
+test("certificates that the command did not create are not renewed", () => {
   const folder = newFolder();
   new CertificateFolder(folder).create({ ...wishes, clients: ["Jürgen + 1"] });
   new CertificateFolder(folder).renew({ ...wishes, clients: ["Jürgen + 1"] });
@@ -151,7 +151,7 @@ test("certificates that others put into the folder are not renewed", () => {
   expect(readFileSync(join(folder, "m2/peer.crt"), "utf8")).toBe(before);
 });
 
-test("an expired authority signs nothing until it is renewed, and what it signed stays valid", () => {
+test("an expired CA cannot sign until it is renewed, and its certificates stay valid", () => {
   const folder = newFolder();
   new CertificateFolder(folder, Date.parse("2026-01-01")).create(wishes);
   const later = new CertificateFolder(folder, Date.parse("2036-06-01"));
@@ -167,7 +167,7 @@ test("an expired authority signs nothing until it is renewed, and what it signed
   expect(made!.until).toEqual(new Date(authority.validTo));
 });
 
-test("other authorities that were added to a file stay in it", () => {
+test("other CAs added to a bundle are preserved", () => {
   const [folder, other] = [newFolder(), newFolder()];
   for (const one of [folder, other]) new CertificateFolder(one).create(wishes);
   const added = readFileSync(join(other, "ca.crt"), "utf8");
@@ -184,7 +184,7 @@ test("other authorities that were added to a file stay in it", () => {
   }
 });
 
-test("an unusable authority is told with the file and what to do", () => {
+test("the error for an unusable CA names the file and the fix", () => {
   const folder = newFolder();
   const other = newFolder();
   for (const one of [folder, other]) new CertificateFolder(one).create(wishes);
@@ -209,7 +209,7 @@ test("an unusable authority is told with the file and what to do", () => {
   expect(problem()).toStartWith("ca.crt is missing; restore it");
 });
 
-test("the command says what it made, and problems in one line", () => {
+test("the command lists the created files, and reports errors in one line", () => {
   const folder = newFolder();
   const certs = (...argv: string[]) => {
     const { exitCode, stdout, stderr } = Bun.spawnSync([

@@ -3,7 +3,7 @@ import { discoverEndpoints } from "./discovery";
 import { CommandLine } from "../framework/command-line";
 import { ctlTree } from "./tree";
 
-test("every shortened command of etcdctl means what it means there", () => {
+test("every abbreviated command resolves as in etcdctl", () => {
   const original = Object.keys(ctlTree.commands!).filter(
     (name) => !["ls", "copy", "history", "diff", "restore", "edit", "rename"].includes(name),
   );
@@ -17,7 +17,7 @@ test("every shortened command of etcdctl means what it means there", () => {
   expect(line.subcommandsFor("hi")).toEqual(["history"]);
 });
 
-test("endpoints from DNS: those with TLS first, and only those unless insecure ones are allowed", async () => {
+test("DNS discovery lists TLS endpoints first, and omits insecure ones unless allowed", async () => {
   const ports: Record<string, number> = {
     "_etcd-client-ssl-blue._tcp.store.test": 1,
     "_etcd-client-blue._tcp.store.test": 2,

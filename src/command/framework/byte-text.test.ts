@@ -11,7 +11,7 @@ const pieces = fc.oneof(
     .map((hex) => Buffer.from(hex, "hex")),
 );
 
-test("any bytes survive as text and in quotes, and none reaches a terminal as a control character", () => {
+test("any bytes round-trip as text and quoted, and control characters are escaped", () => {
   const holds = fc.property(fc.array(pieces), (parts) => {
     const bytes = Buffer.concat(parts);
     expect(bytesOf(textOf(bytes))).toEqual(bytes);

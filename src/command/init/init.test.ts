@@ -40,7 +40,7 @@ test.each([...deploymentKinds])("%s: a second run changes nothing", async (kind)
   expect((await run(kind, directory)).out).toContain("\nNext steps:\n1. ");
 });
 
-test("edited files and links are kept, and deleted files come back", async () => {
+test("edited files and links are kept, and deleted files are recreated", async () => {
   const directory = newPath();
   await init("monitoring", directory);
   fs.writeFileSync(join(directory, "alerts.yaml"), "mine");

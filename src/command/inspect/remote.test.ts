@@ -14,7 +14,7 @@ test("a cause that several endpoints share is stated once", () => {
   ]);
 });
 
-test("a user with a wrong password is not told to log in", () => {
+test("a wrong password does not produce a hint to log in", () => {
   const refusal = (problem: object) => refusalOf({ status: 401, text: "", body: undefined, problem });
   const detail = "Invalid user name or password.";
   expect(refusal({ detail, etcd: { message: refusals.authFailed.text } })).toBe(detail);

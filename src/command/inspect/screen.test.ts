@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { clipped, plainScreen, table } from "../framework/screen";
 import { safe } from "./screen";
 
-test("no bytes reach the terminal as controls, and no line is wider than it", () => {
+test("control characters are escaped, and no line exceeds the terminal width", () => {
   const texts = fc.array(
     fc.oneof(fc.uint8Array({ maxLength: 60 }), fc.string({ unit: "grapheme", maxLength: 60 })),
   );

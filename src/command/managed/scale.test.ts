@@ -48,7 +48,7 @@ async function scale(words: string, answers: readonly (Partial<ManagedJson> | nu
   return { ...(await runCaptured("keelson scale", scaleCommand, all)), ...counts };
 }
 
-test("only a current state of the same cluster ends the wait", async () => {
+test("the wait ends only on an up-to-date status from the same cluster", async () => {
   const answers = [
     503,
     {},
@@ -82,12 +82,12 @@ test.each<[string, string, Partial<ManagedJson> | number]>([
 test.each<[string, Partial<ManagedJson> | number]>([
   ["not in managed mode", { managed: false, size: null }],
   ["Log in with --user or --token-file", 401],
-])("a refusal is not retried: %s", async (text, answer) => {
+])("a rejection is not retried: %s", async (text, answer) => {
   const error = expect.stringContaining(text);
   expect(await scale("1", [answer])).toEqual({ code: 1, out: "", error, reads: 1, writes: 0 });
 });
 
-test("with --current-replicas, a failure is ignored only if the replicas stay", async () => {
+test("with --current-replicas, a failure is ignored only if the replica count is unchanged", async () => {
   expect((await scale("3 --current-replicas 3", [401])).code).toBe(0);
   expect((await scale("1 --current-replicas 3", [401])).code).toBe(1);
   expect((await scale("5 --current-replicas 3", [401])).code).toBe(1);

@@ -6,7 +6,7 @@ import type { Display, Target } from "./target";
 
 const nothing = async () => {};
 
-test("a user who is added to a frozen source while the hashes are compared comes along", async () => {
+test("a user added to a frozen source during hash comparison is migrated", async () => {
   const users: string[] = [];
   const copied: unknown[] = [];
   const store = {

@@ -8,7 +8,7 @@ import { makeSnapshot } from "./test-support";
 
 const restore = [...keelsonCommand(), "snapshot", "restore", await makeSnapshot(scratchDir("snapshot"))];
 
-test("a directory without free space is named, and stays empty", () => {
+test("a directory without free space is reported, and stays empty", () => {
   const disk = SmallDisk.mount(scratchDir("small"), 8);
   try {
     expect(() => runToEnd([...restore, "--data-dir", disk.path])).toThrow(
@@ -20,7 +20,7 @@ test("a directory without free space is named, and stays empty", () => {
   }
 });
 
-test("what root restores belongs to the directory's owner", () => {
+test("files restored by root belong to the directory's owner", () => {
   const runAsRoot = (...command: string[]): string => runToEnd([...asRoot(), ...command]);
   const target = scratchDir("owner");
   const [data, wal] = [join(target, "data"), join(target, "wal")];

@@ -54,13 +54,13 @@ function openToOthers(folder: string): string[] {
   );
 }
 
-test("what is restored belongs to its owner alone", async () => {
+test("restored files are accessible only to their owner", async () => {
   expect((await run(join(target, "new", "member"))).keys).toBe(1);
   expect(readdirSync(join(target, "new", "member")).sort()).toEqual(["LOCK", "log", "state-1"]);
   expect(openToOthers(target)).toEqual([]);
 });
 
-test("an empty directory stays the one it is: it may be a mount point, or lie where nobody may write", async () => {
+test("an empty directory is reused, since it may be a mount point or have a read-only parent", async () => {
   mkdirSync(join(target, "lost+found"), { recursive: true });
   const { ino } = statSync(target);
   await run(target);
@@ -78,14 +78,14 @@ test("a link to the data directory stays a link", async () => {
   expect(readdirSync(join(target, "private"))).toContain("log");
 });
 
-test("what a restore that was cut short left behind is in nobody's way", async () => {
+test("leftovers of an interrupted restore do not block the next one", async () => {
   mkdirSync(join(target, ".restoring", "state-1"), { recursive: true });
   writeFileSync(join(target, ".restoring", "state-1", "state.db"), "half");
   await run(target);
   expect(readdirSync(target).sort()).toEqual(["LOCK", "log", "state-1"]);
 });
 
-test("a restore that fails leaves an empty directory empty, and makes none", async () => {
+test("a failed restore leaves an empty directory empty, and creates no directory", async () => {
   // The snapshot is checked before it is copied. So the test cuts the file when copying begins.
   const cut = (dataDirectory: string): Promise<string> =>
     run(dataDirectory, (done, total) => {
@@ -97,7 +97,7 @@ test("a restore that fails leaves an empty directory empty, and makes none", asy
   expect(readdirSync(target)).toEqual([]);
 });
 
-test("the log can lie elsewhere, and one that is there is left alone", async () => {
+test("the log directory can be separate, and an existing log is not overwritten", async () => {
   const [data, wal] = [join(target, "data"), join(target, "wal")];
   await run(data, undefined, wal);
   expect(readdirSync(data).sort()).toEqual(["LOCK", "state-1"]);
@@ -110,7 +110,7 @@ test("the log can lie elsewhere, and one that is there is left alone", async () 
   expect([readdirSync(wal), readdirSync(target).sort()]).toEqual([segments, ["data", "wal"]]);
 });
 
-test("a link to nothing is named", async () => {
+test("a dangling symlink is reported", async () => {
   symlinkSync("nowhere", target);
   expect(await run(target).catch(String)).toContain("is a broken symbolic link");
 });

@@ -80,7 +80,7 @@ function run(file: string, more: Partial<Parameters<typeof save>[0]> = {}) {
   );
 }
 
-test("a saved snapshot belongs to its owner alone, and is there before the member's copy goes", async () => {
+test("a saved snapshot is private to its owner, and exists before the member's copy is deleted", async () => {
   const file = join(root, "saved.db");
   let present = false;
   onDelete = () => {
@@ -91,7 +91,7 @@ test("a saved snapshot belongs to its owner alone, and is there before the membe
   expect(statSync(file).mode & 0o777).toBe(0o600);
 });
 
-test("the file and its name are on disk before the member's copy goes", async () => {
+test("the file and its directory entry are synced before the member's copy is deleted", async () => {
   const trace = join(root, "trace");
   let before = "";
   onDelete = () => {
@@ -108,7 +108,7 @@ test("the file and its name are on disk before the member's copy goes", async ()
   expect(synced).toEqual([`${file}.part`, root]);
 });
 
-test("a member that keeps every snapshot is asked for one, and to remove it again", async () => {
+test("a member that retains snapshots is asked to create one and then delete it", async () => {
   onlyKeeps = true;
   expect(await run(join(root, "kept.db"))).toMatchObject({ name: "n" });
   expect(asked).toEqual([
@@ -119,13 +119,13 @@ test("a member that keeps every snapshot is asked for one, and to remove it agai
   ]);
 });
 
-test("a connection that breaks while the member works costs nothing", async () => {
+test("the save survives a lost connection while the member creates the snapshot", async () => {
   breaks = 3;
   expect(await run(join(root, "broken.db"))).toMatchObject({ name: "n" });
   expect(asked.filter((one) => one.includes("jobs"))).toHaveLength(4);
 });
 
-test("a download that a signal ends leaves nothing behind", async () => {
+test("a download interrupted by a signal leaves no files", async () => {
   stalls = true;
   const file = join(root, "ended.db");
   const command = [...keelsonCommand(), "snapshot", "save", file, "--endpoint", server.url.origin];
@@ -136,7 +136,7 @@ test("a download that a signal ends leaves nothing behind", async () => {
   expect(readdirSync(root).filter((name) => name.startsWith("ended"))).toEqual([]);
 });
 
-test("a server that hangs does not keep the next from being asked", async () => {
+test("the next server is tried when one hangs", async () => {
   using hanging = Bun.serve({ port: 0, hostname: "127.0.0.1", fetch: () => new Promise(() => {}) });
   const endpoints = [hanging.url.origin, server.url.origin];
   expect(await run(join(root, "second.db"), { endpoints, answerTimeoutMs: 2_000 })).toMatchObject({
@@ -144,7 +144,7 @@ test("a server that hangs does not keep the next from being asked", async () => 
   });
 });
 
-test("a full disk is named without a retry, and what was written there is removed", async () => {
+test("a full disk is reported without a retry, and the partial file is removed", async () => {
   const disk = SmallDisk.mount(join(root, "small"), 1);
   try {
     disk.fill(16 * 1024);

@@ -13,14 +13,14 @@ function snapshot(...argv: readonly string[]): { code: number; out: string; erro
   return { code: exitCode, out: stdout.toString(), error: stderr.toString() };
 }
 
-test("without a command its help is all that is said", () => {
+test("prints only help without a subcommand", () => {
   const { code, out, error } = snapshot();
   expect([code, out]).toEqual([2, ""]);
   expect(error).toStartWith("Usage: keelson snapshot");
   expect(snapshot("--help")).toEqual({ code: 0, out: error, error: "" });
 });
 
-test("a problem is one line", () => {
+test("errors are printed in one line", () => {
   expect(snapshot("sav", "x").error).toBe(
     'keelson snapshot: unknown command "sav" for "keelson snapshot"; did you mean save?\n',
   );

@@ -17,7 +17,7 @@ function etcdutl(...argv: readonly string[]): { code: number; out: string; error
   return { code: exitCode, out: stdout.toString(), error: stderr.toString() };
 }
 
-test("a restore takes etcdutl's flags, and answers with JSON when asked", async () => {
+test("restore accepts etcdutl's flags and supports JSON output", async () => {
   const file = await makeSnapshot(folder);
   const foreign = ["--skip-hash-check", "--initial-memory-map-size", "1000"];
   const { code, out, error } = etcdutl("-w", "json", "snapshot", "restore", file, ...foreign, "--name", "m1");
@@ -26,7 +26,7 @@ test("a restore takes etcdutl's flags, and answers with JSON when asked", async 
 });
 
 // test/terminal/etcdutl.test.ts compares all formats with the original, which cannot read these files.
-test("the hash of a snapshot in SQLite's format is the beginning of its SHA-256", async () => {
+test("the hash of a SQLite-format snapshot is a prefix of its SHA-256", async () => {
   const file = await makeSnapshot(mkdtempSync(join(folder, "status-")));
   const bytes = readFileSync(file);
   expect(JSON.parse(etcdutl("snapshot", "status", file, "-w", "json").out)).toMatchObject({
@@ -36,6 +36,6 @@ test("the hash of a snapshot in SQLite's format is the beginning of its SHA-256"
   });
 });
 
-test("help is no file", () => {
+test("help is not treated as a file name", () => {
   expect(etcdutl("snapshot", "status", "--help")).toMatchObject({ code: 0, error: "" });
 });

@@ -19,7 +19,7 @@ test.each([
   ["*/15 9-17 * JAN-MAR *", "2031-01-01T09:00Z"],
   ["@monthly", "2030-08-01T00:00Z"],
   ["CRON_TZ=Europe/Paris 30 2 * * *", "2030-07-02T00:30Z"],
-])("after six in the morning, %s is due at %s", (when, due) => {
+])("after 06:00, %s is due at %s", (when, due) => {
   expect(parseTiming(when)(Date.parse("2030-07-01T06:00Z"))).toBe(Date.parse(due));
 });
 
@@ -49,12 +49,12 @@ test.each<[Partial<ScheduleInput>, string]>([
   expect(() => checkSchedule({ when: "1h", to: ["/b"], ...change })).toThrow(message);
 });
 
-test("one destination is one, however it is written", () => {
+test("different spellings of a destination are equivalent", () => {
   const to = ["/a/b/", "/a//b", "s3://bucket/x/", "S3://bucket//x"];
   expect(checkSchedule({ when: "1h", to }).to).toEqual(["/a/b", "s3://bucket/x"]);
 });
 
-test("pruning after each backup leaves the newest of each period", () => {
+test("pruning after each backup keeps the newest backup of each period", () => {
   const retention = parseRetention("last=2, hourly=3, daily=2, weekly=2, monthly=3");
   let kept: { takenAtMs: number }[] = [];
   // The last day is a Wednesday.
@@ -72,7 +72,7 @@ test("pruning after each backup leaves the newest of each period", () => {
 test.each([
   ["auto", 2 * hourMs],
   ["90m", 1.5 * hourMs],
-])("with the age %s, hourly backups are overdue after %d ms", (maxAge, limitMs) => {
+])("with a maximum age of %s, hourly backups are overdue after %d ms", (maxAge, limitMs) => {
   const stored = { schedule: checkSchedule({ when: "1h", to: ["/b"], maxAge }), setAtMs: 0 };
   const newest = { name: "a", takenAtMs: 0, revision: 1, bytes: 0, tookMs: 0 };
   const records = recordsOf(stored, { series: "s", beganAtMs: 0, doneUntilMs: 0, newest });
@@ -80,7 +80,7 @@ test.each([
   expect(backupHealth(records, limitMs + 1)).toEqual({ newestAtMs: 0, overdue: true });
 });
 
-test("a moment needs a zone and a day that exists", () => {
+test("a point in time requires a time zone and a valid date", () => {
   for (const text of [
     "2030-01-02T03:04Z",
     "2030-01-02 03:04:00.000 UTC",

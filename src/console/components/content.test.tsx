@@ -8,7 +8,7 @@ test.each([
   ["a\n", "b\n", false],
   ["a", "a\n", true],
   ["a\n", "b", true],
-])("from %j to %j, a missing line end is marked: %p", (before, after, isMarked) => {
+])("from %j to %j, a missing final newline is marked: %p", (before, after, isMarked) => {
   const view = <DiffView of={diffOf(Buffer.from(before), Buffer.from(after))} label="Difference" />;
   expect(view.text.includes("no final newline")).toBe(isMarked);
 });

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { markdown, slugOf } from "./markdown";
 
-test("texts become markup of ours, and nothing in them does", () => {
+test("Markdown is rendered to the console's markup, and embedded HTML is escaped", () => {
   const { title, headings, body } = markdown(
     "# Title\n\n## Who & what\n\nA `<b>` and **bold** [place](/ui/keys) <script>alert(1)</script>\n\n- one\n- two\n\n" +
       "| a | b |\n| - | - |\n| 1 | `x|y` |\n\n```sh\necho '<i>'\n```\n",
@@ -19,19 +19,19 @@ test("texts become markup of ours, and nothing in them does", () => {
   expect(body.text).not.toMatch(/<script|<i>|<b>/);
 });
 
-test("cells of a wide table name their column, because phones hide the head", () => {
+test("cells of a wide table are labelled with their column, because phones hide the header", () => {
   const { body } = markdown("# T\n\n| Load | Keelson | `etcd` |\n| - | - | - |\n| put | 1 | 2 |\n");
   expect(body.text).toContain('<td data-label="Keelson">1</td><td data-label="etcd">2</td>');
 });
 
-test("pages of the manual find each other", () => {
+test("links between manual pages resolve", () => {
   const { body } = markdown("# T\n\n[a](rest.md#the-token), [b](startup-errors.md), [c](../x.md)");
   expect(body.text).toBe(
     '<p><a href="/ui/help/rest#the-token">a</a>, <a href="/ui/help/startup-errors">b</a>, c</p>',
   );
 });
 
-test("no link of the manual leads nowhere", () => {
+test("the manual has no broken links", () => {
   const folder = join(import.meta.dir, "../../../web/docs");
   const pages = new Map(
     [...new Bun.Glob("*.md").scanSync({ cwd: folder })].map((name) => [
@@ -54,13 +54,13 @@ test("no link of the manual leads nowhere", () => {
   expect(links).toBeGreaterThan(50);
 });
 
-test("a comment is not shown, and other markup is text", () => {
+test("a comment is hidden, and other HTML is shown as text", () => {
   expect(markdown("# T\n\n<!-- test: tour -->\n\na\n\n<div>b</div>").body.text).toBe(
     "<p>a</p>&lt;div&gt;b&lt;/div&gt;",
   );
 });
 
-test("links that are no pages are text", () => {
+test("links to anything but pages are rendered as text", () => {
   for (const href of ["javascript:alert(1)", "//evil", "data:text/html,x", "http://elsewhere/"]) {
     expect(markdown(`# T\n\n[x](${href})`).body.text).toBe("<p>x</p>");
   }

@@ -20,12 +20,12 @@ function drawn(spikeAt: number, whole = false): string {
   }).text;
 }
 
-test("one spike is clipped and marked, unless it is the newest point or all is asked for", () => {
+test("a single spike is clipped and marked, unless it is the newest point or the full range is requested", () => {
   expect(drawn(10)).toMatch(/clipped \(peak: 19 k\/s.*<span>200 \/s<.*plot-outlier/);
   for (const text of [drawn(59), drawn(10, true)]) expect(text).not.toContain("plot-outlier");
 });
 
-test("no address makes a plot of too many or too few points", () => {
+test("the number of plotted points stays within bounds for any URL", () => {
   const now = nowMs / 1_000;
   for (const query of [
     ...rangeNames.map((name) => `range=${name}`),

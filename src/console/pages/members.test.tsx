@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { GrowButton } from "./members";
 
-test("replacing a silent member is only recommended while there is a leader", () => {
+test("replacing an unreachable member is recommended only while there is a leader", () => {
   const members = [{ id: "2", name: "n2", silentMs: 60_000 }];
   const shown = (leader?: string): string => {
     const verdict = { kind: leader === undefined ? "no-quorum" : "degraded" };

@@ -51,7 +51,7 @@ const piece = fc.constantFrom(
   "</textarea>",
 );
 
-test.each(["\n", "\r\n"])("text with line ends %j comes back as it was, to the byte", async (end) => {
+test.each(["\n", "\r\n"])("text with line endings %j round-trips byte for byte", async (end) => {
   await fc.assert(
     fc.asyncProperty(fc.array(fc.oneof(piece, fc.constant(end)), { maxLength: 20 }), async (parts) => {
       const value = Buffer.from(parts.join(""));
@@ -62,7 +62,7 @@ test.each(["\n", "\r\n"])("text with line ends %j comes back as it was, to the b
   );
 });
 
-test("leading, trailing and missing line ends are kept through an edit", async () => {
+test("leading, trailing and missing newlines are preserved by an edit", async () => {
   const edit = (text: string): string => text.replace("b", "B");
   for (const [before, after] of [
     ["\nb", "\nB"],
@@ -77,7 +77,7 @@ test("leading, trailing and missing line ends are kept through an edit", async (
   expect(Buffer.from(grown!).toString()).toBe("one\ntwo");
 });
 
-test("what a text area would change is refused, with the reason", () => {
+test("a value that a text area would alter is rejected with the reason", () => {
   const reason = (value: Uint8Array): string => {
     const shown = editableText(value);
     return shown.editable ? "" : shown.reason;

@@ -151,7 +151,7 @@ test("a short rotation period waits until the previous data key is gone", () => 
   expect(completed.size).toBeGreaterThan(2);
 });
 
-test("the status says what keeps an old data key in use", () => {
+test("the status reports why an old data key is still in use", () => {
   const { cluster, node, member } = single();
   node.world.disk.makeDirectory("/data/previews/open");
   cluster.clock.settle(member.encryption.rotate());

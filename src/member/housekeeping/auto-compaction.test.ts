@@ -28,7 +28,7 @@ function watched(options: AutoCompaction, refuse: () => boolean = () => false, e
   return { clock, asked, compacted, target, stop };
 }
 
-test("[E20] by period: each period, to the revision seen a period ago", () => {
+test("[E20] periodic mode compacts once per period, to the revision of one period ago", () => {
   const { clock, compacted, stop } = watched({ mode: "periodic", periodMs: 10 * minuteMs });
   clock.run(31 * minuteMs);
   expect(compacted).toEqual([
@@ -41,7 +41,7 @@ test("[E20] by period: each period, to the revision seen a period ago", () => {
   expect(compacted).toHaveLength(3);
 });
 
-test("by a period longer than an hour: every hour, to the revision seen a period ago", () => {
+test("periodic mode compacts hourly if the period exceeds an hour", () => {
   const { clock, compacted } = watched({ mode: "periodic", periodMs: 180 * minuteMs });
   clock.run(301 * minuteMs);
   expect(compacted).toEqual([
@@ -51,7 +51,7 @@ test("by a period longer than an hour: every hour, to the revision seen a period
   ]);
 });
 
-test("by revision: every five minutes, to the current less the retained", () => {
+test("revision mode compacts every five minutes, to the current revision minus the retention", () => {
   const { clock, compacted } = watched({ mode: "revision", retainedRevisions: 500 });
   clock.run(16 * minuteMs);
   expect(compacted).toEqual([
@@ -60,7 +60,7 @@ test("by revision: every five minutes, to the current less the retained", () => 
   ]);
 });
 
-test("a follower does not compact, and a refusal is repeated at the next sample", () => {
+test("a follower does not compact, and a rejected compaction is retried at the next sample", () => {
   let refused = 1;
   const { clock, compacted, target } = watched(
     { mode: "periodic", periodMs: 10 * minuteMs },
@@ -74,7 +74,7 @@ test("a follower does not compact, and a refusal is repeated at the next sample"
   expect(compacted.map(({ atMinutes }) => atMinutes)).toEqual([17]);
 });
 
-test("what somebody else has compacted already counts as done", () => {
+test("an already compacted revision counts as success", () => {
   const { clock, asked } = watched(
     { mode: "periodic", periodMs: 10 * minuteMs },
     () => true,

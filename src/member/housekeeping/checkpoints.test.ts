@@ -35,7 +35,7 @@ function stage(isFlooded = false) {
   return { clock, seen, checkpoints, commit };
 }
 
-test("checkpoints are small, and only a few of them cut the log", async () => {
+test("checkpoints are small, and only a few of them truncate the log", async () => {
   const { seen, commit } = stage();
   for (let i = 0; i < 130; i++) await commit(1);
   expect(seen).toEqual({ checkpoints: 16, cuts: [64, 128] });
@@ -56,7 +56,7 @@ test("a compaction causes checkpoints although it logs nothing", async () => {
   expect(seen).toEqual({ checkpoints: 5, cuts: [] });
 });
 
-test("after a load the log is cut once, even if a checkpoint has covered everything already", async () => {
+test("after a load the log is truncated once, even if a checkpoint already covers everything", async () => {
   const { clock, seen, checkpoints, commit } = stage();
   await commit(8);
   for (let second = 0; second < 200; second++) {
@@ -67,7 +67,7 @@ test("after a load the log is cut once, even if a checkpoint has covered everyth
   expect(seen).toEqual({ checkpoints: 2, cuts: [8] });
 });
 
-test("a cut that becomes due during a checkpoint follows the next one", async () => {
+test("a truncation that becomes due during a checkpoint runs after the next one", async () => {
   const { clock, seen, checkpoints, commit } = stage();
   clock.run(60_000);
   const running = commit(8);

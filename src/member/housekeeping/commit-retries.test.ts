@@ -55,7 +55,7 @@ function fullDisk(): { readonly world: World; readonly member: Member } {
   return { world, member };
 }
 
-test("on a full disk no turn writes more than a slice, however much waits, and tries become rare", () => {
+test("on a full disk, each turn writes at most one slice, and retries back off", () => {
   const { world, member } = fullDisk();
   const deleted = member.write(deletion);
   deleted.catch(() => {});
@@ -74,7 +74,7 @@ test("on a full disk no turn writes more than a slice, however much waits, and t
   expect(world.fatal).toEqual([]);
 });
 
-test("a crash while a refused commit is written again loses nothing", () => {
+test("a crash during the retry of a failed commit loses no data", () => {
   const { world, member } = fullDisk();
   world.clock.settle(member.write(deletion));
   while (!member.state.isRedoingWrites) expect(world.clock.step(Number.POSITIVE_INFINITY)).toBe(true);

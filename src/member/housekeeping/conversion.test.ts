@@ -116,18 +116,21 @@ test.each([
   [128, 0.88],
   [14, 0.78],
   [128, 0.99],
-])("encrypting values of %d bytes at %d of the quota pauses below it, and says why", (valueBytes, share) => {
-  const { world, quotaBytes, startWithKey } = nearQuota(valueBytes, share);
-  const member = startWithKey(quotaBytes);
-  world.clock.run(10_000);
-  expect(member.space.usedBytes).toBeLessThan(quotaBytes);
-  expect(member.encryption.status().problem).toContain("raise --quota-backend-bytes");
-  expect(member.pausedJobs()).toEqual([expect.stringMatching(/^row conversion is paused: .*quota/)]);
-  world.clock.settle(member.stop());
-  const again = startWithKey(2 * quotaBytes);
-  world.clock.run(20_000);
-  expect([again.encryption.status().state, again.pausedJobs()]).toEqual(["encrypted", []]);
-});
+])(
+  "encrypting values of %d bytes at %d of the quota pauses below the quota, and reports why",
+  (valueBytes, share) => {
+    const { world, quotaBytes, startWithKey } = nearQuota(valueBytes, share);
+    const member = startWithKey(quotaBytes);
+    world.clock.run(10_000);
+    expect(member.space.usedBytes).toBeLessThan(quotaBytes);
+    expect(member.encryption.status().problem).toContain("raise --quota-backend-bytes");
+    expect(member.pausedJobs()).toEqual([expect.stringMatching(/^row conversion is paused: .*quota/)]);
+    world.clock.settle(member.stop());
+    const again = startWithKey(2 * quotaBytes);
+    world.clock.run(20_000);
+    expect([again.encryption.status().state, again.pausedJobs()]).toEqual(["encrypted", []]);
+  },
+);
 
 test("a conversion that fits into the quota finishes, and so does a rotation in a full database", () => {
   const { world, quotaBytes, startWithKey } = nearQuota(128, 0.72);
@@ -141,7 +144,7 @@ test("a conversion that fits into the quota finishes, and so does a rotation in 
   expect(full.encryption.status()).toMatchObject({ state: "encrypted", dataKeyCount: 1 });
 });
 
-test("jobs that wait for a reader or for disk space say so", () => {
+test("jobs report when they are waiting for a reader or for disk space", () => {
   const { world } = filled(false);
   const member = world.start({ compression: false });
   const pin = member.state.store.pins.hold(1);

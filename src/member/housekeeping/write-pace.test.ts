@@ -55,7 +55,7 @@ test("writes that are slow anyway do not slow a job down", () => {
   expect(rate()).toBe(1_000);
 });
 
-test("a job waits for checkpoints only for a while, and an urgent one for nothing", () => {
+test("a job waits a limited time for checkpoints, and an urgent job never waits", () => {
   const { seen, checkpoints, rate } = stage();
   checkpoints.running = new Promise(() => {});
   expect(rate()).toBeWithin(15, 25);

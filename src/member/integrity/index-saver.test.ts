@@ -44,7 +44,7 @@ test("after a kill amid writes, compactions and rewrites of the index, every sta
   expect(killsDuringRewrite).toBeGreaterThan(1);
 });
 
-test("after a power failure the index is right, whether the saved one could be used or not", () => {
+test("the index is correct after a power failure, whether or not the saved index is usable", () => {
   const outcomes = new Set<boolean>();
   for (let seed = 1; seed <= 10; seed++) {
     const saving = saved(seed);
@@ -56,7 +56,7 @@ test("after a power failure the index is right, whether the saved one could be u
   expect(outcomes.size).toBe(2);
 });
 
-test("a stop keeps the index, also one that was written while the member was idle", () => {
+test("a shutdown preserves the index, including one written while the member was idle", () => {
   const saving = saved();
   saving.world.clock.settle(saving.member.indexSaver.discard());
   expect(saving.indexFiles).toEqual([]);
@@ -103,7 +103,7 @@ test("on a full disk the index is deleted, writes continue, and it is saved agai
   expect(restart(saving)).toBe(true);
 });
 
-test("a commit that the full disk has refused is not part of the index at the next start", () => {
+test("a commit that failed on a full disk is not in the index after a restart", () => {
   const saving = saved();
   saving.write(2);
   saving.world.fillDataDisk(true);
@@ -114,7 +114,7 @@ test("a commit that the full disk has refused is not part of the index at the ne
   expect(restart(saving)).toBe(true);
 });
 
-test("nothing waits for a sync of the index that hangs", () => {
+test("a hung index sync blocks nothing", () => {
   const saving = saved();
   const { disk, clock } = saving.world;
   const open = disk.open.bind(disk);
@@ -127,7 +127,7 @@ test("nothing waits for a sync of the index that hangs", () => {
   expect(restart(saving)).toBe(true);
 });
 
-test("damage that ends the process deletes the index, so the next start finds it again", () => {
+test("fatal corruption deletes the index, so the next start detects it again", () => {
   const saving = saved();
   saving.member.state.database.run("DELETE FROM revisions WHERE sequence = 1");
   saving.member.state.flush();

@@ -30,7 +30,7 @@ test("a start that reads all rows counts as a verification, and a scrub follows 
   expect(member.scrub.verifiedAtMs).toBeGreaterThan(atStartMs);
 });
 
-test("after a start from a saved index, rows count as verified only when a scrub has ended amid writes and compactions", () => {
+test("after a start from a saved index, rows are verified only once a scrub completes under load", () => {
   const saving = restarted();
   const { scrub, damage } = saving.member;
   saving.world.clock.run(4_000);
@@ -48,7 +48,7 @@ test.each([
   ["UPDATE revisions SET record = record || x'00' WHERE sequence = 300", "row 300 does not match"],
   ["DELETE FROM revisions WHERE sequence = 300", "row 300 is missing"],
   ["INSERT INTO revisions SELECT * FROM removed", "deleted row 1 has reappeared"],
-])("a scrub finds %s, and the next start does not forget it", (damage, found) => {
+])("a scrub detects %s, and the finding survives a restart", (damage, found) => {
   const saving = restarted(damage);
   const { member, world } = saving;
   world.clock.run(8_000);
@@ -71,7 +71,7 @@ test("a row that was never written is found by a scrub, and by a start from a sa
 });
 
 test.each(["UPDATE members SET removed = 1", "DELETE FROM time_marks", "UPDATE position SET row_sum = 1"])(
-  "a scrub that is run on request finds %s",
+  "a manual scrub detects %s",
   (damage) => {
     const saving = restarted();
     const { member, world } = saving;

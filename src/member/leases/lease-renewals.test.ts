@@ -49,7 +49,7 @@ function revokedUnseen() {
   return { cluster, leader, follower, release };
 }
 
-test("L13 every member renews, and knows what is left, by asking the leader", () => {
+test("L13 any member serves renewals and TTL requests by forwarding them to the leader", () => {
   const cluster = granted(10);
   cluster.clock.run(4_500);
   for (const member of cluster.running()) {
@@ -67,7 +67,7 @@ test("L13 every member renews, and knows what is left, by asking the leader", ()
   expect(cluster.clock.settle(cluster.followers()[0]!.leaseTimeToLive(5n))).toBeUndefined();
 });
 
-test("L13 many renewals of a follower travel together", () => {
+test("L13 a follower batches renewals", () => {
   const cluster = granted(60);
   const follower = cluster.followers()[0]!;
   const leases = Array.from({ length: 500 }, (_, i) => BigInt(1_000 + i));
@@ -92,7 +92,7 @@ test("L13 a renewal whose leader is gone is answered by the next one", () => {
   expect(cluster.leader().id).not.toBe(lost.id);
 });
 
-test("L13 without any leader a renewal ends with no leader", () => {
+test("L13 a renewal fails with a no-leader error if there is no leader", () => {
   const cluster = granted(30);
   const [follower, other] = cluster.followers();
   const leader = cluster.leader();
@@ -103,7 +103,7 @@ test("L13 without any leader a renewal ends with no leader", () => {
   expect(outcome).toMatchObject({ message: refuse("noLeader").message });
 });
 
-test("L14 a leader that is cut off answers no renewal, and after healing the next leader does", () => {
+test("L14 a partitioned leader answers no renewal, and the next leader does after healing", () => {
   const cluster = granted(60);
   const leader = cluster.leader();
   const others = cluster.followers().map((member) => member.id);
@@ -120,7 +120,7 @@ test("L14 a leader that is cut off answers no renewal, and after healing the nex
   expect(cluster.leader().id).not.toBe(leader.id);
 });
 
-test("L14 the only voter does not renew what a learner knows to be revoked", () => {
+test("L14 a single voter does not renew a lease that a learner has seen revoked", () => {
   const cluster = new Cluster(1).start();
   const [voter] = cluster.running();
   const added = voter!.addMember({ peerUrls: [peerUrl("m2")], isLearner: true });
@@ -150,7 +150,7 @@ test("L14 the only voter does not renew what a learner knows to be revoked", () 
   cluster.clock.settle(revoked);
 });
 
-test("L14 what a client was told of a renewal holds under the next leader", () => {
+test("L14 an acknowledged renewal is honoured by the next leader", () => {
   const ttlSeconds = 5;
   for (let seed = 1; seed <= 5; seed++) {
     const cluster = new Cluster(3, seed, { leaseCheckpoints: true }).start();
@@ -169,7 +169,7 @@ test("L14 what a client was told of a renewal holds under the next leader", () =
   }
 });
 
-test("L15 a lease is over for a follower's client when its revoke is applied, and unknown ones at once", () => {
+test("L15 a follower reports a lease as gone once its revoke is applied, and an unknown one immediately", () => {
   const cluster = granted(2);
   const [follower] = cluster.followers();
   expect(cluster.clock.settle(renewed(follower!, 12_345n))).toBe(0);
@@ -200,7 +200,7 @@ test("[#12528] L8 a deposed leader revokes nothing that the next one keeps", () 
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("L14 a renewal that a leader makes before it knows of the revoke is answered as void", () => {
+test("L14 a renewal that races with a revoke is reported as failed", () => {
   const { cluster, leader, follower, release } = revokedUnseen();
   expect(leader.state.lease(id)).toBeDefined();
   const answer = renewed(follower);
@@ -209,7 +209,7 @@ test("L14 a renewal that a leader makes before it knows of the revoke is answere
   expect(cluster.clock.settle(answer)).toBe(0);
 });
 
-test("L11 an id that was granted anew while its renewal was proven is told the new time", () => {
+test("L11 a lease id that is granted again during a renewal returns the new TTL", () => {
   const { cluster, follower, release } = revokedUnseen();
   cluster.clock.settle(follower.write(grant(5)));
   const answer = renewed(follower);
@@ -254,7 +254,7 @@ test("L10 a checkpoint that a deposed leader proposed does not shorten a renewal
   expect(leftUnderNext(cluster)).toBeGreaterThan(1_190);
 });
 
-test("L10 no checkpoint between the clearing of one and the renewal that needs it", () => {
+test("L10 no checkpoint is written between clearing one and the renewal that required it", () => {
   const { cluster, leader } = aboutToRecord();
   cluster.clock.run(1_000);
   expect(leader.state.lease(id)!.remainingTtlSeconds).toBe(900);
@@ -299,7 +299,7 @@ test.each([
   ["a renewal", renewed],
   ["a TTL request", async (member: Member) => (await member.leaseTimeToLive(id))?.grantedTtlSeconds],
 ])(
-  "L15 %s never finds a lease gone because the leader steps down just after its confirmation",
+  "L15 %s does not report a lease as gone if the leader steps down right after confirmation",
   (_name, ask) => {
     const answers = new Set<unknown>();
     for (let microtasks = 0; microtasks < 6; microtasks++) {

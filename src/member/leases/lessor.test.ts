@@ -80,7 +80,7 @@ function setUp(options: Partial<LessorOptions> & { answer?: boolean } = {}) {
 }
 
 describe("expiry", () => {
-  test("L1 L2 a lease is asked for after its time and at most a scan later", () => {
+  test("L1 L2 a lease is revoked after its TTL, at most one scan later", () => {
     const { clock, lessor, asked } = setUp();
     lessor.promote(5, found([]));
     clock.pass(137);
@@ -99,7 +99,7 @@ describe("expiry", () => {
     expect(lessor.remainingMs(1n)).toBeUndefined();
   });
 
-  test("L3 a renewal gives the full time again", () => {
+  test("L3 a renewal restores the full TTL", () => {
     const { clock, lessor, asked } = setUp();
     lessor.promote(1, found([]));
     lessor.granted(1n, 10);
@@ -113,7 +113,7 @@ describe("expiry", () => {
     expect(asked).toHaveLength(1);
   });
 
-  test("L4 a lease whose time is over is never renewed, also before the scan (#20615)", async () => {
+  test("L4 an expired lease is never renewed, even before the scan (#20615)", async () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     lessor.promote(1, found([]));
     lessor.granted(1n, 2);
@@ -134,7 +134,7 @@ describe("expiry", () => {
     expect(await lessor.whenRevoked(1n)).toBe("revoked");
   });
 
-  test("L5 revokes keep to sixteen in flight", () => {
+  test("L5 at most 16 revokes are in flight", () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     lessor.promote(1, found([]));
     for (let id = 1n; id <= 100n; id++) {
@@ -149,7 +149,7 @@ describe("expiry", () => {
     expect(asked.slice(16).map(({ id }) => id)).toEqual([17n, 18n]);
   });
 
-  test("L5 revokes keep to a thousand a second", () => {
+  test("L5 revokes are limited to 1,000 per second", () => {
     const { clock, lessor, asked } = setUp();
     lessor.promote(1, found([]));
     for (let id = 1n; id <= 5_000n; id++) lessor.granted(id, 5);
@@ -167,7 +167,7 @@ describe("expiry", () => {
     expect(lastMs - startMs).toBeLessThanOrEqual(6_000);
   });
 
-  test("L6 a revoke that is not applied is asked for again every 3 s until it is", () => {
+  test("L6 a revoke is retried every 3 s until it is applied", () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     lessor.promote(1, found([]));
     lessor.granted(1n, 2);
@@ -179,7 +179,7 @@ describe("expiry", () => {
     expect(asked).toHaveLength(4);
   });
 
-  test("L11 a client's revoke ends timing at once, and the id may be granted anew", () => {
+  test("L11 a client's revoke stops the timer immediately, and the id can be reused", () => {
     const { clock, lessor, asked } = setUp();
     lessor.promote(1, found([]));
     lessor.granted(1n, 2);
@@ -193,7 +193,7 @@ describe("expiry", () => {
     expect(asked).toHaveLength(1);
   });
 
-  test("L11 a lease revoked by a client while its turn had not come is not asked for", () => {
+  test("L11 a lease that a client revokes while it is queued for expiry is not revoked again", () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     lessor.promote(1, found([]));
     for (let id = 1n; id <= 17n; id++) {
@@ -209,7 +209,7 @@ describe("expiry", () => {
 });
 
 describe("leadership", () => {
-  test("L7 a new leader gives full time, or the remaining TTL of its checkpoint, plus the election timeout", () => {
+  test("L7 a new leader grants the full or checkpointed TTL, plus the election timeout", () => {
     const { clock, lessor, asked } = setUp({ checkpoint: () => {} });
     lessor.promote(
       2,
@@ -226,7 +226,7 @@ describe("leadership", () => {
     expect(asked.map(({ id }) => id)).toEqual([1n, 2n, 3n]);
   });
 
-  test("L7 leases that would end together are spread out, and none is shortened", () => {
+  test("L7 leases that would expire together are spread out, and none is shortened", () => {
     const { lessor } = setUp();
     const leases = Array.from({ length: 3_000 }, (_, i) => ({ id: BigInt(i + 1), ttlSeconds: 10 + (i % 2) }));
     lessor.promote(2, found(leases));
@@ -240,7 +240,7 @@ describe("leadership", () => {
       expect(ends[i]! - ends[i - 1_000]!).toBeGreaterThanOrEqual(1_000);
   });
 
-  test("L1 L3 a renewal after the spread counts from the renewal, and the lease still ends", () => {
+  test("L1 L3 a renewal after spreading resets the TTL, and the lease still expires", () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     lessor.promote(
       2,
@@ -260,7 +260,7 @@ describe("leadership", () => {
     expect(asked.map(({ id }) => id)).toContain(last!);
   });
 
-  test("L7 leases are taken up in slices; who asks for one that is not, finds it with all its time", async () => {
+  test("L7 leases are loaded in slices, and one that is not loaded yet has its full TTL", async () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     const count = 50_000;
     const state = new Map<LeaseId, LeaseTiming>();
@@ -310,7 +310,7 @@ describe("leadership", () => {
     expect(new Set(asked.map(({ id }) => id))).toEqual(new Set([regranted, 777_777n]));
   });
 
-  test("L7 L8 what is still being taken up is let go when leadership ends, and begins anew in the next term", () => {
+  test("L7 L8 loading stops when leadership is lost, and restarts in the next term", () => {
     const { clock, lessor, asked } = setUp();
     const source = found(Array.from({ length: 5_000 }, (_, i) => ({ id: BigInt(i + 1), ttlSeconds: 10 })));
     lessor.promote(1, source);
@@ -329,7 +329,7 @@ describe("leadership", () => {
     expect(asked.every(({ term }) => term === 3)).toBe(true);
   });
 
-  test("L8 a member that does not lead times and renews nothing, and lets go of who waits", async () => {
+  test("L8 a non-leader neither expires nor renews leases, and releases waiting callers", async () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     expect(lessor.leading).toBe(false);
     lessor.granted(1n, 2);
@@ -349,7 +349,7 @@ describe("leadership", () => {
     expect([clock.timers, lessor.size, lessor.entries]).toEqual([0, 0, 0]);
   });
 
-  test("L8 L7 leading again starts afresh, in the new term (#12528)", () => {
+  test("L8 L7 a re-elected leader resets its lease timers in the new term (#12528)", () => {
     const { clock, lessor, asked } = setUp({ answer: false });
     lessor.promote(1, found([{ id: 1n, ttlSeconds: 2 }]));
     clock.pass(2_900);
@@ -366,7 +366,7 @@ describe("leadership", () => {
 });
 
 describe("checkpoints", () => {
-  test("L9 the rest of a long lease is recorded each interval, rounded up", () => {
+  test("L9 the remaining TTL of a long lease is checkpointed each interval, rounded up", () => {
     const { clock, lessor, checkpoints } = setUp();
     lessor.promote(1, found([]));
     lessor.granted(1n, 1_000);
@@ -408,7 +408,7 @@ describe("checkpoints", () => {
     expect(lessor.renew(1n)).toBe("checkpointed");
   });
 
-  test("L10 no checkpoint while one is being cleared, however long that takes", () => {
+  test("L10 no checkpoint is proposed while one is being cleared, however long that takes", () => {
     const { clock, lessor, checkpoints } = setUp();
     lessor.promote(1, found([{ id: 1n, ttlSeconds: 2_000 }]));
     clock.pass(301_000);
@@ -426,7 +426,7 @@ describe("checkpoints", () => {
     expect(checkpoints).toHaveLength(2);
   });
 
-  test("L9 L10 renewals in time keep a lease from being recorded", () => {
+  test("L9 L10 timely renewals prevent checkpoints", () => {
     const { clock, lessor, checkpoints } = setUp();
     lessor.promote(1, found([]));
     lessor.granted(1n, 1_000);
@@ -465,7 +465,7 @@ describe("scale", () => {
     clock.pass(1_000);
   });
 
-  test("L12 renewing a hundred thousand leases adds no entries, and a quiet scan looks at none", () => {
+  test("L12 renewing 100,000 leases adds no entries, and an idle scan visits none", () => {
     const { clock, lessor, asked } = setUp({ checkpoint: () => {} });
     lessor.promote(1, found([]));
     for (let id = 1n; id <= 100_000n; id++) lessor.granted(id, 60);
@@ -477,7 +477,7 @@ describe("scale", () => {
     expect(asked).toEqual([]);
   });
 
-  test("L1 L2 L3 L6 random lives: never early, never late beyond the pace", () => {
+  test("L1 L2 L3 L6 random leases never expire early, or later than the rate limit allows", () => {
     for (let seed = 1; seed <= 100; seed++) {
       const rng = new SeededRng(seed);
       const { clock, lessor, asked } = setUp({ answer: false, checkpoint: () => {} });

@@ -4,7 +4,7 @@ import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { ManagedRecord } from "../../state/managed-record";
 import { resized } from "./resize";
 
-test("scaling back forgets a removal, unless it has happened and must still be recorded", () => {
+test("scaling back up cancels a pending removal, unless it has happened and must still be recorded", () => {
   const members = ["a", "b", "c"].map((name, at) => create(MemberSchema, { ID: BigInt(at + 1), name }));
   const removing = { name: "c", memberId: "3" };
   const lists = { joins: [], departed: ["c"], repairs: [], steps: [] };

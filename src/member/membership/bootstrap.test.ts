@@ -13,7 +13,7 @@ const founders = [
   { name: "infra2", peerUrls: ["http://10.0.1.12:2380"] },
 ];
 
-test("founders begin with the same entries, whichever of them begins", () => {
+test("all founding members bootstrap with the same entries", () => {
   const logs = founders.map(({ name }) => foundCluster(name, founders, "etcd-cluster-1"));
   for (const { first, identity } of logs) {
     expect(first).toEqual(logs[0]!.first);
@@ -24,7 +24,7 @@ test("founders begin with the same entries, whichever of them begins", () => {
   expect(() => foundCluster("infra3", founders, "t")).toThrow(`this member's name, "infra3"`);
 });
 
-describe("a member that is left stands alone", () => {
+describe("a surviving member forms a single-member cluster", () => {
   const hardState = { term: 4, vote: 0n, commit: 7 };
   const change = (index: number, type: "add-voter" | "add-learner" | "remove", memberId: bigint): Entry => ({
     term: 4,
@@ -69,12 +69,12 @@ describe("a member that is left stands alone", () => {
     expect(after(after(applied, unapplied), entries)).toEqual(alone);
   });
 
-  test("not again when it is alone", () => {
+  test("unless it is already the only member", () => {
     expect(standAlone(2n, alone, { hardState, lastIndex: 10, unapplied: [] })).toBeUndefined();
   });
 });
 
-test("a start that was cut short goes on with the same cluster only", async () => {
+test("an interrupted bootstrap resumes only with the same cluster", async () => {
   const world = new World();
   const { identity } = foundCluster("default", memberDefaults.initialCluster, memberDefaults.clusterToken);
   await (await createLog({ directory: "/data/log", disk: world.disk, identity })).close();
@@ -86,7 +86,7 @@ test("a start that was cut short goes on with the same cluster only", async () =
   expect(world.start().id).toBe(identity.memberId);
 });
 
-describe("the plan of a joiner", () => {
+describe("a join plan", () => {
   const plan: JoinPlan = {
     clusterId: 0xcdf818194e3a8c32n,
     memberId: 0xffffffffffffffffn,
@@ -95,7 +95,7 @@ describe("the plan of a joiner", () => {
     promote: true,
   };
 
-  test("survives a power cut once it is written, and is never half there", async () => {
+  test("is written atomically and survives a power failure", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const { disk } = new World(seed);
       await writeJoinPlan("/data", disk, plan);
@@ -111,7 +111,7 @@ describe("the plan of a joiner", () => {
     }
   });
 
-  test("that cannot be read stops the start, with what to do", () => {
+  test("that is unreadable fails startup with a suggested fix", () => {
     const { disk } = new World();
     const file = disk.open("/data/join.json", "create");
     file.write(0, new TextEncoder().encode('{"format":2}'));
@@ -122,7 +122,7 @@ describe("the plan of a joiner", () => {
   });
 });
 
-test("a founder that is cut short at any moment begins anew, with whatever its flags say then, or is there whole", () => {
+test("an interrupted bootstrap either is complete or starts over with the current flags", () => {
   const named = (url: string) => ({ name: "a", initialCluster: [{ name: "a", peerUrls: [url] }] });
   const outcomes = new Set<string>();
   for (let writes = 1; ; writes++) {

@@ -6,7 +6,7 @@ import { ClusterChanges } from "./cluster-changes";
 const member = (id: number, peerUrl = `http://m${id}:2380`, isLearner = false) =>
   create(MemberSchema, { ID: BigInt(id), peerURLs: [peerUrl], isLearner });
 
-test("each change of leader and of membership is one line, and what stays is none", () => {
+test("each leader or membership change is logged once, and nothing is logged otherwise", () => {
   const lines: string[] = [];
   const changes = new ClusterChanges(1n, [member(1)], (level, message, fields) => {
     lines.push(`${level} ${message} ${Object.values(fields ?? {}).join(" ")}`);

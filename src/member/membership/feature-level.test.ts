@@ -24,7 +24,7 @@ function levels(cluster: Cluster): number[] {
   return cluster.running().map(({ state }) => state.featureLevel);
 }
 
-test("a member that is alone raises the level when it starts", () => {
+test("a single member raises the feature level at startup", () => {
   const world = new World();
   const member = world.start();
   world.clock.run(50);
@@ -60,7 +60,7 @@ test("a leader that replays its log does not overlook a member that was added la
   expect(levels(cluster)).toEqual([firstLevel]);
 });
 
-test("as long as a member is of the first release everybody writes what it knows, and members may go back to it", () => {
+test("while a member runs the first release, all members write its formats and can downgrade", () => {
   const cluster = new Cluster(3, 1, released).start();
   const [first, second, third] = cluster.nodes as [Node, Node, Node];
   const isAtFirst = (): void => {
@@ -91,7 +91,7 @@ test("as long as a member is of the first release everybody writes what it knows
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("once the level is raised, a member of the first release gets nothing more, and the others go on", () => {
+test("once the level is raised, a first-release member receives no entries and the others continue", () => {
   const cluster = new Cluster(3, 1, released).start();
   for (const node of cluster.nodes) restart(cluster, node, { newestLevel });
   // The member crashes before it stores the commit index of the new level. So the first release can open its data.

@@ -8,7 +8,7 @@ test("etcd's default member and cluster get the ids that etcd gives them", () =>
   expect(hexId(clusterIdOf([id]))).toBe("cdf818194e3a8c32");
 });
 
-test("the order of URLs and of members does not matter, the token and the time do", () => {
+test("ids depend on the token and the time, but not on the order of URLs or members", () => {
   const urls = ["http://10.0.0.2:2380", "http://10.0.0.1:2380"];
   expect(memberIdOf(urls, "t")).toBe(memberIdOf(urls.toReversed(), "t"));
   expect(memberIdOf(urls, "t")).not.toBe(memberIdOf(urls, "u"));

@@ -108,14 +108,14 @@ test.each([0, -1])("an operator's transfer to a member with priority %d holds fo
   expect(msUntilLeader(1)).toBeWithin(60 * stableMs, 66 * stableMs);
 });
 
-test("leadership is taken over from a member of the last release", () => {
+test("leadership is taken over from a member of the previous release", () => {
   const { member, msUntilLeader, cluster } = started([-1, -1, 10]);
   expect(msUntilLeader(3)).toBeWithin(stableMs, stableMs + 3_000);
   cluster.clock.run(100);
   expect(member(3).priority.latest?.reason).toBe("its leader priority is 10, while m1 has 0");
 });
 
-test("the pause switch of managed mode holds transfers", () => {
+test("pausing managed mode suspends transfers", () => {
   const { cluster, member, msUntilLeader } = started([0, 0, 10], {
     managed: { size: 3 },
     priorityStableMs: 6_000,

@@ -18,7 +18,7 @@ function refusal(cluster: Cluster, promise: Promise<unknown>): string {
 
 const tookTooLong = "etcdserver: request timed out, leader transfer took too long";
 
-test("leadership goes where it is sent, within a few messages", () => {
+test("leadership moves to the target within a few messages", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const [to] = cluster.followers();
@@ -29,7 +29,7 @@ test("leadership goes where it is sent, within a few messages", () => {
   expect(refusal(cluster, to!.transferLeader(to!.id))).toBe("accepted");
 });
 
-test("etcd's refusals: not the leader, no such voter, a target that does not answer", () => {
+test("a transfer fails as in etcd on a non-leader, an unknown voter or an unresponsive target", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const [first, second] = cluster.followers();
@@ -43,7 +43,7 @@ test("etcd's refusals: not the leader, no such voter, a target that does not ans
   expect(cluster.leader()).toBe(leader);
 });
 
-test("proposals during a transfer wait: for the next leader, or for this one when it fails", () => {
+test("proposals wait during a transfer, and go to the new leader, or to the old one if it fails", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const [to, other] = cluster.followers();
@@ -63,7 +63,7 @@ test("proposals during a transfer wait: for the next leader, or for this one whe
   expect(cluster.clock.settle(again)).toBeInstanceOf(StoreError);
 });
 
-test("a leader that stops hands over first: nobody waits for an election", () => {
+test("a stopping leader transfers leadership first, so no election timeout is needed", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const node = cluster.node(leader.id);
@@ -79,7 +79,7 @@ test("a leader that stops hands over first: nobody waits for an election", () =>
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a leader that finds nobody to hand over to stops all the same, within an election timeout or two", () => {
+test("a leader without a transfer target still stops within two election timeouts", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   cluster.network.part(
@@ -91,7 +91,7 @@ test("a leader that finds nobody to hand over to stops all the same, within an e
   expect(cluster.clock.monotonicMs() - beganAtMs).toBeLessThan(2_500);
 });
 
-test("rolling restarts: every member in turn, with writes everywhere and none refused for good", () => {
+test("writes on all members eventually succeed during a rolling restart", () => {
   const cluster = new Cluster(3).start();
   const outcomes: Promise<string>[] = [];
   for (const node of cluster.nodes) {
@@ -117,7 +117,7 @@ test("rolling restarts: every member in turn, with writes everywhere and none re
   expect(new Set(told)).toEqual(new Set(["done"]));
 });
 
-test("a follower whose disk hangs holds nobody up, and catches up", () => {
+test("a follower with a hung disk does not block the cluster, and catches up", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const [slow, other] = cluster.followers();
@@ -130,7 +130,7 @@ test("a follower whose disk hangs holds nobody up, and catches up", () => {
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a leader whose disk hangs makes way for one that can answer", () => {
+test("a leader with a hung disk yields to a healthy member", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const [follower] = cluster.followers();
@@ -144,7 +144,7 @@ test("a leader whose disk hangs makes way for one that can answer", () => {
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a leader that stepped down for one that then wins no election stops all the same", () => {
+test("a leader still stops if its transfer target fails to win the election", () => {
   const cluster = new Cluster(2).start();
   const leader = cluster.leader();
   cluster.network.filter = ({ kind }) => kind !== "vote-answer";

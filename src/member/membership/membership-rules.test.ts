@@ -62,14 +62,18 @@ const remove = (id: bigint): MembershipChange => ({ type: "remove", id });
 
 describe("[E16] adding", () => {
   test.each([
-    ["a lone member may always grow", [up], undefined],
-    ["two started of two", [up, up], undefined],
-    ["one started of two: the quorum of three would not be there", [up, unstarted], "memberNotEnoughStarted"],
-    ["one dead of three: remove it first, as with etcd 3.6.16", [up, up, down], "unhealthy"],
-    ["three of three", [up, up, up], undefined],
-    ["one of four dead", [up, up, up, down], undefined],
-    ["two of four dead", [up, up, down, down], "unhealthy"],
-    ["heard for less than five seconds", [up, fresh], "unhealthy"],
+    ["a single-member cluster may always grow", [up], undefined],
+    ["two of two started", [up, up], undefined],
+    [
+      "one of two started: a cluster of three would have no quorum",
+      [up, unstarted],
+      "memberNotEnoughStarted",
+    ],
+    ["one of three down: it must be removed first, as in etcd 3.6.16", [up, up, down], "unhealthy"],
+    ["three of three healthy", [up, up, up], undefined],
+    ["one of four down", [up, up, up, down], undefined],
+    ["two of four down", [up, up, down, down], "unhealthy"],
+    ["connected for less than five seconds", [up, fresh], "unhealthy"],
   ] as const)("a voter: %s", (_title, members, refusal) => {
     expect(membershipRefusal(add(), view(...members), limits)).toBe(refusal);
   });
@@ -83,7 +87,7 @@ describe("[E16] adding", () => {
     ).toBeUndefined();
   });
 
-  test("ids and peer URLs are used once", () => {
+  test("ids and peer URLs must be unique", () => {
     expect(membershipRefusal(add(false, ["http://a:1", "http://m2:2380"]), view(up, up, up), limits)).toBe(
       "peerURLExist",
     );
@@ -93,7 +97,7 @@ describe("[E16] adding", () => {
     );
   });
 
-  test("without the strict check only what is impossible is refused", () => {
+  test("without the strict check, only impossible changes are rejected", () => {
     const loose = { strict: false, learnersMax: 1 };
     expect(membershipRefusal(add(), view(up, unstarted, down), loose)).toBeUndefined();
     expect(membershipRefusal(add(false, ["http://m1:2380"]), view(up), loose)).toBe("peerURLExist");
@@ -101,7 +105,7 @@ describe("[E16] adding", () => {
 });
 
 describe("promoting", () => {
-  test("only a learner that is known and has nine tenths of the log", () => {
+  test("requires a known learner that has 90% of the log", () => {
     const learner = (match: number): Facts => ({ learner: true, match });
     expect(membershipRefusal(promote(4n), view(up, up, up, learner(900)), limits)).toBeUndefined();
     expect(membershipRefusal(promote(4n), view(up, up, up, learner(899)), limits)).toBe("learnerNotReady");
@@ -109,7 +113,7 @@ describe("promoting", () => {
     expect(membershipRefusal(promote(7n), view(up, up, up), limits)).toBe("memberNotFound");
   });
 
-  test("not a learner that lacks many entries of a long log", () => {
+  test("rejects a learner that lacks many entries of a long log", () => {
     const behind = (entries: number) => ({
       ...view(up, { learner: true, match: 1_000_000 - entries }),
       lastIndex: 1_000_000,
@@ -129,20 +133,20 @@ describe("promoting", () => {
 
 describe("removing", () => {
   test.each([
-    ["a healthy one of three healthy", [up, up, up], 2n, undefined],
-    ["the dead one of three", [up, up, down], 3n, undefined],
-    ["a healthy one while another is dead", [up, up, down], 2n, "unhealthy"],
-    ["the leader itself while another is dead", [up, up, down], 1n, "unhealthy"],
-    ["one of two", [up, up], 2n, undefined],
-    ["a started one where another never started", [up, up, unstarted], 2n, "memberNotEnoughStarted"],
-    ["the one that never started", [up, up, unstarted], 3n, undefined],
+    ["one of three healthy members", [up, up, up], 2n, undefined],
+    ["the failed member of three", [up, up, down], 3n, undefined],
+    ["a healthy member while another is down", [up, up, down], 2n, "unhealthy"],
+    ["the leader while another member is down", [up, up, down], 1n, "unhealthy"],
+    ["one of two members", [up, up], 2n, undefined],
+    ["a started member while another never started", [up, up, unstarted], 2n, "memberNotEnoughStarted"],
+    ["a member that never started", [up, up, unstarted], 3n, undefined],
     ["the last", [up], 1n, "memberNotEnoughStarted"],
-    ["one that does not exist", [up, up, up], 7n, "memberNotFound"],
+    ["an unknown member", [up, up, up], 7n, "memberNotFound"],
   ] as const)("%s", (_title, members, id, refusal) => {
     expect(membershipRefusal(remove(id), view(...members), limits)).toBe(refusal);
   });
 
-  test("a learner may always go, and the last voter never, checks or none", () => {
+  test("a learner can always be removed and the last voter never, with or without the strict check", () => {
     expect(membershipRefusal(remove(4n), view(up, down, down, { learner: true }), limits)).toBeUndefined();
     const loose = { strict: false, learnersMax: 1 };
     expect(membershipRefusal(remove(2n), view(up, up, down), loose)).toBeUndefined();

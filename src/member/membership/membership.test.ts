@@ -87,7 +87,7 @@ test("a learner is added through a follower, catches up, is promoted through ano
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a removed follower learns it, its id is burnt, and the others go on", () => {
+test("a removed follower is notified, its id cannot be reused, and the cluster continues", () => {
   const cluster = settled(3);
   const leader = cluster.leader();
   const [gone, other] = cluster.followers();
@@ -105,7 +105,7 @@ test("a removed follower learns it, its id is burnt, and the others go on", () =
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a member that was down while it was removed is told when it comes back", () => {
+test("a member removed while it was down is notified when it restarts", () => {
   const cluster = settled(3);
   const node = cluster.node(cluster.followers()[0]!.id);
   const { id } = node.member!;
@@ -116,7 +116,7 @@ test("a member that was down while it was removed is told when it comes back", (
   expect(node.member!.isRemoved).toBeTrue();
 });
 
-test("a leader that is removed hands over first, and the change is made by the next one", () => {
+test("a leader being removed transfers leadership first, and the next leader makes the change", () => {
   const cluster = settled(3);
   const leader = cluster.leader();
   const node = cluster.node(leader.id);
@@ -154,7 +154,7 @@ test("a cluster shrinks to one member and grows again", () => {
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("peer URLs change for all members alike; learners stay learners", () => {
+test("a peer URL update reaches all members, and learners stay learners", () => {
   const cluster = settled(3);
   const leader = cluster.leader();
   const { id } = cluster.clock.settle(leader.addMember({ peerUrls: [peerUrl("m4")], isLearner: true }));
@@ -169,7 +169,7 @@ test("peer URLs change for all members alike; learners stay learners", () => {
   expect(refusal(cluster, leader.updateMember(5n, [peerUrl("m7")]))).toBe(text("memberNotFound"));
 });
 
-test("changes asked at the same time are made one after the other", () => {
+test("concurrent changes are serialized", () => {
   const cluster = settled(3, { learnersMax: 3 });
   const added = cluster
     .running()
@@ -181,7 +181,7 @@ test("changes asked at the same time are made one after the other", () => {
   );
 });
 
-test("changes behind one that cannot be written end with those who asked, and do not happen later", () => {
+test("changes queued behind a blocked one are dropped when their requests end", () => {
   const cluster = settled(1, { learnersMax: 9 });
   const [member] = cluster.running();
   const { disk } = cluster.nodes[0]!.world;
@@ -200,7 +200,7 @@ test("changes behind one that cannot be written end with those who asked, and do
   expect(member!.state.members()).toHaveLength(2);
 });
 
-test("of an addition and a change of address that race for one peer URL, one is refused on all members alike", () => {
+test("if an add and an update race for a peer URL, all members reject the same one", () => {
   const cluster = settled(3, { learnersMax: 30 });
   const leader = cluster.leader();
   const add = (name: string) => leader.addMember({ peerUrls: [peerUrl(name)], isLearner: true });
@@ -231,7 +231,7 @@ test("of an addition and a change of address that race for one peer URL, one is 
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a change that its leader could not finish is made by the next one, or was never made", () => {
+test("a change interrupted by a leader failure is completed by the next leader or not applied", () => {
   const cluster = settled(3);
   const leader = cluster.leader();
   const asked = cluster.followers()[0]!;
@@ -250,7 +250,7 @@ test("a change that its leader could not finish is made by the next one, or was 
   expect(cluster.leader().id).not.toBe(leader.id);
 });
 
-test("a member that was away finds its way back, although everybody it knew has been replaced", () => {
+test("an offline member rejoins after all the peers it knew have been replaced", () => {
   const cluster = settled(3, { strictReconfiguration: false });
   const away = cluster.node(cluster.followers()[0]!.id);
   const founders = cluster.running().filter((member) => member !== away.member);
@@ -280,7 +280,7 @@ test("a member that was away finds its way back, although everybody it knew has 
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("whoever asked sees the change itself when the leader's answer is lost", () => {
+test("the requesting member observes the change even if the leader's response is lost", () => {
   const cluster = settled(3);
   const [asked] = cluster.followers();
   cluster.network.filter = ({ kind }) => kind !== "call-answer";
@@ -297,7 +297,7 @@ test("whoever asked sees the change itself when the leader's answer is lost", ()
   expect(refusal(cluster, asked!.removeMember(id))).toBe(text("timeout"));
 });
 
-test.each([true, false])("only the leader's --strict-reconfig-check counts, here %p", (isStrict) => {
+test.each([true, false])("only the leader's --strict-reconfig-check applies (%p)", (isStrict) => {
   const cluster = new Cluster(3, 1, { strictReconfiguration: !isStrict });
   const first = cluster.nodes[0]!;
   Object.assign(first.options, { strictReconfiguration: isStrict });

@@ -59,13 +59,13 @@ test("an unknown member is connected until the log names it", () => {
   expect(directory.introduce(address(5), 0n)).toBeFalse();
 });
 
-test("unknown members are bounded", () => {
+test("the number of unknown members is bounded", () => {
   const directory = new PeerDirectory(1n, new Known().state, undefined);
   const taken = Array.from({ length: 100 }, (_, i) => directory.introduce(address(i + 2), 0n));
   expect(taken.filter(Boolean)).toHaveLength(32);
 });
 
-test("under a leader no unknown member is added, and those added before are dropped", () => {
+test("while there is a leader, unknown members are dropped and no new ones are added", () => {
   const known = new Known();
   known.members = [address(1), address(2)];
   const directory = new PeerDirectory(1n, known.state, undefined);
@@ -82,7 +82,7 @@ test("under a leader no unknown member is added, and those added before are drop
   expect(directory.addresses()).toEqual([address(2)]);
 });
 
-test("an unknown member may lead or ask for votes, and nothing else", () => {
+test("an unknown member may only send leader messages and vote requests", () => {
   const known = new Known();
   known.members = [address(1), address(2)];
   const directory = new PeerDirectory(1n, known.state, undefined);

@@ -34,7 +34,7 @@ const commands = fc
     }),
   );
 
-test("a put written by hand is byte for byte what the schema writes, and reads back", () => {
+test("the fast put encoder matches the schema encoder byte for byte, and round-trips", () => {
   fc.assert(
     fc.property(commands, (command) => {
       const encoded = encodeCommand(command);
@@ -45,7 +45,7 @@ test("a put written by hand is byte for byte what the schema writes, and reads b
   );
 });
 
-test("every other operation reads back too", () => {
+test("every other operation round-trips", () => {
   const command = create(CommandSchema, {
     version: 1,
     operation: { case: "leaseRevoke", value: { id: 7n, expiredInTerm: 3n } },
@@ -53,7 +53,7 @@ test("every other operation reads back too", () => {
   expect(decodeCommand(encodeCommand(command))).toEqual(command);
 });
 
-test("bytes that a put by hand would not have are read as the schema reads them, or refused as it does", () => {
+test("the fast put decoder accepts and rejects unusual input exactly as the schema does", () => {
   const attempt = (read: () => unknown): unknown => {
     try {
       return read();
@@ -73,7 +73,7 @@ test("bytes that a put by hand would not have are read as the schema reads them,
   );
 });
 
-test("the leader's time replaces one that is far from it, and nothing else changes", () => {
+test("a timestamp far from the leader's time is replaced, and nothing else changes", () => {
   const leaderMs = 1_800_000_000_000;
   fc.assert(
     fc.property(commands, (command) => {

@@ -48,7 +48,7 @@ function append(to: bigint, previousIndex: number, commit: number, entries = 0, 
 }
 
 describe("commit notices", () => {
-  test("leave after a moment when nothing else is sent", () => {
+  test("are sent after a short delay if there is no other traffic", () => {
     const { notices, later, pass } = setUp();
     expect(notices.filter([append(2n, 5, 5), append(3n, 5, 5)])).toEqual([]);
     expect(later).toEqual([]);
@@ -58,7 +58,7 @@ describe("commit notices", () => {
     expect(later).toHaveLength(2);
   });
 
-  test("are dropped when the next append to the same follower covers them, and only to that one", () => {
+  test("are dropped only when the next append to the same follower covers them", () => {
     const { notices, later, pass } = setUp();
     notices.filter([append(2n, 5, 5), append(3n, 5, 5)]);
     const next = append(2n, 5, 5, 1);
@@ -67,7 +67,7 @@ describe("commit notices", () => {
     expect(later).toEqual([append(3n, 5, 5)]);
   });
 
-  test("wait the whole moment, however recently another was covered", () => {
+  test("wait the full delay even if another notice was just dropped", () => {
     const { notices, later, pass } = setUp();
     notices.filter([append(2n, 5, 5)]);
     pass(0.6);
@@ -79,7 +79,7 @@ describe("commit notices", () => {
     expect(later).toEqual([append(2n, 6, 6)]);
   });
 
-  test("a newer notice replaces an older one, and waits no longer than that", () => {
+  test("replace an older notice without extending its delay", () => {
     const { notices, later, pass } = setUp();
     notices.filter([append(2n, 5, 5)]);
     pass(0.6);
@@ -89,10 +89,10 @@ describe("commit notices", () => {
   });
 
   test.each([
-    ["an earlier place in the log", append(2n, 3, 5, 1)],
-    ["an older commit", append(2n, 5, 4, 1)],
+    ["an earlier log index", append(2n, 3, 5, 1)],
+    ["an older commit index", append(2n, 5, 4, 1)],
     ["another term", append(2n, 5, 5, 1, 2)],
-  ])("leave before an append with %s", (_, other) => {
+  ])("are sent before an append with %s", (_, other) => {
     const { notices, later, pass } = setUp();
     notices.filter([append(2n, 5, 5)]);
     expect(notices.filter([other])).toEqual([append(2n, 5, 5), other]);
@@ -108,14 +108,14 @@ describe("commit notices", () => {
     expect(notices.filter([append(2n, 6, 6)])).toEqual([]);
   });
 
-  test("hold nothing else back, and keep its order", () => {
+  test("do not delay or reorder other messages", () => {
     const { notices } = setUp();
     const beat: Message = { kind: "heartbeat", from: 1n, to: 2n, term: 1, commit: 5, readRound: 0 };
     const first = append(2n, 4, 4, 1);
     expect(notices.filter([first, append(2n, 5, 5), beat])).toEqual([first, beat]);
   });
 
-  test("end with the loop", () => {
+  test("are cancelled when the loop stops", () => {
     const { notices, later, pass } = setUp();
     notices.filter([append(2n, 5, 5)]);
     notices.stop();

@@ -19,7 +19,7 @@ test("each sequence number of an incarnation is accepted once, in whatever order
   }
 });
 
-test("memory is bounded: what was skipped long ago counts as a duplicate", () => {
+test("memory is bounded: sequence numbers skipped long ago count as duplicates", () => {
   const filter = new DuplicateFilter();
   expect(filter.accept(1n, 1n, 1)).toBeTrue();
   expect(filter.accept(1n, 1n, 1_000_000)).toBeTrue();
@@ -30,7 +30,7 @@ test("memory is bounded: what was skipped long ago counts as a duplicate", () =>
   expect(filter.accept(1n, 1n, 2)).toBeTrue();
 });
 
-test("a member that restarts over and over is heard in each incarnation, and so are the others", () => {
+test("every incarnation of a crash-looping member is accepted, without affecting other members", () => {
   const filter = new DuplicateFilter();
   expect(filter.accept(2n, 7n, 1)).toBeTrue();
   for (let incarnation = 1n; incarnation <= 10_000n; incarnation++) {

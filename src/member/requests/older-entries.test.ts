@@ -118,20 +118,23 @@ test("the rate grows while writes are not delayed", () => {
 test.each([
   [1, 8 * 1024 ** 2, 40],
   [3, 200 * 1024, 1],
-])("%d followers gain on a log that grows by %d bytes every %d ms", (followers, batchBytes, everyMs) => {
-  const { begin, older, wake, in: suppliedIn } = setUp();
-  for (let i = 0; i < followers; i++) begin();
-  let [logged, supplied] = [0, 0];
-  for (let ms = 0; ms < 400; ms += everyMs) {
-    older.logged(batchBytes);
-    logged += batchBytes;
-    wake();
-    supplied += suppliedIn(everyMs);
-  }
-  expect(supplied / followers).toBeGreaterThan(1.9 * logged);
-});
+])(
+  "%d followers catch up with a log that grows by %d bytes every %d ms",
+  (followers, batchBytes, everyMs) => {
+    const { begin, older, wake, in: suppliedIn } = setUp();
+    for (let i = 0; i < followers; i++) begin();
+    let [logged, supplied] = [0, 0];
+    for (let ms = 0; ms < 400; ms += everyMs) {
+      older.logged(batchBytes);
+      logged += batchBytes;
+      wake();
+      supplied += suppliedIn(everyMs);
+    }
+    expect(supplied / followers).toBeGreaterThan(1.9 * logged);
+  },
+);
 
-test("nothing is paced when nothing can be committed before a follower has caught up", () => {
+test("catch-up is not throttled if commits depend on the lagging follower", () => {
   const { begin, stall, in: suppliedIn } = setUp();
   begin();
   suppliedIn(200);
@@ -141,13 +144,13 @@ test("nothing is paced when nothing can be committed before a follower has caugh
   expect(suppliedIn(10)).toBeGreaterThan(100 * ((10 * snapshotBytesPerSecondMin) / 1_000));
 });
 
-test("entries for apply are never paced", () => {
+test("entries read for apply are never throttled", () => {
   const { begin, in: suppliedIn } = setUp(true);
   begin();
   expect(suppliedIn(10)).toBeGreaterThan(100 * ((10 * snapshotBytesPerSecondMin) / 1_000));
 });
 
-test("a range that the log lost while it waited is gone for the follower that wanted it", () => {
+test("a range truncated while its read was queued is reported as unavailable to the follower", () => {
   const { begin, cut, gone, in: suppliedIn } = setUp();
   begin();
   suppliedIn(1_000);
@@ -156,7 +159,7 @@ test("a range that the log lost while it waited is gone for the follower that wa
   expect(gone).toHaveLength(1);
 });
 
-test("what was wanted for apply is not read once a snapshot takes its place (simulator, seed 40194)", () => {
+test("entries requested for apply are not read once a snapshot replaces them (simulator, seed 40194)", () => {
   const { older, wake, begin, cut, gone, in: suppliedIn } = setUp(true);
   begin();
   older.replaced();

@@ -42,7 +42,7 @@ class Pair {
   }
 }
 
-test("a question gets its answer, a refusal or a failure", () => {
+test("a call returns a result, a rejection or a failure", () => {
   const pair = new Pair();
   pair.answerer.answer("echo", async (from, body) => Buffer.from(`${from}:${Buffer.from(body).toString()}`));
   pair.answerer.answer("refuse", () => Promise.reject(refuse("learnerNotReady")));
@@ -53,14 +53,14 @@ test("a question gets its answer, a refusal or a failure", () => {
   expect(String(pair.call("no such method"))).toContain("unknown method");
 });
 
-test("a member asks itself without a message", () => {
+test("a member calls itself without sending a message", () => {
   const pair = new Pair();
   pair.asker.answer("echo", async (_from, body) => body);
   expect(pair.clock.settle(pair.asker.call(1n, "echo", Buffer.from("x"), 1_000))).toEqual(Buffer.from("x"));
   expect(pair.passed).toEqual([]);
 });
 
-test("a repeated question is handled once, and a repeated answer is heard once", () => {
+test("a duplicate request is handled once, and a duplicate response is delivered once", () => {
   const pair = new Pair();
   pair.copies = () => 3;
   let handled = 0;
@@ -70,7 +70,7 @@ test("a repeated question is handled once, and a repeated answer is heard once",
   expect(handled).toBe(2);
 });
 
-test("a lost question or answer ends in a timeout, whose outcome is unknown", () => {
+test("a lost request or response causes a timeout with an unknown outcome", () => {
   for (const lost of ["call", "call-answer"] as const) {
     const pair = new Pair();
     pair.copies = ({ kind }) => (kind === lost ? 0 : 1);
@@ -83,7 +83,7 @@ test("a lost question or answer ends in a timeout, whose outcome is unknown", ()
   }
 });
 
-test("[R16] answers for another life, or from another member, are ignored", () => {
+test("[R16] responses for another incarnation or from another member are ignored", () => {
   const pair = new Pair();
   pair.copies = () => 0;
   const asked = pair.asker.call(2n, "echo", new Uint8Array(0), 1_000).catch((error: unknown) => error);
@@ -93,7 +93,7 @@ test("[R16] answers for another life, or from another member, are ignored", () =
   expect(pair.clock.settle(asked)).toMatchObject({ message: refuse("timeout").message });
 });
 
-test("more questions than the bound are refused at once, and a stop ends those that wait", async () => {
+test("calls beyond the limit are rejected immediately, and a shutdown fails pending calls", async () => {
   const pair = new Pair();
   pair.copies = () => 0;
   const outcomes: unknown[] = [];

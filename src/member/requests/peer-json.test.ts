@@ -10,7 +10,7 @@ const Shape = Type.Object({
   note: Type.Optional(Type.String()),
 });
 
-test("what an older member does not send has its default, and what a newer one adds is read past", () => {
+test("missing fields get their defaults, and unknown fields are ignored", () => {
   const older = { id: "a1", state: "up" };
   expect(decodeJson(Shape, encodeJson(older))).toEqual({ id: "a1", state: "up", pauses: 3 });
   const newer = { ...older, pauses: 1, note: "n", later: [{}] };
@@ -23,10 +23,10 @@ test.each([
   [{ id: "a1", state: "asleep" }, "/state"],
   [{ id: "a1", state: "up", pauses: "many" }, "/pauses"],
   [null, "message body"],
-])("%j is refused, with the field that does not fit", (message, field) => {
+])("%j is rejected, naming the invalid field", (message, field) => {
   expect(() => decodeJson(Shape, encodeJson(message))).toThrow(`invalid peer message: ${field}: Expected`);
 });
 
-test("what is no JSON is refused by name", () => {
+test("invalid JSON is rejected with a PeerJsonError", () => {
   expect(() => decodeJson(Shape, Buffer.from("{"))).toThrow(PeerJsonError);
 });

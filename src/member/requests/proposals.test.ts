@@ -111,7 +111,7 @@ class Stage {
 const text = (name: Parameters<typeof refuse>[0]) => refuse(name).message;
 
 describe("forwarding", () => {
-  test("everything queued goes to the leader in one message, and each is found by its request id", async () => {
+  test("queued proposals are forwarded in one message, and matched by request id", async () => {
     const stage = new Stage().follow(3);
     for (let i = 1; i <= 3; i++) stage.submit(i);
     stage.propose();
@@ -122,7 +122,7 @@ describe("forwarding", () => {
     expect(stage.proposals.pending).toBe(1);
   });
 
-  test("a message holds about a megabyte; one large proposal travels alone", () => {
+  test("a message holds about a megabyte, and a large proposal is sent alone", () => {
     const stage = new Stage().follow(3);
     for (let i = 1; i <= 5; i++) stage.submit(i, 0, 400_000);
     stage.submit(6, 0, 1_500_000);
@@ -130,7 +130,7 @@ describe("forwarding", () => {
     expect(stage.sent.map(({ payloads }) => payloads)).toEqual([2, 2, 1, 1]);
   });
 
-  test("only so much is on its way to the leader; the rest follows as entries are applied, in order", async () => {
+  test("in-flight proposals are limited, and the rest follow in order as entries are applied", async () => {
     const stage = new Stage().follow(3);
     const count = 60;
     for (let i = 1; i <= count; i++) stage.submit(i, 0, 1024 ** 2);
@@ -151,7 +151,7 @@ describe("forwarding", () => {
     expect(stage.proposals.pending).toBe(0);
   });
 
-  test("[P18] what could not be sent waits, and a timeout says that it never happened", async () => {
+  test("[P18] an unsent proposal waits, and its timeout is a definite failure", async () => {
     const stage = new Stage().follow(3);
     stage.submit(1);
     stage.submit(2, 5_000);
@@ -165,7 +165,7 @@ describe("forwarding", () => {
     expect(stage.sent).toEqual([{ batch: 1, term: 3, payloads: 1 }]);
   });
 
-  test("proposals that are dead, refused or given up make room for others", () => {
+  test("dropped, rejected and abandoned proposals free their capacity", () => {
     for (const end of ["dead", "refused", "late"] as const) {
       const stage = new Stage().follow(3);
       for (let i = 1; i <= 40; i++) stage.submit(i, i === 40 ? 5_000 : 0, 1024 ** 2);
@@ -180,7 +180,7 @@ describe("forwarding", () => {
     }
   });
 
-  test("what went to a leader is not sent again, whatever leads next, until it is proven dead", () => {
+  test("a forwarded proposal is not resent to any leader until it is known to be dropped", () => {
     const stage = new Stage().follow(3);
     stage.submit(1);
     stage.propose();
@@ -198,7 +198,7 @@ describe("forwarding", () => {
     ]);
   });
 
-  test("a batch that the leader did not take goes to the next one", async () => {
+  test("a batch that the leader did not accept is sent to the next leader", async () => {
     const stage = new Stage().follow(3);
     stage.submit(1);
     stage.submit(2);
@@ -214,7 +214,7 @@ describe("forwarding", () => {
     expect(await stage.seen()).toEqual(["1 done", "2 done"]);
   });
 
-  test("an overloaded leader's refusal is final and says that nothing happened", async () => {
+  test("an overloaded leader's rejection is a definite failure and is not retried", async () => {
     const stage = new Stage().follow(3);
     stage.submit(1);
     stage.propose();
@@ -223,7 +223,7 @@ describe("forwarding", () => {
     expect(stage.proposals.pending).toBe(0);
   });
 
-  test("a refusal that comes after the entries was late, and changes nothing", async () => {
+  test("a rejection that arrives after the entries is ignored", async () => {
     const stage = new Stage().follow(3);
     stage.submit(1);
     stage.propose();
@@ -233,7 +233,7 @@ describe("forwarding", () => {
     expect(await stage.seen()).toEqual(["1 done"]);
   });
 
-  test("proposals that are handed in again keep their place and their deadline", async () => {
+  test("resubmitted proposals keep their order and deadline", async () => {
     const stage = new Stage().follow(3);
     stage.submit(1, 0);
     stage.propose();
@@ -246,8 +246,8 @@ describe("forwarding", () => {
   });
 });
 
-describe("leading", () => {
-  test("entries are found by index, and a place that another term took is handed in again", async () => {
+describe("on the leader", () => {
+  test("entries are matched by index, and one overwritten by another term is resubmitted", async () => {
     const stage = new Stage().lead(3);
     stage.submit(1);
     stage.submit(2);
@@ -263,7 +263,7 @@ describe("leading", () => {
     expect(await stage.seen()).toEqual(["1 done", "2 done"]);
   });
 
-  test("[P18] what is bound to a term is handed in in that term alone, and never goes to another leader", async () => {
+  test("[P18] a term-bound proposal is submitted only in that term, and never to another leader", async () => {
     const stage = new Stage().lead(3);
     stage.submit(1, 0, 1, 3);
     stage.propose();
@@ -281,7 +281,7 @@ describe("leading", () => {
     expect(stage.proposals.pending).toBe(2);
   });
 
-  test("while leadership is handed over proposals wait, then go to the next leader", () => {
+  test("proposals wait during a leader transfer, then go to the next leader", () => {
     const stage = new Stage().without("transferring");
     stage.submit(1);
     stage.propose();
@@ -290,7 +290,7 @@ describe("leading", () => {
     expect(stage.sent).toEqual([{ batch: 1, term: 5, payloads: 1 }]);
   });
 
-  test("a change of membership is not handed in again: who asked for it judges anew", async () => {
+  test("a membership change is not resubmitted, so that its caller can revalidate it", async () => {
     const { proposals } = new Stage();
     const outcome = proposals.follow(5, 3, 0).catch((error: unknown) => error);
     proposals.termApplied(4);
@@ -298,8 +298,8 @@ describe("leading", () => {
   });
 });
 
-describe("what nobody can know", () => {
-  test("[P18] a timeout of what was handed in is indefinite, of what was not is definite", async () => {
+describe("unknown outcomes", () => {
+  test("[P18] a timeout is indefinite for a submitted proposal, and definite otherwise", async () => {
     const stage = new Stage().lead(3);
     stage.submit(1);
     stage.propose();
@@ -313,7 +313,7 @@ describe("what nobody can know", () => {
     expect(stage.proposals.failed).toBe(3);
   });
 
-  test("[P18] a stop tells the same", async () => {
+  test("[P18] a shutdown reports the same outcomes as a timeout", async () => {
     const stage = new Stage().lead(3);
     stage.submit(1);
     stage.propose();
@@ -329,7 +329,7 @@ describe("what nobody can know", () => {
     ]);
   });
 
-  test("[P18] entries that a snapshot skipped may hold what was handed in until then", async () => {
+  test("[P18] a proposal whose entry may be covered by a snapshot has an unknown outcome", async () => {
     const stage = new Stage().follow(3);
     stage.submit(1);
     stage.propose();
@@ -343,7 +343,7 @@ describe("what nobody can know", () => {
     expect(stage.proposals.pending).toBe(1);
   });
 
-  test("a proposal above the limit, or one too many, is refused before anything happens", () => {
+  test("a proposal beyond the size or count limit is rejected before it is submitted", () => {
     const stage = new Stage();
     expect(() => stage.proposals.submit(command(1, requestBytesMax + 1), 0)).toThrow(text("requestTooLarge"));
     const small = new Proposals(200 * 1024 ** 2);
@@ -353,14 +353,14 @@ describe("what nobody can know", () => {
   });
 });
 
-test("the client's address does not count for the size of a request", () => {
+test("the client's address does not count towards the request size", () => {
   const proposals = new Proposals(encodeCommand(command(1, 50)).length);
   void proposals.submit({ ...command(1, 50), clientAddress: "2001:db8::1", byAdminToken: true }, 0);
   expect(proposals.pending).toBe(1);
   expect(() => proposals.submit(command(2, 51), 0)).toThrow("request is too large");
 });
 
-test("a proposal whose index a re-elected leader uses again is answered, with an unknown outcome", async () => {
+test("a proposal whose index is reused by a re-elected leader fails with an unknown outcome", async () => {
   const stage = new Stage().lead(2);
   stage.submit(1);
   stage.propose();

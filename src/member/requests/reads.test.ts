@@ -45,7 +45,7 @@ function outcome(promise: Promise<void>): { value: string } {
   return seen;
 }
 
-test("[R13] a read that comes while a round is open waits for the next one", async () => {
+test("[R13] a read that arrives during a round waits for the next round", async () => {
   const reads = new Reads(0);
   const { raft, contexts } = askable();
   const first = outcome(reads.confirm(at(0)));
@@ -88,7 +88,7 @@ test("all reads of one turn share a round", async () => {
   expect(new Set(seen.map(({ value }) => value))).toEqual(new Set(["read"]));
 });
 
-test("a read is told of time that ran out, and of a stop", async () => {
+test("a read fails when its deadline expires or the member stops", async () => {
   const reads = new Reads(0);
   const { raft } = askable({ ok: false, leader: 0n, term: 0 });
   const late = outcome(reads.confirm(at(10)));
@@ -106,7 +106,7 @@ test("a read is told of time that ran out, and of a stop", async () => {
   expect(reads.counts()).toEqual({ readsFailed: 1, readsSlow: 1, readsWaiting: 0 });
 });
 
-test("a read whose leader was lost here is asked again of the next one, in a fresh question", async () => {
+test("a read is retried with a new request to the next leader after the leader is lost", async () => {
   const reads = new Reads(0);
   const here = askable();
   const read = outcome(reads.confirm(at(0)));
@@ -120,7 +120,7 @@ test("a read whose leader was lost here is asked again of the next one, in a fre
   expect(read.value).toBe("read");
 });
 
-test("a lost question is asked again after half a second, and any of its answers will do", async () => {
+test("a lost ReadIndex request is retried after 500 ms, and a response to any attempt is accepted", async () => {
   const reads = new Reads(0);
   const { raft, questions, ask } = elsewhere();
   const read = outcome(reads.confirm(at(0)));
@@ -136,7 +136,7 @@ test("a lost question is asked again after half a second, and any of its answers
   expect(read.value).toBe("read");
 });
 
-test("another leader is asked at once; the same one that refused, after a pause", () => {
+test("a read is retried immediately on a new leader, and after a delay on the one that rejected it", () => {
   const reads = new Reads(0);
   const { raft, questions, ask, answers } = elsewhere();
   outcome(reads.confirm(at(0)));
@@ -155,7 +155,7 @@ test("another leader is asked at once; the same one that refused, after a pause"
   expect(questions.at(-1)).toEqual([8n, 3]);
 });
 
-test("[R13] a read that came after the first question waits, whatever is answered to its repetitions", async () => {
+test("[R13] a read that arrives after the first request is not confirmed by responses to its retries", async () => {
   const reads = new Reads(0);
   const { raft, ask } = elsewhere();
   const first = outcome(reads.confirm(at(0)));
@@ -185,7 +185,7 @@ test("rounds that were confirmed out of order are each served at their index", a
   expect(first.value).toBe("read");
 });
 
-test("[#20418] the confirmation of an abandoned round releases nobody", async () => {
+test("[#20418] the confirmation of an abandoned round releases no reads", async () => {
   const reads = new Reads(0);
   const { raft } = askable();
   outcome(reads.confirm(at(0)));

@@ -53,7 +53,7 @@ class Stage {
   }
 }
 
-test("a leader takes each batch once, however often it comes", () => {
+test("a leader accepts each batch once, despite duplicates", () => {
   const stage = new Stage().receive(1).receive(1).propose().receive(1).receive(2).propose();
   expect(stage.appended).toBe(4);
   stage.receive(1, 5, 2n).propose();
@@ -61,33 +61,33 @@ test("a leader takes each batch once, however often it comes", () => {
   expect(stage.said).toEqual([]);
 });
 
-test("it takes only what was meant for its very term", () => {
+test("a leader accepts only batches addressed to its current term", () => {
   const stage = new Stage().receive(1, 4).receive(2, 6).propose();
   expect([stage.appended, stage.said]).toEqual([0, []]);
 });
 
-test("a batch that came too late for its leader is refused, because nothing of it is in the log", () => {
+test("a batch that arrives after its leader's term is rejected, because none of it was appended", () => {
   const stage = new Stage().receive(1).propose().become("follower", 6).receive(2, 5);
   expect(stage.said).toEqual(["2 not-leader"]);
 });
 
-test("a repetition of a batch that was appended is never refused, nor appended again", () => {
+test("a duplicate of an appended batch is neither rejected nor appended again", () => {
   const stage = new Stage().receive(1).propose().become("follower", 6).receive(1, 5).propose();
   stage.become("leader", 7).receive(1, 5).propose();
   expect([stage.appended, stage.said]).toEqual([2, []]);
 });
 
-test("of terms that it cannot remember it says nothing", () => {
+test("a batch for a term that is no longer tracked gets no response", () => {
   const stage = new Stage().become("follower", 5).receive(1, 5).receive(2, 4).propose();
   expect([stage.appended, stage.said]).toEqual([0, []]);
 });
 
-test("what is held when leadership ends goes back", () => {
+test("held batches are returned when leadership is lost", () => {
   const stage = new Stage().receive(1).receive(2).become("follower", 6).propose();
   expect([stage.appended, stage.said]).toEqual([0, ["1 not-leader", "2 not-leader"]]);
 });
 
-test("during a hand-over batches wait; they are appended if it fails", () => {
+test("batches wait during a leader transfer, and are appended if it fails", () => {
   const stage = new Stage();
   stage.transferee = 3n;
   stage.receive(1).propose();
@@ -97,7 +97,7 @@ test("during a hand-over batches wait; they are appended if it fails", () => {
   expect(stage.appended).toBe(2);
 });
 
-test("an overloaded leader refuses for good", () => {
+test("an overloaded leader's rejection is final", () => {
   const stage = new Stage();
   stage.overloaded = true;
   stage.receive(1).propose();
@@ -106,7 +106,7 @@ test("an overloaded leader refuses for good", () => {
   expect([stage.appended, stage.said]).toEqual([0, ["1 overloaded"]]);
 });
 
-test("while the leader cannot write, batches wait for the next one, and not for ever", () => {
+test("while the leader cannot write, batches wait a limited time for the next leader", () => {
   const stage = new Stage();
   stage.stuck = true;
   stage.receive(1).propose();

@@ -15,14 +15,19 @@ function facts(leader: bigint, leaderSinceMs: number, heard: Record<string, numb
 }
 
 test.each([
-  ["from just before the leader was known", 9_000, facts(2n, 10_000, { 2: 0 }), "timeoutDueToLeaderFail"],
-  ["from long before", 7_999, facts(2n, 10_000, { 2: 0 }), "timeout"],
+  ["made just before the leader was known", 9_000, facts(2n, 10_000, { 2: 0 }), "timeoutDueToLeaderFail"],
+  ["made long before the leader was known", 7_999, facts(2n, 10_000, { 2: 0 }), "timeout"],
   ["from after", 10_001, facts(2n, 10_000, { 2: 0 }), "timeout"],
   ["nobody leads", 20_000, facts(0n, 10_000), "timeout"],
-  ["the leader is out of reach", 20_000, facts(2n, 10_000), "timeoutDueToConnectionLost"],
-  ["the leader was out of reach", 20_000, facts(2n, 10_000, { 2: 20_001 }), "timeoutDueToConnectionLost"],
-  ["a leader that hears one of two", 20_000, facts(1n, 10_000, { 3: 0 }), "timeout"],
-  ["a leader that hears nobody", 20_000, facts(1n, 10_000), "timeoutDueToConnectionLost"],
+  ["while the leader is unreachable", 20_000, facts(2n, 10_000), "timeoutDueToConnectionLost"],
+  [
+    "after the leader was unreachable",
+    20_000,
+    facts(2n, 10_000, { 2: 20_001 }),
+    "timeoutDueToConnectionLost",
+  ],
+  ["on a leader that reaches one of two peers", 20_000, facts(1n, 10_000, { 3: 0 }), "timeout"],
+  ["on a leader that reaches no peers", 20_000, facts(1n, 10_000), "timeoutDueToConnectionLost"],
 ] as const)("a proposal %s", (_title, submittedAtMs, known, reason) => {
   expect(timeoutReason(submittedAtMs, known)).toBe(reason);
 });

@@ -14,7 +14,7 @@ function idempotency(name: string): Author {
   return { caller: { user: "" }, idempotency: { key, requestHash: Buffer.alloc(32, name) } };
 }
 
-test("the log says which user made a write", () => {
+test("the log records which user made a write", () => {
   const envelopes = new Envelopes(1n, 1n, () => newestLevel);
   expect(envelopes.wrap(put, 0, { caller: { user: "alice" } }).user).toBe("alice");
   expect(envelopes.wrap(put, 0).user).toBe("");
@@ -39,7 +39,7 @@ function withStuckMember(options: Partial<MemberOptions> = {}) {
   return { clock, leader, first, full: full!, world };
 }
 
-test("a write that the leader does for a member with a wrong clock leaves log time alone", () => {
+test("a write that the leader makes for a member with a wrong clock does not affect log time", () => {
   const { clock, leader, first, full, world } = withStuckMember();
   world.wallSkewMs = 3_600_000;
   clock.settle(full.propose(put, idempotency("second")));
@@ -50,7 +50,7 @@ test("a write that the leader does for a member with a wrong clock leaves log ti
   expect(Math.abs(leader.state.timeMs - clock.wallMs())).toBeLessThan(10_000);
 });
 
-test("a leader that may be of the first release is not asked: the write is refused for certain", () => {
+test("a write fails definitely, without being sent, if the leader may run the first release", () => {
   const { full } = withStuckMember({ newestLevel: firstLevel });
   expect(() => full.propose(put)).toThrow(refuse("noSpace"));
 });

@@ -23,7 +23,7 @@ function stage() {
 
 const countOf = (names: readonly string[], name: string) => names.filter((one) => one === name).length;
 
-test("a flow has the first two levels of its key, and its caller's name or else its address", () => {
+test("a flow is identified by the first two key segments and the caller's name or address", () => {
   const prefixOf = (key: string) => flowOf("read", { caller: { user: "" } }, Buffer.from(key)).prefix;
   const keys = ["/registry/pods/default/a", "/a/b", "/a", "app:user:1:name", "", `/${"x".repeat(200)}/a/`];
   expect(keys.map(prefixOf)).toEqual(["/registry/pods/", "/a/", "", "app:user:", "", ""]);
@@ -46,7 +46,7 @@ test("flows share by cost, not by the number of their items", () => {
   expect(countOf(take(110), "large")).toBe(10);
 });
 
-test("a new flow goes before a backlog, but has earned no credit by being idle", () => {
+test("a new flow is served before a backlog, but earns no credit while idle", () => {
   const { push, take } = stage();
   for (let i = 0; i < 200; i++) push("a", "/x/", "old");
   take(100);
@@ -58,7 +58,7 @@ test("a new flow goes before a backlog, but has earned no credit by being idle",
 test.each([
   ["another caller", "noisy", (i: number) => `/${i}/${i}/`],
   ["another tenant of the same user", "shared", (i: number) => `/noisy/${i}/`],
-])("inventing prefixes takes nothing from %s", (_, user, keyOf) => {
+])("using many prefixes takes no share from %s", (_, user, keyOf) => {
   const { push, take } = stage();
   for (let i = 0; i < 5_000; i++) push(user, keyOf(i), "noisy");
   for (let i = 0; i < 500; i++) push("shared", "/tenant/pods/", "tenant");
@@ -113,7 +113,7 @@ test("every item that is not removed is taken once, in the order of its flow", (
   );
 });
 
-test("the flows of a caller that is ruled out are not visited", () => {
+test("the flows of an excluded caller are skipped", () => {
   const { queue, push } = stage();
   for (let at = 0; at < 2_000; at++) push("noisy", `/${at % 50}/${at}/`, "noisy");
   const { caller } = push("tenant", "/x/", "tenant").share;

@@ -120,7 +120,7 @@ test("a progress request during a deferred fan-out is answered after the events"
 test.each([
   ["in the same batch", 1, 10],
   ["after more events than the hub keeps in memory", 12, 1024 ** 2],
-])("a compaction %s takes no event or previous value from a deferred watcher", (_, puts, bytes) => {
+])("a compaction %s drops no event or previous value of a deferred watcher", (_, puts, bytes) => {
   const world = new World();
   const member = world.start();
   for (let i = 0; i < 6; i++) world.clock.settle(put(member, 1 + (i % 2), "/pods/a"));

@@ -157,7 +157,7 @@ describe("writes", () => {
     expect(a.latenciesMs.length + b.latenciesMs.length).toBeGreaterThan(9_900);
   });
 
-  test("a flood pauses if processors are short, but not until it times out, and a bulk load does not", () => {
+  test("a flood is paused when CPU is scarce, but never until it times out; a bulk load is not paused", () => {
     const braked = flooded({ waitingShare: 0.5 }, 300);
     expect(braked.rate).toBeLessThan(1_000);
     expect(braked.lightMs).toBeLessThan(5);
@@ -165,7 +165,7 @@ describe("writes", () => {
     expect(flooded({ waitingShare: 0.5 }, 8).rate).toBeGreaterThan(3_500);
   });
 
-  test("revocations, compactions, logins and quota changes pass a backlog, as do the member's own writes", () => {
+  test("revocations, compactions, logins, quota changes and internal writes bypass a backlog", () => {
     const { scheduler, clock } = flooded();
     const cases = [
       "leaseRevoke",
@@ -228,7 +228,7 @@ describe("writes", () => {
     expect([pipeline.proposed, refused.length]).toEqual([started, 1_000 - started]);
   });
 
-  test("a write that waits for the request timeout is refused, and never proposed", () => {
+  test("a write queued for the whole request timeout is rejected and never proposed", () => {
     const { writer, load, pipeline, clock, scheduler } = contend(stage());
     const outcomes = Promise.allSettled(Array.from({ length: 25_000 }, writer("noisy", "/x/")));
     const tenant = load(writer("tenant", "/y/"), { intervalMs: 97 });
@@ -242,7 +242,7 @@ describe("writes", () => {
     expect(tenant.errors).toBe(0);
   });
 
-  test("a write that waits that long only because later ones overtook it is proposed", () => {
+  test("a write that reaches the timeout only because it was overtaken is still proposed", () => {
     const { writer, load, clock } = contend(stage({ weights: { favoured: 100 } }));
     load(writer("favoured", "/y/"), { inFlight: 2_000 });
     const overtaken = load(writer("plain", "/x/"), { inFlight: 1_000 });
@@ -263,7 +263,7 @@ describe("writes", () => {
       "a nested transaction",
       { case: "txn", value: { failure: [{ request: { case: "requestTxn", value: inner } }] } },
     ],
-  ])("the bytes of %s count, although it stores nothing", (_, operation) => {
+  ])("the bytes of %s are charged, although it stores nothing", (_, operation) => {
     const { writer, pipeline } = contend(stage());
     const write = writer("noisy", "/x/", { operation });
     expect(() => Array.from({ length: 300 }, write)).toThrow("too many requests");
@@ -280,7 +280,7 @@ describe("writes", () => {
     expect(pipeline.proposed).toBe(before + 1);
   });
 
-  test("a stop refuses the waiting writes", () => {
+  test("a shutdown rejects queued writes", () => {
     const { scheduler, pipeline, clock, flood } = flooded();
     const { waitingWrites } = scheduler.stats;
     pipeline.isStopping = pipeline.isHung = true;

@@ -52,7 +52,7 @@ function cutAfter(operations: number, seed: number): boolean {
   return true;
 }
 
-test("[P1] wherever the power fails during an install, the member starts with the old state or the new", () => {
+test("[P1] after a power failure at any point of an install, the member has the old or the new state", () => {
   for (let seed = 1; seed <= 5; seed++) {
     let operations = 1;
     while (cutAfter(operations, seed * 1_000 + operations)) operations++;
@@ -62,7 +62,7 @@ test("[P1] wherever the power fails during an install, the member starts with th
   }
 });
 
-test("[P1] nothing becomes the state, and nothing is acknowledged, before the record is on disk", () => {
+test("[P1] a snapshot is neither applied nor acknowledged before its record is durable", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader);
   const before = follower.state.appliedIndex;
@@ -85,7 +85,7 @@ test("[P1] nothing becomes the state, and nothing is acknowledged, before the re
   sameState(follower, leader);
 });
 
-test("a member that is stopped while it installs starts again with what it had, and catches up", () => {
+test("a member stopped during an install restarts with its old state and catches up", () => {
   for (const stage of ["fetching", "verifying", "reading", "committing"] as const) {
     const { cluster, leader, follower, node } = lagging();
     outrun(cluster, leader, "k", 12 * 1_024);

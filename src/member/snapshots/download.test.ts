@@ -115,7 +115,7 @@ test("a download resumes after a partition that outlasts the follower's retries"
   expect([lines(node, refused), lines(node, resumed)]).toEqual([1, 1]);
 });
 
-test("both sides give an interrupted download up after a while", () => {
+test("both sides abandon an interrupted download after a timeout", () => {
   const { cluster, leader, follower, node, crash, hasFile } = halfway();
   const others = cluster.running().filter((member) => member !== follower);
   cluster.network.part(
@@ -149,7 +149,7 @@ test("a file that was damaged while the member was down is refused and downloade
   expect([lines(node, resumed), lines(node, refused), lines(node, installed)]).toEqual([1, 1, 1]);
 });
 
-test("a file is not continued with the snapshot of another leader", () => {
+test("a partial download is not resumed from another leader's snapshot", () => {
   const { cluster, leader, node, crash, hasFile, catchUp } = halfway();
   const leading = cluster.node(leader.id);
   crash();
@@ -196,7 +196,7 @@ function transfer(
   return linkBytes / follower.transfers.receiver.receivedBytes;
 }
 
-test("pieces are compressed on a slow link, and none times out", () => {
+test("chunks are compressed on a slow link, and none times out", () => {
   expect(transfer((_, bytesMax, read) => read(bytesMax), 50_000)).toBeLessThan(0.8);
 });
 
@@ -204,7 +204,7 @@ test("responses that are shorter than requested are completed", () => {
   transfer((_, bytesMax, read) => read(Math.min(bytesMax, 30_000)));
 });
 
-test("a sender of release 0.2.0 has a shorter manifest, smaller pieces and no compression", () => {
+test("a 0.2.0 sender uses a shorter manifest, smaller chunks and no compression", () => {
   const share = transfer(async (name, bytesMax, read) => {
     if (name.endsWith(".zst")) return new Uint8Array(0);
     const piece = await read(Math.min(bytesMax, snapshotPieceBytes));

@@ -12,7 +12,7 @@ import { openStateDatabase } from "../../storage/sqlite";
 import { systemClock } from "../../base/system";
 import { PinnedSnapshots } from "./pinned";
 
-test("a file that fills its disk or meets damage is removed", async () => {
+test("a snapshot file is removed if the disk fills up or corruption is found", async () => {
   const path = join(scratchDir("pinned"), "state.db");
   using database = openStateDatabase(path);
   const state = StateMachine.open(database);

@@ -48,7 +48,7 @@ const failureOf = (work: Promise<unknown>) =>
     (error: unknown) => error,
   );
 
-test("a piece stays whole while its reader has it, however far the Worker is ahead", async () => {
+test("a chunk is not overwritten while it is being read, however far ahead the Worker is", async () => {
   fill(10);
   const snapshot = await pinned.pin();
   let offset = 0;
@@ -60,7 +60,7 @@ test("a piece stays whole while its reader has it, however far the Worker is ahe
   expect(offset).toBe(snapshot.bytes - 5);
 });
 
-test("a snapshot has the state of its entry, whatever is written and compacted, and holds no transaction", async () => {
+test("a snapshot is unaffected by later writes and compactions, and holds no transaction open", async () => {
   fill(10);
   apply(state, { case: "leaseGrant", value: { ID: 5n, TTL: 60n } });
   compact(state, 90);
@@ -90,7 +90,7 @@ test("a snapshot has the state of its entry, whatever is written and compacted, 
   expect(state.compactionStep(1_000).waiting).toBe(false);
 });
 
-test("a file that exists is left alone", async () => {
+test("an existing file is not overwritten", async () => {
   fill(5);
   const snapshot = await pinned.pin();
   await Bun.write(target, "mine");
@@ -98,7 +98,7 @@ test("a file that exists is left alone", async () => {
   expect(await Bun.file(target).text()).toBe("mine");
 });
 
-test("giving up and stopping end the work at once, and leave neither file nor pin", async () => {
+test("cancellation and shutdown abort the work immediately, leaving no file or pin", async () => {
   fill(40);
   expect(String(await failureOf(pinned.pin((cancel) => cancel())))).toContain("aborted");
   const snapshot = await pinned.pin();
@@ -109,7 +109,7 @@ test("giving up and stopping end the work at once, and leave neither file nor pi
   expect(state.store.pins.count).toBe(0);
 });
 
-test("no snapshot lacks what was applied: a commit without room refuses it, a failed one ends the process", async () => {
+test("a snapshot has all applied entries: a full disk rejects it, and a failed commit exits the process", async () => {
   Object.defineProperty(state, "commitRefused", { value: true });
   expect(String(await failureOf(pinned.pin()))).toContain("not enough disk space for a snapshot");
   expect(fatal).toEqual([]);

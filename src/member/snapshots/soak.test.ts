@@ -115,7 +115,7 @@ function run(seed: number): number {
   return cluster.nodes.reduce((sum, node) => sum + lines(node, installed), 0);
 }
 
-test(`${seeds} clusters that install snapshots all the time lose nothing and tell nothing wrong`, () => {
+test(`${seeds} clusters that constantly install snapshots lose no data and return no wrong results`, () => {
   let installs = 0;
   for (let seed = first; seed < first + seeds; seed++) installs += run(seed);
   expect(installs).toBeGreaterThan(seeds);

@@ -31,11 +31,11 @@ function speedUp({ snapshotBytes = 1e9, linkBytesPerSecond = 1e9, writeMs }: Con
   return rate.bytesPerSecond / snapshotBytesPerSecondMin;
 }
 
-test("the rate grows up to what the link takes", () => {
+test("the rate grows to the link's capacity", () => {
   expect(speedUp({ linkBytesPerSecond: 10 * snapshotBytesPerSecondMin, writeMs: () => 2 })).toBeWithin(9, 12);
 });
 
-test("the rate stays where writes begin to suffer", () => {
+test("the rate stops growing when write latency rises", () => {
   const writeMs = (bytesPerSecond: number) => (bytesPerSecond > 5 * snapshotBytesPerSecondMin ? 40 : 2);
   expect(speedUp({ writeMs })).toBeWithin(2, 5.5);
 });
@@ -47,7 +47,10 @@ test("writes that are slow anyway, as between regions, do not hold the rate down
 test.each([
   [1e9, 1],
   [100e9, 3],
-])("a snapshot of %d bytes keeps %d times the lowest rate, whatever that costs", (snapshotBytes, factor) => {
-  const writeMs = (bytesPerSecond: number) => (bytesPerSecond > snapshotBytesPerSecondMin ? 1_000 : 2);
-  expect(speedUp({ snapshotBytes, writeMs })).toBeWithin(factor, 1.3 * factor);
-});
+])(
+  "a snapshot of %d bytes gets at least %d times the minimum rate, regardless of write latency",
+  (snapshotBytes, factor) => {
+    const writeMs = (bytesPerSecond: number) => (bytesPerSecond > snapshotBytesPerSecondMin ? 1_000 : 2);
+    expect(speedUp({ snapshotBytes, writeMs })).toBeWithin(factor, 1.3 * factor);
+  },
+);

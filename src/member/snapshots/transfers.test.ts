@@ -17,7 +17,7 @@ import { createRequest, Reader } from "../../watch/test-support/fakes";
 
 const refused = "could not install the leader's snapshot; the leader will send another";
 
-test("a follower whose entries left the log catches up by snapshot, and goes on", () => {
+test("a follower behind the truncated log catches up from a snapshot", () => {
   const { cluster, leader, follower, node } = lagging();
   cluster.clock.settle(
     leader.write({
@@ -78,7 +78,7 @@ test("[#15271] [#20221] watchers at a member that installs a snapshot see every 
   }
 });
 
-test("watchers that need what the snapshot no longer has are told that it was compacted", () => {
+test("watchers behind the snapshot's compact revision get a compaction error", () => {
   const { cluster, leader, follower } = lagging();
   const reader = new Reader();
   const stream = follower.hub.openStream(reader, follower.monotonicMs());
@@ -105,7 +105,7 @@ test("watchers that need what the snapshot no longer has are told that it was co
   expect(Number(last!.compactRevision)).toBeGreaterThan(next);
 });
 
-test("reads under way finish at their revision, and reads and writes that wait are told the truth", () => {
+test("running reads finish at their revision, and pending requests report correct outcomes", () => {
   const { cluster, leader, follower } = lagging();
   for (let i = 0; i < 10; i++) follower.state.range(everything);
   const { count } = follower.state.range(everything);
@@ -162,7 +162,7 @@ test("[#18055] two snapshots in quick succession, the second while the first is 
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a read that outlives its replaced state is refused before the file goes, not told of damage", () => {
+test("a read that outlives a replaced state is rejected, without a corruption error", () => {
   const { cluster, leader, follower, node } = lagging();
   const reading = follower.state.rangeSliced(everything);
   outrun(cluster, leader);
@@ -189,7 +189,7 @@ test("a read that outlives its replaced state is refused before the file goes, n
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a state that is still read goes all the same when the one after it is replaced", () => {
+test("a replaced state that is still being read is deleted at the next replacement", () => {
   const { cluster, leader, follower, node } = lagging({ bounds: { checkpointPauseMs: 500 } });
   const others = cluster.running().filter((member) => member !== follower);
   const reading = follower.state.rangeSliced(everything);
@@ -211,7 +211,7 @@ test("a state that is still read goes all the same when the one after it is repl
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("several followers share one copy, which goes away when nobody needs it", () => {
+test("several followers share one copy, which is deleted when no longer needed", () => {
   const cluster = new Cluster(5, 3, shortLog).start();
   const leader = cluster.leader();
   const late = cluster.followers().slice(0, 2);
@@ -231,7 +231,7 @@ test("several followers share one copy, which goes away when nobody needs it", (
   expect(leading.world.disk.list("/data").filter((name) => name.startsWith("snapshot"))).toEqual([]);
 });
 
-test("a broken connection is resumed where it broke", () => {
+test("a transfer resumes at the same offset after a lost connection", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
@@ -249,7 +249,7 @@ test("a broken connection is resumed where it broke", () => {
   sameState(follower, leader);
 });
 
-test("the leader dies while it sends: the next one sends its own", () => {
+test("if the leader crashes during a transfer, the next leader sends its own snapshot", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
@@ -262,7 +262,7 @@ test("the leader dies while it sends: the next one sends its own", () => {
   sameState(follower, next);
 });
 
-test("a snapshot that rots on its way is refused, and another one is sent", () => {
+test("a snapshot corrupted in transit is rejected, and another is sent", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 4 * 1_024);
   const { sender } = leader.transfers;
@@ -281,7 +281,7 @@ test("a snapshot that rots on its way is refused, and another one is sent", () =
   sameState(follower, leader);
 });
 
-test("when the leader cannot hold its database the follower waits, and the leader says why and tries again", () => {
+test("if the leader cannot pin its database, it logs the reason and retries while the follower waits", () => {
   const { cluster, leader, follower } = lagging();
   outrun(cluster, leader);
   const leading = cluster.node(leader.id);
@@ -299,7 +299,7 @@ test("when the leader cannot hold its database the follower waits, and the leade
   sameState(follower, leader);
 });
 
-test("a disk that cannot say how full it is ends nothing while a snapshot is on offer", () => {
+test("a failed free-space check is not fatal while a snapshot is offered", () => {
   const { cluster, leader, follower } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
@@ -316,7 +316,7 @@ test("a disk that cannot say how full it is ends nothing while a snapshot is on 
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("an image that is lost while it is being sent gives way to another", () => {
+test("a snapshot image that is lost during a transfer is replaced", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   const { housekeeping } = leader;
@@ -337,7 +337,7 @@ test("an image that is lost while it is being sent gives way to another", () => 
   sameState(follower, leader);
 });
 
-test("a follower without room refuses, is asked ever less often, and catches up once there is room", () => {
+test("a follower without free space rejects offers, which back off, and catches up once it has space", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader);
   const { disk } = node.world;
@@ -366,7 +366,7 @@ test("a receiver starts at the lowest rate, which grows gradually", () => {
   expect(bytes / seconds).toBeGreaterThan(snapshotBytesPerSecondMin);
 });
 
-test("a member whose database is gone or damaged refuses to start; removed and added anew it catches up", () => {
+test("a member with a missing or corrupt database refuses to start, and catches up once re-added", () => {
   const { cluster, leader, follower, node } = lagging();
   cluster.network.heal();
   outrun(cluster, leader);
@@ -438,7 +438,7 @@ test("[#20650] a defragmentation, a compaction and a copy for a client do not di
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("an offer that consensus has cut behind is not made again, though the log's file still reaches back", () => {
+test("a snapshot older than Raft's first index is not offered again, even if the log file has its entries", () => {
   // The whole log fits into one file, so truncated entries stay on disk.
   const { cluster, leader, follower, node } = lagging({
     logSegmentBytes: 4 * 1024 ** 2,

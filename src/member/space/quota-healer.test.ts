@@ -59,7 +59,7 @@ test("keys that fill the quota keep the alarm until they are deleted", () => {
   expect(put(world, member, "again")).toBe(true);
 });
 
-test("with off nothing is compacted, but a compaction by hand ends the alarm", () => {
+test("in off mode nothing is compacted, but a manual compaction clears the alarm", () => {
   const world = new World();
   const member = world.start({ quotaBytes });
   fill(world, member);
@@ -72,7 +72,7 @@ test("with off nothing is compacted, but a compaction by hand ends the alarm", (
 });
 
 test.each(["stop", "crash"])(
-  "a larger quota after a %s ends the alarm, but not one that is raised by hand",
+  "a larger quota after a %s clears the alarm, unless it was raised manually",
   (end) => {
     const world = new World();
     const before = world.start({ quotaBytes });
@@ -88,7 +88,7 @@ test.each(["stop", "crash"])(
   },
 );
 
-test("the alarm of a member that has died ends too", () => {
+test("the alarm of a failed member is also cleared", () => {
   const cluster = new Cluster(3, 1, healing).start();
   const leader = cluster.leader();
   const follower = cluster.followers()[0]!;
@@ -99,7 +99,7 @@ test("the alarm of a member that has died ends too", () => {
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a restart does not end an alarm that names another member", () => {
+test("a restart does not clear another member's alarm", () => {
   const world = new World();
   const before = world.start(healing);
   world.clock.settle(before.write(raiseAlarm(7n, AlarmType.NOSPACE)));

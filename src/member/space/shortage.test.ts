@@ -44,7 +44,7 @@ function writeFor(cluster: Cluster, via: () => Member, durationMs: number): numb
   return longestMs;
 }
 
-test("one follower's full disk stops nobody, and it is back when there is room", () => {
+test("a follower with a full disk does not block the cluster, and recovers when space is freed", () => {
   const cluster = new Cluster(3, 1, { logSegmentBytes: 16 * 1024 }).start();
   const leader = cluster.leader();
   const [full, sound] = cluster.followers();
@@ -75,7 +75,7 @@ test("one follower's full disk stops nobody, and it is back when there is room",
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a leader without room hands over to a member that has some, not to the one with the longest log", () => {
+test("a leader with a full disk transfers to a member with free space, not the one with the longest log", () => {
   const cluster = new Cluster(5, 2, { logSegmentBytes: 16 * 1024 }).start();
   const leader = cluster.leader();
   const [alsoShort, ...sound] = cluster.followers();
@@ -87,7 +87,7 @@ test("a leader without room hands over to a member that has some, not to the one
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a majority without room refuses writes everywhere with etcd's text, and goes on by itself", () => {
+test("if a majority has full disks, all members reject writes with etcd's error and recover automatically", () => {
   const cluster = new Cluster(3, 3).start();
   const { clock } = cluster;
   clock.settle(cluster.leader().write(put("before")));

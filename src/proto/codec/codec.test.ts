@@ -66,7 +66,7 @@ function messageOf(schema: DescMessage, depth: number, odd: boolean) {
   return create(schema, message);
 }
 
-test("every message gets the library's bytes, and keeps them while others are encoded", () => {
+test("every message encodes as with the library, and later encodings do not overwrite it", () => {
   const encoder = new Encoder();
   const pairs = Array.from({ length: 10_000 }, () => {
     const schema = pick(chance(2) ? frequent : schemas);
@@ -76,7 +76,7 @@ test("every message gets the library's bytes, and keeps them while others are en
   for (const [ours, theirs] of pairs) expect(ours).toEqual(theirs!);
 });
 
-test("frequent messages are decoded without the library, and as by it", () => {
+test("frequent messages are decoded on the fast path, with the library's result", () => {
   for (let round = 0; round < 5_000; round++) {
     const schema: DescMessage = pick(frequent);
     const encoded = toBinary(schema, messageOf(schema, 0, false));
@@ -84,7 +84,7 @@ test("frequent messages are decoded without the library, and as by it", () => {
   }
 });
 
-test("changed, cut and joined messages are decoded as by the library, or left to it", () => {
+test("mutated, truncated and concatenated messages decode as with the library, or fall back to it", () => {
   let taken = 0;
   for (let round = 0; round < 30_000; round++) {
     const schema = pick(chance(2) ? frequent : schemas);
@@ -100,7 +100,7 @@ test("changed, cut and joined messages are decoded as by the library, or left to
   expect(taken).toBeWithin(3_000, 27_000);
 });
 
-test("a number that does not fit its field is refused, and the next message is whole", () => {
+test("an out-of-range number is rejected, and the next message is intact", () => {
   const encoder = new Encoder();
   const put = create(PutRequestSchema, { key: Uint8Array.of(1), prevKv: true });
   expect(() => encoder.encode(PutRequestSchema, { ...put, lease: 2n ** 63n })).toThrow();

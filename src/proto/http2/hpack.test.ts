@@ -47,7 +47,7 @@ test("three requests on one connection share the table (RFC 7541, C.4)", () => {
   ]);
 });
 
-test("a table that shrinks forgets its oldest entries (RFC 7541, C.5)", () => {
+test("a shrinking table evicts its oldest entries (RFC 7541, C.5)", () => {
   const decoder = new HpackDecoder();
   decodeAll(decoder, hex("3fe1 01"));
   decodeAll(
@@ -64,7 +64,7 @@ test("a table that shrinks forgets its oldest entries (RFC 7541, C.5)", () => {
 });
 
 test.each(["7f", "0005", "ff ffff ffff ffff", "4188 f1e3", "0001 6184 ffff ffff"])(
-  "a broken block (%s) is refused",
+  "a malformed block (%s) is rejected",
   (block) => {
     expect(() => decodeAll(new HpackDecoder(), hex(block))).toThrow("HPACK");
   },
@@ -113,9 +113,9 @@ test("every byte is decoded from the Huffman code of another implementation", as
 });
 
 test.each([
-  ["a symbol cut off", "1c"],
+  ["a truncated symbol", "1c"],
   ["padding of eight bits", "f8ff"],
-  ["padding that is not ones", "18"],
+  ["padding that is not all ones", "18"],
   ["the end-of-string symbol", "ffffffff"],
 ])("a Huffman string with %s is refused", (_what, text) => {
   const bytes = hex(text);

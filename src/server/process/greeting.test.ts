@@ -15,7 +15,7 @@ function greets(...flags: string[]): string {
   });
 }
 
-test("without flags: where it is, how to use it, who can reach it", () => {
+test("the default banner shows the address, usage and who can connect", () => {
   const text = greets();
   expect(text).toContain("Member   m1\n");
   expect(text).toContain("Data     /var/lib/keelson\n");
@@ -25,7 +25,7 @@ test("without flags: where it is, how to use it, who can reach it", () => {
   expect(text).not.toContain("token");
 });
 
-test("a member that other machines reach says so, with addresses that can be dialled here", () => {
+test("the banner of a remotely reachable member says so, and lists locally usable addresses", () => {
   const everywhere = greets(
     "--listen-client-urls=http://0.0.0.0:2379",
     "--advertise-client-urls=http://10.0.0.1:2379",
@@ -41,7 +41,7 @@ test("a member that other machines reach says so, with addresses that can be dia
   expect(one).toContain("The console and the REST API require the token in /run/token.");
 });
 
-test("the console may have a port of its own, or none that a browser opens", () => {
+test("the banner shows the console's separate port or Unix socket", () => {
   const apart = greets("--listen-client-http-urls=http://127.0.0.1:8080");
   expect(apart).toContain("Console  http://127.0.0.1:8080/ui/\n");
   expect(apart).toContain("--endpoints=http://localhost:2379 ");
@@ -50,7 +50,7 @@ test("the console may have a port of its own, or none that a browser opens", () 
   expect(socket).toContain("--endpoints=unix:///run/keelson.sock ");
 });
 
-test("with TLS: what etcdctl needs, and who is let in", () => {
+test("with TLS, the banner shows the etcdctl flags and which clients are accepted", () => {
   const url = "--listen-client-urls=https://127.0.0.1:2379";
   const locked = greets(url, "--cert-file=c", "--key-file=k", "--trusted-ca-file=/pki/ca.crt");
   expect(locked).toContain(

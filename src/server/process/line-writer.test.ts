@@ -27,7 +27,7 @@ function over(place: Place): { writer: LineWriter; losses: Losses } {
   return { writer: new LineWriter(9, losses, place.write), losses };
 }
 
-test("a full disk loses lines; the next whole one stands on a line of its own", () => {
+test("a full disk drops lines, and the next complete line starts on a new line", () => {
   const place = new Place();
   const { writer, losses } = over(place);
   const before = lostLogLines();
@@ -45,7 +45,7 @@ test("a full disk loses lines; the next whole one stands on a line of its own", 
   expect(lostLogLines() - before).toBe(2);
 });
 
-test("the log says itself that it has a gap, once it goes on", () => {
+test("the log reports dropped lines when writing resumes", () => {
   const place = new Place();
   const { writer, losses } = over(place);
   const log = loggerOver([{ isTerminal: false, losses, write: (text) => writer.write(text) }]);
@@ -61,7 +61,7 @@ test("the log says itself that it has a gap, once it goes on", () => {
   expect(lines[2]).toContain('"lines":1,"error":"ENOSPC: write"');
 });
 
-test("a slow reader gets everything in order, and a mebibyte waits for it at most", async () => {
+test("a slow reader gets all lines in order, with at most 1 MiB buffered", async () => {
   const place = new Place();
   const { writer, losses } = over(place);
   place.refusal = "EAGAIN";
@@ -76,7 +76,7 @@ test("a slow reader gets everything in order, and a mebibyte waits for it at mos
   expect(losses.take()).toEqual({ lines: 1100 - 1024, error: "the reader is too slow" });
 });
 
-test("a reader that goes away takes what waited with it", () => {
+test("buffered lines are discarded when the reader closes", () => {
   const place = new Place();
   const { writer, losses } = over(place);
   place.refusal = "EAGAIN";
@@ -91,7 +91,7 @@ test("a reader that goes away takes what waited with it", () => {
   expect(losses.take()).toEqual({ lines: 3, error: "EPIPE: write" });
 });
 
-test("the last lines are waited for, but not for ever", async () => {
+test("the final flush waits a limited time", async () => {
   const place = new Place();
   const { writer } = over(place);
   place.refusal = "EAGAIN";

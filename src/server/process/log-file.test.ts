@@ -25,7 +25,7 @@ const plain: LogRotation = {
 const line = `${"x".repeat(39)}\n`;
 const start = Date.parse("2026-01-02T03:04:05.678Z");
 
-test("a file that would grow above its size is put aside under lumberjack's name", () => {
+test("a file that would exceed its maximum size is rotated with lumberjack's naming", () => {
   let nowMs = start;
   const file = new LogFile(path, plain, () => nowMs);
   for (let lines = 0; lines < 5; lines++) {
@@ -42,7 +42,7 @@ test("a file that would grow above its size is put aside under lumberjack's name
   expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 
-test("a restart goes on with the file, and without rotation it only grows", () => {
+test("a restart appends to the file, which only grows without rotation", () => {
   new LogFile(path, plain).write(line.repeat(2));
   new LogFile(path, plain, () => start).write(line);
   expect(readdirSync(folder)).toHaveLength(2);
@@ -52,21 +52,21 @@ test("a restart goes on with the file, and without rotation it only grows", () =
   expect(statSync(other).size).toBe(5 * line.length);
 });
 
-test("whoever could read the full file can read the next one", () => {
+test("rotation preserves the file's read permissions", () => {
   writeFileSync(path, line.repeat(3), { mode: 0o640 });
   new LogFile(path, plain, () => start).write(line);
   expect(readFileSync(path, "utf8")).toBe(line);
   expect(statSync(path).mode & 0o777).toBe(0o640);
 });
 
-test("the folder of a rotated log is made, a plain log's is not", () => {
+test("the directory is created for a rotated log, but not for a plain one", () => {
   const deep = join(folder, "a/b/etcd.log");
   expect(() => new LogFile(deep)).toThrow("ENOENT");
   new LogFile(deep, plain).write(line);
   expect(readFileSync(deep, "utf8")).toBe(line);
 });
 
-test("local time stands in the name when asked for", () => {
+test("rotated file names use local time if configured", () => {
   const local = new Date(start);
   const two = (number: number) => String(number).padStart(2, "0");
   const time = `${two(local.getHours())}-${two(local.getMinutes())}`;
@@ -74,7 +74,7 @@ test("local time stands in the name when asked for", () => {
   expect(backupName("/var/log/etcd", start, false)).toBe("/var/log/etcd-2026-01-02T03-04-05.678");
 });
 
-test("the newest backups stay, whether compressed or not, and none beyond its age", () => {
+test("the newest backups are kept, compressed or not, up to the maximum age", () => {
   const dayMs = 24 * 3_600_000;
   const names = [0, 1, 2, 3].map((days) => backupName("etcd.log", start - days * dayMs, false));
   const present = [names[0]!, names[1]!, `${names[1]!}.gz`, `${names[2]!}.gz`, names[3]!];
@@ -100,7 +100,7 @@ test("backups are compressed", async () => {
   expect(gunzipSync(readFileSync(`${backup}.gz`)).toString()).toBe(line.repeat(1000));
 });
 
-test("a file that was removed is begun again at the next rotation", () => {
+test("a deleted file is recreated at the next rotation", () => {
   const file = new LogFile(path, plain);
   file.write(line.repeat(2));
   rmSync(path);

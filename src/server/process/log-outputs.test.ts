@@ -30,7 +30,7 @@ test("a file that cannot be opened is refused with its name and the reason", () 
   expect(() => openLogOutputs([folder])).toThrow(`--log-outputs ${folder}: EISDIR`);
 });
 
-test.if(process.platform === "linux")("a full disk loses lines, counts them and throws nothing", () => {
+test.if(process.platform === "linux")("a full disk drops and counts lines without throwing", () => {
   const before = lostLogLines();
   const log = loggerOver(openLogOutputs(["/dev/full"]));
   log.info("one");
@@ -38,7 +38,7 @@ test.if(process.platform === "linux")("a full disk loses lines, counts them and 
   expect(lostLogLines() - before).toBe(2);
 });
 
-test("what a full pipe still waits for is written before the process ends", async () => {
+test("output buffered for a full pipe is flushed before the process exits", async () => {
   const source = `
     import { loggerOver } from ${JSON.stringify(join(import.meta.dir, "../../base/log.ts"))};
     import { openLogOutputs } from ${JSON.stringify(join(import.meta.dir, "log-outputs.ts"))};
@@ -55,7 +55,7 @@ test("what a full pipe still waits for is written before the process ends", asyn
 });
 
 test.if(process.platform === "linux")(
-  "whoever shares a pipe with the log can go on writing to it",
+  "another writer that shares the log's pipe can keep writing",
   async () => {
     const source = `
     import { readFileSync } from "node:fs";
@@ -77,7 +77,7 @@ test("the journal gets the line with its priority and the program's name", () =>
   expect(entry).toBe(`PRIORITY=3\nSYSLOG_IDENTIFIER=etcd\nMESSAGE\n${length}${line}`);
 });
 
-test("without a journal it is refused, and what the journal does not take goes to standard error", () => {
+test("journal output fails without a journal, and undeliverable lines go to stderr", () => {
   expect(() => journal(() => constants.errno.ENOENT)).toThrow("this system has no systemd journal");
   const taken: string[] = [];
   let busy = false;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 
-test("a signal that comes before anybody can act on it is not lost", async () => {
+test("a signal received before a handler is registered is not lost", async () => {
   const program = `
     const { StopSignals } = await import(${JSON.stringify(join(import.meta.dir, "stop-signals"))});
     const signals = new StopSignals();

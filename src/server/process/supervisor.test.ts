@@ -7,7 +7,7 @@ const unexpected = (reason: string): never => {
   throw new Error(reason);
 };
 
-test("whoever started the process hears when it serves and when it stops", () => {
+test("the supervisor is notified when the server is ready and when it stops", () => {
   const heard: string[] = [];
   const names: string[] = [];
   const connect = (name: string) => {
@@ -27,7 +27,7 @@ test("whoever started the process hears when it serves and when it stops", () =>
   expect(heard).toHaveLength(2);
 });
 
-test("a busy supervisor is told again, one that cannot be reached is reported", async () => {
+test("notifications to a busy supervisor are retried, and an unreachable one is reported", async () => {
   const answers = [constants.errno.EAGAIN, 0];
   const { promise, resolve } = Promise.withResolvers<void>();
   supervisorOf({ NOTIFY_SOCKET: "/run/notify" }, unexpected, () => () => {
@@ -43,7 +43,7 @@ test("a busy supervisor is told again, one that cannot be reached is reported", 
   expect(reported).toEqual(["could not send READY=1 to /run/notify: error 2", "Error: no descriptor"]);
 });
 
-test("a watchdog is heeded when it means this process", () => {
+test("the watchdog is used only if it targets this process", () => {
   expect(watchdogMs({}, 7)).toBeUndefined();
   expect(watchdogMs({ WATCHDOG_USEC: "30000000" }, 7)).toBe(30_000);
   expect(watchdogMs({ WATCHDOG_USEC: "30000000", WATCHDOG_PID: "7" }, 7)).toBe(30_000);
@@ -51,7 +51,7 @@ test("a watchdog is heeded when it means this process", () => {
   expect(watchdogMs({ WATCHDOG_USEC: "0" }, 7)).toBeUndefined();
 });
 
-test("a name without a file begins with a zero byte, a path ends with one", () => {
+test("an abstract socket name starts with a NUL byte, and a path ends with one", () => {
   expect(unixAddress("@a").toString("latin1")).toBe("\u0001\0\0a");
   expect(unixAddress("/a").toString("latin1")).toBe("\u0001\0/a\0");
 });

@@ -12,7 +12,7 @@ import { Restorer } from "./restorer";
 
 const silent = () => {};
 
-test("a read-only bucket is enough, a failed download is not repeated at once, and another state leaves no data", async () => {
+test("a read-only bucket suffices, a failed download backs off, and a state mismatch leaves no data", async () => {
   using bucket = startS3Mock({
     intercept: ({ method }) => (method === "GET" ? undefined : s3Error(403, "AccessDenied")),
   });

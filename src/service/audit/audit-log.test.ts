@@ -34,7 +34,7 @@ function world() {
 const from = (remote: string) => ({ caller: nobody, remote });
 const denied = { action: "KV/Put", error: refuse("permissionDenied") };
 
-test("each change has its line, and one that timed out is not called refused", () => {
+test("each change is logged, and a timeout is not logged as a rejection", () => {
   const { audit, lines } = world();
   for (const error of [undefined, undefined, refuse("timeout"), refuse("memberNotFound")]) {
     audit.record(from("10.0.0.1:1"), { action: "Cluster/MemberRemove", error });
@@ -42,7 +42,7 @@ test("each change has its line, and one that timed out is not called refused", (
   expect(lines.map(({ result }) => result)).toEqual(["ok", "ok", "unknown", "refused"]);
 });
 
-test("a refusal is written at once, and its repetitions are counted", () => {
+test("a rejection is logged immediately, and its repetitions are counted", () => {
   const { audit, clock, lines } = world();
   for (let port = 1; port <= 100; port++) audit.record(from(`10.0.0.1:${port}`), denied);
   expect(lines).toMatchObject([{ kind: "refusal", remote: "10.0.0.1:1" }]);
@@ -50,7 +50,7 @@ test("a refusal is written at once, and its repetitions are counted", () => {
   expect(lines.slice(1)).toMatchObject([{ remote: "10.0.0.1", count: 99 }]);
 });
 
-test("a flood is counted in full, takes few lines, and hides neither others nor changes", () => {
+test("a flood is fully counted in few lines, and hides neither other clients nor changes", () => {
   const { audit, lines } = world();
   for (let at = 0; at < 5_000; at++)
     audit.record(from("10.0.0.1:1"), { ...denied, detail: `${at}`.padEnd(9_999) });
@@ -66,7 +66,7 @@ test("a flood is counted in full, takes few lines, and hides neither others nor 
 
 const user = (name: string) => ({ caller: { kind: "user", user: name } as const, remote: "10.0.0.1:1" });
 
-test("a user without the role root fills little of the log in hours, and evicts no change of root", () => {
+test("a non-root user fills little of the log in hours, and evicts no change made by root", () => {
   const { audit, clock, lines, texts } = world();
   audit.record(user("root"), { action: "Auth/UserAdd" });
   const minutes = 120;

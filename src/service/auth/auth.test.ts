@@ -17,7 +17,7 @@ import { type AuthChangeSchema, CommandSchema } from "../../proto/gen/keelson/co
 import { Access } from "./access";
 import { AuthService } from "./auth";
 
-test("[E17] below the feature level of users, the answers are those of an etcd without any", () => {
+test("[E17] below the feature level for users, responses match those of an etcd without users", () => {
   const world = new World(1);
   const member = world.start({ newestLevel: writesForOthersLevel });
   const auth = new AuthService(member, new Access(member, { tokenTtlMs: 1_000, jwt: undefined }), 4);
@@ -39,7 +39,7 @@ test("[E17] below the feature level of users, the answers are those of an etcd w
   world.clock.settle(member.stop());
 });
 
-test("[E17] a snapshot ends the logins of users whose password it changes, or who are gone", () => {
+test("[E17] a snapshot invalidates the tokens of users that it deletes or whose password it changes", () => {
   const { cluster, leader, follower, node } = lagging();
   cluster.network.heal();
   type Change = NonNullable<MessageInitShape<typeof AuthChangeSchema>["change"]>;

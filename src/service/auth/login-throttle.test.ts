@@ -32,20 +32,20 @@ function world() {
   return { clock, compared, send, timed, guess };
 }
 
-test("of 1,000 guesses per second, ten are compared at once and then one per second", () => {
+test("of 1,000 guesses per second, ten are checked immediately and then one per second", () => {
   const { clock, compared, guess } = world();
   const answers = clock.settle(Promise.all(guess(5_000)));
   expect(compared.length).toBe(16);
   expect(answers.filter((answer) => answer === "tooManyLogins").length).toBe(5_000 - 16);
 });
 
-test("guesses that arrive together get no more", () => {
+test("concurrent guesses get no additional attempts", () => {
   const { clock, compared, send } = world();
   clock.settle(Promise.all(Array.from({ length: 500 }, (_, at) => send(String(at)))));
   expect(compared.length).toBe(11);
 });
 
-test("good logins do not wait: of this user from this address, of other users, from other addresses", () => {
+test("valid logins are not throttled for a known client, other users or other addresses", () => {
   const { timed, guess } = world();
   timed("right");
   void guess(1_500);
@@ -53,7 +53,7 @@ test("good logins do not wait: of this user from this address, of other users, f
     expect(timed("right", more)).toEqual([true, 0]);
 });
 
-test("a first good login beside a guesser gets the next comparison", () => {
+test("a first valid login during an attack gets the next password check", () => {
   const { clock, send, guess } = world();
   void guess(1_500);
   const answer = send("right", { remote: "10.0.0.1:2" });
@@ -78,7 +78,7 @@ test("a login from one address does not speed up guessing from another", () => {
   expect(timed("right")).toEqual(["tooManyLogins", 1_000]);
 });
 
-test("unknown names are slowed down together, and failures are forgotten after a minute", () => {
+test("unknown user names are throttled together, and failures expire after a minute", () => {
   const { clock, timed } = world();
   const unknown = (_: unknown, at: number) => timed("x", { user: `u${at}`, hash: undefined });
   expect(Array.from({ length: 11 }, unknown).slice(-2)).toEqual([

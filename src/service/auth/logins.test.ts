@@ -9,7 +9,7 @@ import { SimpleTokens } from "./tokens";
 const alice: Caller = { kind: "user", user: "alice", authRevision: 1n };
 
 describe("[E17] passwords", () => {
-  test("of 72 bytes at most are hashed, and only their own hash fits", async () => {
+  test("of up to 72 bytes are hashed, and match only their own hash", async () => {
     const long = "ü".repeat(36);
     const hash = Buffer.from(await hashPassword(long, 4));
     expect(hash.toString()).toStartWith("$2b$04$");
@@ -28,7 +28,7 @@ describe("[E17] passwords", () => {
   });
 });
 
-test("[E17] a simple token lives until it was not used for its time, or its user's logins end", () => {
+test("[E17] a simple token is valid until it is idle for its TTL or its user's tokens are revoked", () => {
   let nowMs = 0;
   const tokens = new SimpleTokens(10_000, () => nowMs);
   for (const token of ["a.1", "b.2"]) tokens.add(token, alice);
@@ -88,7 +88,7 @@ describe("[E17] signed tokens", () => {
     expect(expired.holderOf(expired.sign("alice", 7n))).toBeUndefined();
   });
 
-  test("are only checked with a public key alone, and keys have to fit", () => {
+  test("can be verified but not signed with only a public key, and mismatched keys are rejected", () => {
     const { publicKey } = keysOf(rsa);
     const signed = new Jwt({ method: "RS256", ...keysOf(rsa), ttlMs: 60_000 }).sign("alice", 1n);
     const verifier = new Jwt({ method: "RS256", publicKey, privateKey: undefined, ttlMs: 60_000 });

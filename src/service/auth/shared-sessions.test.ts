@@ -28,13 +28,13 @@ test("all members get the key, but the log archive does not", () => {
   expect(commandOf({ ...entry!, data })?.operation).toMatchObject({ case: "record", value: { value: "" } });
 });
 
-test("a cluster with members of the last release gets no key", () => {
+test("a cluster with members of the previous release gets no key", () => {
   const { cluster, all } = started(3, recordsLevel);
   cluster.clock.settle(all[0]!.ensureKey());
   expect(all[0]!.keys()).toEqual([]);
 });
 
-test("a sign-out without a quorum counts on its member at once, and on the others when the quorum is back", () => {
+test("a sign-out without a quorum applies locally at once, and elsewhere when the quorum returns", () => {
   const { cluster, now, all, signOut } = started(3);
   const session = { id: "a", user: "alice", beganAtMs: now.ms };
   for (const node of cluster.nodes.slice(1)) cluster.crash(node);
@@ -45,7 +45,7 @@ test("a sign-out without a quorum counts on its member at once, and on the other
   expect(other.isSignedOut({ ...session, id: "b" })).toBe(false);
 });
 
-test("a user who signs out very often revives no session, and ends none of another user", () => {
+test("frequent sign-outs neither revive a session nor end another user's session", () => {
   const { cluster, now, signOut } = started(1);
   for (let count = 0; count < 120; count++) expect(signOut(`s${count}`, "alice", now.ms + count)).toBe(true);
   const reader = new SharedSessions(cluster.leader(), () => now.ms);

@@ -64,12 +64,15 @@ test.each([
   ["the bucket is full", { archiveError: "the bucket is full" }],
   ["no leader", { leader: noMember }],
   ["not archived yet", { revision: 3 }],
-])("the newest state is refused with a moment that can be restored: %s", async (reason, situation) => {
-  const refusal = await restore({}, situation).then(String, String);
-  expect(refusal).toContain(reason);
-  const timeMs = Date.parse(/restore to (\S+),/.exec(refusal)![1]!);
-  expect(await restore({ timeMs }, situation)).toBe(2);
-});
+])(
+  "restoring the latest state fails and suggests a restorable point in time: %s",
+  async (reason, situation) => {
+    const refusal = await restore({}, situation).then(String, String);
+    expect(refusal).toContain(reason);
+    const timeMs = Date.parse(/restore to (\S+),/.exec(refusal)![1]!);
+    expect(await restore({ timeMs }, situation)).toBe(2);
+  },
+);
 
 test("a point beyond the archive is refused with the reason why archiving failed", async () => {
   await expect(restore({ revision: 3 }, { leader: noMember })).rejects.toThrow(
@@ -85,7 +88,7 @@ test.each([
   expect(await restore({}, situation)).toBe(2);
 });
 
-test("fetching a backup leaves room for the next checkpoint", async () => {
+test("fetching a backup leaves free space for the next checkpoint", async () => {
   expect(await restore({}, { checkpointBytes: 2 ** 52 }).catch(String)).toContain(
     "not enough free disk space",
   );

@@ -104,7 +104,7 @@ test("with the clock behind, a restore does not include a later write", async ()
   await expect(revisionAt(timeMs)).rejects.toThrow("the state is uncertain");
 });
 
-test.each([30_000, 0])("a majority ends the uncertainty (clock off by %d ms)", async (skewMs) => {
+test.each([30_000, 0])("a majority resolves clock uncertainty (clock off by %d ms)", async (skewMs) => {
   const { clock, write, archive, startThirdMember, revisionAt } = await ledByWrongClock(skewMs);
   const early = write();
   clock.run(3_000);

@@ -16,7 +16,7 @@ import { KvService } from "../kv/kv";
 import { LeaseService } from "../rpc/lease";
 import { MaintenanceService } from "../rpc/maintenance";
 
-test("every write of a service tells the member who makes it", () => {
+test("every service passes the author of a write to the member", () => {
   const world = new World(1);
   const member = world.start();
   const kv = new KvService(member, { txnOpsMax: 128, requestBytesMax: 1_572_864 });

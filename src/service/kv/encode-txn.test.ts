@@ -46,7 +46,7 @@ function example(count: number): TxnResponse {
   });
 }
 
-test("an answer that is encoded in slices is the answer, and others work in between", async () => {
+test("a response encoded in slices is identical, and other work runs in between", async () => {
   const response = example(2_600);
   let pauses = 0;
   const { chunks } = await encodeTxn(response, async () => void pauses++);
@@ -54,7 +54,7 @@ test("an answer that is encoded in slices is the answer, and others work in betw
   expect(pauses).toBeGreaterThanOrEqual(10);
 });
 
-test("few records count as large by their bytes, and are encoded with pauses too", async () => {
+test("a few large records are also encoded in slices", async () => {
   const large = create(TxnResponseSchema, {
     responses: [
       {
@@ -72,12 +72,12 @@ test("few records count as large by their bytes, and are encoded with pauses too
   expect(fromBinary(TxnResponseSchema, concatBytes(chunks))).toEqual(large);
 });
 
-test("whoever gives up in a pause ends the encoding", () => {
+test("cancellation between slices stops the encoding", () => {
   const gone = () => Promise.reject(new Error("gone"));
   expect(encodeTxn(example(2_600), gone)).rejects.toThrow("gone");
 });
 
-test("only large answers are worth it, and nested ones count", () => {
+test("only large responses are sliced, counting nested ones", () => {
   expect(isLargeTxn(example(501))).toBe(true);
   expect(isLargeTxn(example(500))).toBe(false);
 });

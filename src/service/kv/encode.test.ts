@@ -23,7 +23,7 @@ import {
 const uint64 = fc.bigInt({ min: 1n, max: 2n ** 64n - 1n });
 const counter = fc.maxSafeNat();
 
-test("a hand-encoded header is byte for byte what the schema encodes", () => {
+test("the fast header encoder matches the schema encoder byte for byte", () => {
   fc.assert(
     fc.property(uint64, uint64, counter, counter, (clusterId, memberId, revision, term) => {
       const headers = new Headers(clusterId, memberId, () => term);
@@ -33,7 +33,7 @@ test("a hand-encoded header is byte for byte what the schema encodes", () => {
   );
 });
 
-test("hand-encoded put, delete and range answers decode to what went in", () => {
+test("put, delete and range responses round-trip through the fast encoder", () => {
   const headers = new Headers(1n, 2n ** 63n, () => 3);
   const records = ["a", "bb", "c".repeat(300)].map((text) =>
     toBinary(KeyValueSchema, create(KeyValueSchema, { key: Buffer.from(text), version: 7n })),
@@ -57,7 +57,7 @@ test("hand-encoded put, delete and range answers decode to what went in", () => 
   expect([range.more, range.count]).toEqual([true, 1000n]);
 });
 
-test("a hand-encoded keep-alive answer is byte for byte what the schema encodes, for every id", () => {
+test("the fast keep-alive encoder matches the schema encoder for every id", () => {
   const headers = new Headers(7n, 8n, () => 3);
   fc.assert(
     fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), counter, (ID, ttl) => {

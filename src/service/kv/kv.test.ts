@@ -12,7 +12,7 @@ import type { Member } from "../../member/member";
 import { FakeCall } from "../test-support";
 import { KvService } from "./kv";
 
-test("a range over few keys with long values lets other work in between, one over short values needs not", async () => {
+test("a range over a few large values yields to other work, and one over small values does not", async () => {
   const world = new World(1);
   const member = world.start();
   const kv = new KvService(member, { txnOpsMax: 128, requestBytesMax: 1_572_864 });
@@ -74,7 +74,7 @@ function filled(rangeBytesMax?: number): { world: World; kv: KvService; member: 
 
 const everything = { key: Buffer.from("k"), rangeEnd: Buffer.from("l"), serializable: true };
 
-test("lists and transactions of callers that left are not begun, so the next list need not wait for them", () => {
+test("lists and transactions of disconnected callers are skipped, and do not delay the next list", () => {
   const { world, kv } = filled();
   const range = create(RangeRequestSchema, everything);
   const txn = create(TxnRequestSchema, {
@@ -103,7 +103,7 @@ test("lists and transactions of callers that left are not begun, so the next lis
   clock.mockRestore();
 });
 
-test("[E17] a list that waits for its turn is judged by the permissions that hold when it is read", () => {
+test("[E17] a queued list is authorized with the permissions in effect when it runs", () => {
   const { world, kv, member } = filled();
   const txn = create(TxnRequestSchema, {
     success: [{ request: { case: "requestRange", value: everything } }],
@@ -132,7 +132,7 @@ test("[E17] a list that waits for its turn is judged by the permissions that hol
   clock.mockRestore();
 });
 
-test("large ranges that are put together side by side have a bound, one alone has none", async () => {
+test("concurrent large ranges share a memory limit, and a single one is exempt", async () => {
   const { world, kv } = filled(100_000);
   const range = create(RangeRequestSchema, everything);
   // Again the clock advances at each reading, so that the two ranges take turns.
@@ -149,7 +149,7 @@ test("large ranges that are put together side by side have a bound, one alone ha
   clock.mockRestore();
 });
 
-test("many gets of a long value that were confirmed together go on in turns, in order, without those that left", () => {
+test("gets of a large value that were confirmed together run in turns, in order, skipping cancelled ones", () => {
   const world = new World(1);
   const member = world.start();
   const kv = new KvService(member, { txnOpsMax: 128, requestBytesMax: 1_572_864 });
@@ -178,7 +178,7 @@ test("many gets of a long value that were confirmed together go on in turns, in 
   world.clock.settle(member.stop());
 });
 
-test("a crowd that lists long values looks at them in turns, and not at all for callers that left", () => {
+test("concurrent lists of large values run in turns, and cancelled ones read nothing", () => {
   const world = new World(1);
   const member = world.start();
   const kv = new KvService(member, { txnOpsMax: 128, requestBytesMax: 1_572_864 });

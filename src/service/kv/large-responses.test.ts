@@ -49,7 +49,7 @@ test("all members refuse an oversized transaction, and only the client's member 
   expect(reads).not.toHaveBeenCalled();
 });
 
-test("below the hardening level the transaction is applied, and the client is told so", () => {
+test("below the hardening level the transaction is applied, and the error reports that", () => {
   const { marked, send } = filledCluster(hardeningLevel - 1);
   expect(() => send(127)).toThrow("the request was applied, but its response is too large");
   expect(marked()).toEqual([1, 1, 1]);

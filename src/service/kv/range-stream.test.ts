@@ -41,7 +41,7 @@ function filled(): { world: World; member: Member; kv: KvService } {
   return { world, member, kv };
 }
 
-test("at most 128 streams are open, and stalled ones give way to those that wait", () => {
+test("at most 128 streams are open, and stalled ones are evicted for waiting ones", () => {
   const { world, member, kv } = filled();
   const started = new Set<number>();
   const failures: string[] = [];
@@ -62,7 +62,7 @@ test("at most 128 streams are open, and stalled ones give way to those that wait
   world.clock.settle(member.stop());
 });
 
-test("a stream that has waited for a slot is checked against the permissions of that time", () => {
+test("a stream that waited for a slot is authorized with the current permissions", () => {
   const { world, member, kv } = filled();
   const failures: string[] = [];
   for (let id = 0; id < 129; id++) {
@@ -127,7 +127,7 @@ function parts(world: World, kv: KvService, shape: Shape): RangeResponse[] {
   return received;
 }
 
-test("[E19] header, more and count travel with the last keys, and all parts together are the range", () => {
+test("[E19] header, more and count are sent with the last keys, and the parts add up to the range", () => {
   const world = new World(1);
   const member = world.start();
   const kv = new KvService(member, { txnOpsMax: 128, requestBytesMax: 1_572_864 });

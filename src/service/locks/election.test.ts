@@ -64,7 +64,7 @@ async function errorOf(work: Promise<unknown>): Promise<[number, string]> {
   return [error.code, error.message];
 }
 
-test("the first campaign leads, and is told its key, create revision and lease", async () => {
+test("the first campaign wins, and returns its key, create revision and lease", async () => {
   const first = campaign(backend.lease(0xffn), "v1");
   await first.done;
   const { leader: key, header } = first.outcome.answer!;
@@ -96,7 +96,7 @@ test("campaigning again with another value proclaims it", async () => {
   expect(await leader()).toBe("e/1=v2");
 });
 
-test("a canceled campaign leaves no key; one whose lease ended is not told that it leads", async () => {
+test("a canceled campaign leaves no key, and one whose lease expired does not win", async () => {
   await campaign(backend.lease(1n), "v1").done;
   const second = campaign(backend.lease(2n), "v2");
   const third = campaign(backend.lease(3n), "v3");
@@ -120,7 +120,7 @@ test("proclaim changes the value only while leading", async () => {
   expect(await errorOf(proclaim("v3", key))).toEqual([GrpcCode.unknown, "election: not leader"]);
 });
 
-test("resign is guarded, and silent when leadership is lost", async () => {
+test("resign is conditional, and succeeds silently after leadership is lost", async () => {
   const first = campaign(backend.lease(1n), "v1");
   await first.done;
   const key = first.outcome.answer!.leader!;
@@ -131,7 +131,7 @@ test("resign is guarded, and silent when leadership is lost", async () => {
   expect(backend.keys).toEqual([]);
 });
 
-test("refusals carry etcd's texts with code Unknown", async () => {
+test("errors have etcd's messages and code Unknown", async () => {
   expect(await errorOf(leader())).toEqual([GrpcCode.unknown, "election: no leader"]);
   const missing = [GrpcCode.unknown, '"leader" field must be provided'] as [number, string];
   expect(await errorOf(proclaim("v"))).toEqual(missing);
@@ -176,7 +176,7 @@ test("observe waits for a leader, then reports each value and each leader", asyn
   expect(backend.listeners).toBe(0);
 });
 
-test("observe starts with the present leader and waits for a slow reader without losing values", async () => {
+test("observe starts with the current leader, and waits for a slow reader without losing values", async () => {
   const first = campaign(backend.lease(1n), "v0");
   await first.done;
   const observer = observe(1);

@@ -61,7 +61,7 @@ test("[P16] waiters get the lock in order of their create revision", async () =>
   expect(backend.listeners).toBe(0);
 });
 
-test("a waiter waits for every older key, also when the newest of them goes first", async () => {
+test("a waiter waits for every older key, even if the newest of them is deleted first", async () => {
   await lock(backend.lease(1n)).done;
   const second = lock(backend.lease(2n));
   await turn();
@@ -83,14 +83,14 @@ test("the holder's second call with the same lease returns at once", async () =>
   expect(again.outcome).toEqual({ key: "n/1", revision: 2n });
 });
 
-test("locks of other names do not wait for each other", async () => {
+test("locks with different names do not block each other", async () => {
   await lock(backend.lease(1n)).done;
   const other = lock(backend.lease(2n), new FakeCall(), "n2");
   await other.done;
   expect(other.outcome.key).toBe("n2/2");
 });
 
-test("without a lease the server makes one of 60 s", async () => {
+test("without a lease, the server grants one of 60 s", async () => {
   const ttls: bigint[] = [];
   const grant = backend.leaseGrant.bind(backend);
   backend.leaseGrant = (request) => {
@@ -103,7 +103,7 @@ test("without a lease the server makes one of 60 s", async () => {
   expect(holder.outcome.key).toBe("n/1001");
 });
 
-test("cancellation removes the own key and lets the next one pass", async () => {
+test("cancellation deletes the waiter's key and unblocks the next waiter", async () => {
   await lock(backend.lease(1n)).done;
   const second = lock(backend.lease(2n));
   await turn();
@@ -119,7 +119,7 @@ test("cancellation removes the own key and lets the next one pass", async () => 
   expect(backend.hub.stats).toMatchObject({ streams: 0, watchers: 0 });
 });
 
-test("a caller that left while its key went in does not hold the lock", async () => {
+test("a caller that cancels while its key is being written does not hold the lock", async () => {
   const call = new FakeCall();
   backend.before = (operation) => {
     if (operation === "txn" && !call.canceled) call.cancel();
@@ -130,7 +130,7 @@ test("a caller that left while its key went in does not hold the lock", async ()
   expect(backend.keys).toEqual([]);
 });
 
-test("a caller that left while it was given a lease does not enter the queue", async () => {
+test("a caller that cancels while its lease is being granted is not queued", async () => {
   const call = new FakeCall();
   const operations: string[] = [];
   backend.before = (operation) => {
@@ -143,7 +143,7 @@ test("a caller that left while it was given a lease does not enter the queue", a
   expect(operations).toEqual(["leaseGrant", "discardLease"]);
 });
 
-test("a stopping member ends waiting with Unavailable", async () => {
+test("a stopping member fails waiters with Unavailable", async () => {
   await lock(backend.lease(1n)).done;
   const second = lock(backend.lease(2n));
   await turn();
@@ -155,7 +155,7 @@ test("a stopping member ends waiting with Unavailable", async () => {
   });
 });
 
-test("a waiter whose lease ends is told, and never gets the lock (#11456)", async () => {
+test("a waiter whose lease expires gets an error, and never the lock (#11456)", async () => {
   await lock(backend.lease(1n)).done;
   const second = lock(backend.lease(2n));
   await turn();
@@ -167,7 +167,7 @@ test("a waiter whose lease ends is told, and never gets the lock (#11456)", asyn
   });
 });
 
-test("a waiter whose key was taken by a later session is told, and never gets the lock (#11456)", async () => {
+test("a waiter whose key was taken over by a later session gets an error, and never the lock (#11456)", async () => {
   await lock(backend.lease(1n)).done;
   const second = lock(backend.lease(2n));
   await turn();
@@ -183,7 +183,7 @@ test("a waiter whose key was taken by a later session is told, and never gets th
   expect(second.outcome.error?.message).toBe("mutex: session is expired");
 });
 
-test("a predecessor that goes between the look and the watch is not missed", async () => {
+test("a predecessor deleted between the read and the watch is not missed", async () => {
   await lock(backend.lease(1n)).done;
   let ranges = 0;
   const original = backend.range.bind(backend);
@@ -197,7 +197,7 @@ test("a predecessor that goes between the look and the watch is not missed", asy
   expect(second.outcome.key).toBe("n/2");
 });
 
-test("a compaction between the look and the watch makes the waiter look again", async () => {
+test("a compaction between the read and the watch makes the waiter read again", async () => {
   await lock(backend.lease(1n)).done;
   let ranges = 0;
   const original = backend.range.bind(backend);
@@ -216,7 +216,7 @@ test("a compaction between the look and the watch makes the waiter look again", 
   expect(second.outcome.key).toBe("n/2");
 });
 
-test("inner refusals keep their text and become Unknown; losing the leader stays Unavailable", async () => {
+test("underlying errors keep their message and become Unknown; leader loss stays Unavailable", async () => {
   const unknownLease = lock(99n);
   await unknownLease.done;
   expect(unknownLease.outcome.error).toMatchObject({
@@ -231,7 +231,7 @@ test("inner refusals keep their text and become Unknown; losing the leader stays
   expect(leaderless.outcome.error).toMatchObject({ code: GrpcCode.unavailable });
 });
 
-test("unlock deletes the key, forgives an unknown one, refuses an empty one", async () => {
+test("unlock deletes the key, ignores an unknown key and rejects an empty one", async () => {
   await lock(backend.lease(1n)).done;
   expect((await unlock("n/1")).header!.revision).toBe(3n);
   expect((await unlock("n/1")).header!.revision).toBe(3n);

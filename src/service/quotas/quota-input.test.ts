@@ -3,7 +3,7 @@ import { limitEntries, type QuotaInput, readLimits } from "./quota-input";
 
 const prefix = { kind: "prefix", name: "/a/" } as const;
 
-test("sizes, numbers and their texts are read, and can be printed and read again", () => {
+test("sizes and numbers are parsed, also from strings, and round-trip through formatting", () => {
   const limits = readLimits(prefix, {
     warnOnly: true,
     bytes: "500MB",
@@ -18,7 +18,7 @@ test("sizes, numbers and their texts are read, and can be printed and read again
   expect(readLimits(prefix, { ...Object.fromEntries(limitEntries(limits)), warnOnly: true })).toEqual(limits);
 });
 
-test("absent fields stay, and null or none removes one", () => {
+test("omitted fields are unchanged, and null or none removes a field", () => {
   const base = { bytes: 1, keys: 2, leases: 3, warnOnly: true };
   expect(readLimits(prefix, { bytes: null, keys: "none", watches: 4, warnOnly: false }, base)).toEqual({
     watches: 4,

@@ -106,7 +106,7 @@ test("quotas are set, changed and removed, and each change is audited", () => {
   ]);
 });
 
-test("a request rate allows a burst of one second, then says how long to wait", () => {
+test("a request rate allows a one-second burst, then returns a retry delay", () => {
   const { clock, set, outcomes, get, write } = start();
   set(user("alice"), { requestsPerSecond: 2 });
   expect(outcomes(get("a"), write(putOf("a")), get("a"), get("a", "bob"))).toEqual([
@@ -177,7 +177,7 @@ describe("the write rate is charged for the bytes that are written", () => {
     });
   }
 
-  test("only the branch of a transaction that ran counts", () => {
+  test("only the executed branch of a transaction is charged", () => {
     const { set, outcomes, write } = start();
     set(prefix("a"), { writeBytesPerSecond: 1_000 });
     const large = [{ request: { case: "requestPut", value: putOf("a", 900).value } } as const];
@@ -194,7 +194,7 @@ describe("the write rate is charged for the bytes that are written", () => {
     expect(outcomes(write(putOf("a", 400)))).toMatchObject([overRate]);
   });
 
-  test("a delete is never rejected, but the values in its stored result count", () => {
+  test("a delete is never rejected, but the values in its stored result are charged", () => {
     const { set, outcomes, write } = start();
     outcomes(write(putOf("a", 5_000)));
     set(prefix("a"), { writeBytesPerSecond: 1_000 });
@@ -249,7 +249,7 @@ test("reads of leases count against the request rate", () => {
   expect(outcomes(...reads)).toMatchObject(reads.map(() => ({ limit: "requestsPerSecond" })));
 });
 
-test("watches that begin in the history are delayed to the request rate, and never rejected", () => {
+test("watches from a past revision are throttled to the request rate, and never rejected", () => {
   const { clock, member, set, outcomes, write } = start();
   outcomes(write(putOf("a")));
   set(user("alice"), { requestsPerSecond: 2 });
@@ -341,7 +341,7 @@ test("a prefix limits the distinct leases of its keys", () => {
   ).toMatchObject(["ok", { limit: "leases" }, "ok"]);
 });
 
-test("watches that are older than the quota count, and a refused one waits first", () => {
+test("watches that predate the quota count, and an excess watch waits before it is rejected", () => {
   const { clock, member, set, list } = start();
   const service = new WatchService(watchBackendOf(member));
   const [stream, call] = [
@@ -376,7 +376,7 @@ test("watches that are older than the quota count, and a refused one waits first
   expect(counts()).toEqual([0, 0]);
 });
 
-test("a watch that waits for its quota delays only later creates, and what refers to them", () => {
+test("a watch that waits for its quota delays only later creates and requests that refer to them", () => {
   const { clock, member, set } = start();
   const [stream, call] = [
     new FakeStream<typeof WatchRequestSchema, typeof WatchResponseSchema>(),
@@ -432,7 +432,7 @@ test("a lock is one request, and a full prefix refuses new waiters with Resource
   expect(outcomes(write({ case: "deleteRange", value: { key } }), waiting)).toEqual(["ok", "ok"]);
 });
 
-test("warn-only mode refuses nothing, and the list names who exceeds a limit on which member", () => {
+test("warn-only mode rejects nothing, and the list shows who exceeds a limit on which member", () => {
   const { clock, set, list, outcomes, write } = start(3);
   set(prefix("a"), { keys: 1, requestsPerSecond: 1, warnOnly: true });
   clock.run(500);
@@ -462,7 +462,7 @@ test("warn-only mode refuses nothing, and the list names who exceeds a limit on 
   expect(list().unreachable).toEqual([follower.options.name]);
 });
 
-test("80 % gives a warning, and a recovery is reported after a minute", () => {
+test("80% usage causes a warning, and recovery is reported after a minute", () => {
   const { clock, member, set, outcomes, write } = start();
   const after = (valueBytes: number, durationMs = 2_000) => {
     outcomes(write(putOf("a", valueBytes)));

@@ -27,14 +27,14 @@ const previews = new Previews({
   },
 } as unknown as ConstructorParameters<typeof Previews>[0]);
 
-test("an upload leaves room for the next checkpoint", async () => {
+test("an upload leaves free space for the next checkpoint", async () => {
   await expect(previews.upload("small", [Uint8Array.of(1)], ownCall)).rejects.toThrow(
     "not enough disk space for the snapshot",
   );
   expect(readdirSync(join(dataDirectory, "previews"))).toEqual([]);
 });
 
-test("opening a snapshot leaves room for the next checkpoint", async () => {
+test("opening a snapshot leaves free space for the next checkpoint", async () => {
   const { id } = previews.open(
     {
       label: "small",

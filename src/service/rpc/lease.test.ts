@@ -28,7 +28,7 @@ function granted(ttls: readonly [id: bigint, ttlSeconds: number][]): {
   return { world, member, service: new LeaseService(member) };
 }
 
-test("a few leases are listed at once, many with pauses: each once, the ones that end first in front", () => {
+test("leases are listed once each, in order of expiry, and in slices if there are many", () => {
   for (const count of [3, 7_001]) {
     const { world, member, service } = granted(
       Array.from({ length: count }, (_, i) => [BigInt(i + 1), 10_000 - ((i * 31) % count)]),
@@ -48,7 +48,7 @@ test("a few leases are listed at once, many with pauses: each once, the ones tha
   }
 });
 
-test("the keys of a lease are told, also when there are very many", () => {
+test("the keys of a lease are returned, even if there are very many", () => {
   for (const count of [3, 5_000]) {
     const { world, member, service } = granted([[7n, 600]]);
     const keys = Array.from({ length: count }, (_, i) => `key-${String(i).padStart(5, "0")}`);

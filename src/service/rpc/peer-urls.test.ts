@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { checkedPeerUrls } from "./peer-urls";
 
-test("what a member could dial is taken, sorted", () => {
+test("dialable URLs are accepted and sorted", () => {
   const urls = [
     "unix://m4:2380",
     "unix:///run/a%20b",

@@ -37,7 +37,7 @@ test("every service that is listed can be described, with all its methods", () =
   expect(described.sort()).toEqual(methods.flatMap(({ path, pathAliases }) => [path, ...pathAliases]).sort());
 });
 
-test("what is not known is an answer", () => {
+test("an unknown symbol gets an error response", () => {
   const unknown = ask({ case: "fileContainingSymbol", value: "grpc.reflection.v1beta.ServerReflection" });
   expect(unknown).toMatchObject({ case: "errorResponse", value: { errorCode: 5 } });
 });

@@ -19,7 +19,7 @@ function problemOf(text: string): string {
   }
 }
 
-test("values stay text, root gets its role, and the result is a valid request", () => {
+test("values are parsed as strings, root gets its role, and the result is a valid request", () => {
   const setup = parse(`authentication: yes
 roles:
   - &base {name: 007, permissions: [{prefix: 1.10, access: read}, {from: a, to: "", access: write}]}

@@ -109,7 +109,7 @@ interface ApplyOptions {
 }
 
 describe("apply", () => {
-  test("a dry run shows what the real one does and audits, and a second run writes nothing", async () => {
+  test("a dry run shows what a real run applies and audits, and a second run writes nothing", async () => {
     const scene = new Scene();
     const before = scene.versions;
     const planned = await scene.apply(setupWith("one"), { dryRun: true });
@@ -130,7 +130,7 @@ describe("apply", () => {
     expect(scene.member.state.appliedIndex).toBe(appliedIndex);
   });
 
-  test("it needs root, may change the caller's password, and ends only the logins with a changed one", async () => {
+  test("requires root, may change the caller's password, and logs out only users with a new password", async () => {
     const scene = new Scene();
     await scene.apply(setupWith("one"));
     const [root, web] = ["root", "web"].map((name) => passwordLogin(scene.member.state, name)) as [
@@ -151,7 +151,7 @@ describe("apply", () => {
     ]);
   });
 
-  test("it deletes only with prune, only in the given sections, and never root", async () => {
+  test("deletes only with prune, only in the given sections, and never root", async () => {
     const scene = new Scene();
     await scene.apply(setupWith("one"));
     expect(await scene.apply({ users: [], roles: [], protectedPrefixes: [] })).toEqual([]);
@@ -179,7 +179,7 @@ describe("apply", () => {
     expect(() => validated({ backup: { schedule: "off", recipients: ["age1"] } })).toThrow("public key");
   });
 
-  test("a refusal of any part leaves all others unapplied", async () => {
+  test("nothing is applied if any part is rejected", async () => {
     const scene = new Scene();
     const full = Array.from({ length: recordLimits.perKind }, (_, index) => `${index}/`);
     await scene.apply({ protectedPrefixes: full });
@@ -193,7 +193,7 @@ describe("apply", () => {
     expect(await scene.apply(setupWith("one"), { prune: true })).toContain('create protected prefix "web/"');
   });
 
-  test("a change between planning and writing is not overwritten unseen", async () => {
+  test("a change between planning and writing is not silently overwritten", async () => {
     const scene = new Scene();
     await scene.apply(setupWith("one"));
     const options = { dryRun: false, prune: false };
@@ -211,7 +211,7 @@ describe("apply", () => {
   });
 });
 
-describe("at the start of a member", () => {
+describe("at member startup", () => {
   async function secured(): Promise<Scene> {
     const scene = new Scene();
     const started = scene.cluster.running().map((member) => scene.start(member, setupWith("one")));
@@ -225,7 +225,7 @@ describe("at the start of a member", () => {
     expect(scene.audited.filter(({ detail }) => detail!.startsWith("create user"))).toHaveLength(2);
   });
 
-  test("a new cluster stays closed without a leader, and when the member that applies crashes", async () => {
+  test("a new cluster does not serve without a leader, or if the applying member crashes", async () => {
     const scene = new Scene(new Cluster(3));
     const [first, ...others] = scene.cluster.nodes as [Node, ...Node[]];
     expect(await scene.settle(scene.start(scene.cluster.open(first), setupWith("one")), 20_000)).toBe(

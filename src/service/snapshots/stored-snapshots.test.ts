@@ -64,7 +64,7 @@ function copyOf(path: string, content: string): Awaited<ReturnType<TakeSnapshotF
   return { bytes: content.length + digest.length, digest };
 }
 
-test("snapshots of one revision that are ready in the same moment do not take each other's place", async () => {
+test("concurrent snapshots of one revision do not overwrite each other", async () => {
   let copies = 0;
   const [snapshots] = members(async (path) => copyOf(path, `copy ${++copies}`), [1n]);
   const taken = await Promise.all([1, 2, 3, 4].map(() => snapshots!.take(1n, work)));
@@ -76,7 +76,7 @@ test("snapshots of one revision that are ready in the same moment do not take ea
 test.each([
   ["this", 1n],
   ["another", 2n],
-])("who gives up a snapshot on %s member leaves at once, and nothing stays", async (_name, on) => {
+])("cancelling a snapshot on %s member returns immediately and leaves no files", async (_name, on) => {
   let path = "";
   const both = members(
     (to, onCancel) => {
@@ -99,20 +99,23 @@ test.each([
 test.each([
   ["this", 0],
   ["another", 1],
-])("who gives up the check of a large snapshot on %s member leaves before its end", async (_name, at) => {
-  const content = "x".repeat(32 * 1024 ** 2);
-  const both = members(async (path) => copyOf(path, content), [1n, 2n]);
-  const { name, bytes } = await both[at]!.take(BigInt(at + 1), work);
-  const jobs = new Jobs("j", () => 0);
-  const { id } = jobs.start("verify", ownCall, (context) => both[0]!.verify(name, context));
-  while (jobs.get(id)!.state === "running" && jobs.get(id)!.done === 0) await Bun.sleep(0);
-  jobs.cancel(id);
-  await until("the job ends", () => jobs.get(id)!.state !== "running", 60_000);
-  expect(jobs.get(id)!.state).toBe("canceled");
-  expect(jobs.get(id)!.done).toBeLessThan(bytes - 32);
-});
+])(
+  "cancelling the check of a large snapshot on %s member returns before the check ends",
+  async (_name, at) => {
+    const content = "x".repeat(32 * 1024 ** 2);
+    const both = members(async (path) => copyOf(path, content), [1n, 2n]);
+    const { name, bytes } = await both[at]!.take(BigInt(at + 1), work);
+    const jobs = new Jobs("j", () => 0);
+    const { id } = jobs.start("verify", ownCall, (context) => both[0]!.verify(name, context));
+    while (jobs.get(id)!.state === "running" && jobs.get(id)!.done === 0) await Bun.sleep(0);
+    jobs.cancel(id);
+    await until("the job ends", () => jobs.get(id)!.state !== "running", 60_000);
+    expect(jobs.get(id)!.state).toBe("canceled");
+    expect(jobs.get(id)!.done).toBeLessThan(bytes - 32);
+  },
+);
 
-test("half of a pair of files, as a power cut may leave it, is not listed after the next start", async () => {
+test("an incomplete pair of files left by a power failure is not listed after a restart", async () => {
   const folder = join(root, `${count}`, "snapshots");
   mkdirSync(folder, { recursive: true });
   const name = "0000000000000001-20260101T000000Z-r5";

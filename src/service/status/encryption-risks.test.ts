@@ -25,7 +25,7 @@ function risksOf(path: string, isContainer = false): string {
   return risks.map(({ risk }) => risk).join();
 }
 
-test("a key file must not be open to other users, or be stored with the data", () => {
+test("a key file must not be accessible to other users or stored with the data", () => {
   const [outside, inside, link] = [join(root, "key"), join(dataDirectory, "key"), join(root, "link")];
   for (const path of [outside, inside]) writeFileSync(path, "", { mode: 0o600 });
   const reported = [0o600, 0o640, 0o440, 0o644, 0o660].filter((mode) => {

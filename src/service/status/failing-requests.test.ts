@@ -80,7 +80,7 @@ test("rejected handshakes are matched with a client by its address", () => {
 });
 
 test.each<ErrorCause>(["no-credentials", "bad-credentials", "rate-limited", "tls"])(
-  "a stranger's flood of %s is only mentioned while a client works, also from the client's address",
+  "an unknown client's flood of %s is only a note while a client works, even from its address",
   (cause) => {
     for (const who of [stranger, app]) {
       const { obstacle, note } = working().run(60, 1, [1_000, cause, who]).judged();
@@ -92,7 +92,7 @@ test.each<ErrorCause>(["no-credentials", "bad-credentials", "rate-limited", "tls
   },
 );
 
-test("unknown clients count only if no member serves anybody; bad logins need five minutes of that", () => {
+test("unknown clients count only if no member serves any client; failed logins only after five minutes", () => {
   const rejected = new Traffic().run(5, 0, [10, "no-credentials", stranger]);
   expect(rejected.judged().obstacle?.cause).toBe("clients-rejected");
   expect(
@@ -112,7 +112,7 @@ test("a client that retries every 5 s is noticed, and forgotten when it has stop
   expect(traffic.run(15, 0).judged()).toEqual({});
 });
 
-test("faults of the member count when they are the majority; the connection limit always does", () => {
+test("server errors count when they are the majority, and the connection limit always counts", () => {
   expect(working().run(5, 10, [9, "timeout", app]).judged()).toEqual({});
   expect(working().run(5, 10, [11, "timeout", app]).judged().obstacle?.cause).toBe("requests-failing");
   expect(working().run(5, 0, [100, "compacted", app], [100, "no-space", app]).judged()).toEqual({});
@@ -121,7 +121,7 @@ test("faults of the member count when they are the majority; the connection limi
   );
 });
 
-test("a reader who may not see other clients gets the cause without the client", () => {
+test("a user who may not see other clients gets the cause without the client's identity", () => {
   const traffic = working().run(6, 0, [10, "no-credentials", app]);
   expect(traffic.judged({ seesAll: false, sees: () => false }).obstacle?.sentence).toEndWith(
     "5 s: no credentials.",

@@ -10,13 +10,13 @@ function growth(minutes: number, sizeAt: (minute: number) => number): [number, n
   return found && [Math.round((10 * found.bytesPerDay) / mib / 1_440) / 10, found.spanMs / 60_000];
 }
 
-test("nothing is said before a minute is known, and then growth shows at once", () => {
+test("growth is not reported in the first minute, and immediately afterwards", () => {
   expect([growthOf([null], 5_000), growth(0.5, (minute) => 20 * minute)]).toEqual([undefined, undefined]);
   expect(growth(1, (minute) => 20 * minute)).toEqual([20, 1]);
   expect(growth(59, () => 5)).toEqual([0, 55]);
 });
 
-test("an import that has ended does not count", () => {
+test("a finished import does not count as growth", () => {
   const sizeAt = (minute: number) => (minute < 2 ? 47.5 * minute : 95 + 3.1 * (minute - 2));
   expect([growth(5, sizeAt), growth(20, sizeAt)]).toEqual([
     [3.1, 2],
@@ -30,7 +30,7 @@ test("an import that has ended does not count", () => {
   expect(Math.round(full!.ms / 3_600_000)).toBe(10);
 });
 
-test("regular compaction counts, a single one does not, nor one that has stopped", () => {
+test("periodic compaction is taken into account, but not a one-off or discontinued one", () => {
   const saw = (minute: number) => 100 + 10 * (minute % 5) + minute / 2;
   expect(growth(18, saw)).toEqual([0.5, 5]);
   expect(growth(8, saw)).toEqual([10.5, 2]);

@@ -30,7 +30,7 @@ test("a stored snapshot is a warning until one is downloaded, and a newer one do
 test.each([
   ["/data/backups", "warn"],
   ["/data-backups", "ok"],
-])("with the data directory /data, scheduled backups to %s are judged as %s", (to, state) => {
+])("with the data directory /data, scheduled backups to %s are rated %s", (to, state) => {
   const newest = { name: "a", takenAtMs: 0, revision: 1, bytes: 1, tookMs: 1 };
   const stored = { schedule: checkSchedule({ when: "1h", to: [to] }), setAtMs: 0 };
   const found = scheduledBackups(recordsOf(stored, { series: "s", beganAtMs: 0, newest }), 0, "/data")!;

@@ -25,7 +25,7 @@ function seen(self: string, ...states: Partial<Observed>[]) {
   return [events.takeMarks(), ...events.latest.map(({ text }) => text).toReversed()];
 }
 
-test("a member that was added gets its name in the event once it has one", () => {
+test("the event for an added member shows its name once it is known", () => {
   expect(seen(m1.id, {}, { members: [m1, unnamed] }, { members: [m1, m5] })).toEqual([
     marks.membership,
     "m1 started",
@@ -71,7 +71,7 @@ test("the events of an older release get the current wording, so that they are l
   );
 });
 
-test("stalls that repeat are told once; elections and snapshots leave marks", () => {
+test("repeated stalls are reported once, and elections and snapshots leave markers", () => {
   expect(seen(m1.id, {}, { stallMs: 600 }, { stallMs: 700, term: 3, snapshotsTaken: 1 })).toEqual([
     marks.election | marks.snapshot,
     "m1 started",

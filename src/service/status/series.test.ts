@@ -16,7 +16,7 @@ test("a series keeps an hour, with gaps where nothing was measured", () => {
   expect(series.at(first + 4)?.[column]).toBe(4);
 });
 
-test("what is new travels, and gives the same series elsewhere", () => {
+test("incremental updates reproduce the series on another member", () => {
   const series = new Series();
   const copy = new Series();
   for (let step = 1_000; step < 1_000 + 2 * seriesPoints; step++) {
@@ -29,7 +29,7 @@ test("what is new travels, and gives the same series elsewhere", () => {
   expect(series.after(series.last).points).toEqual([]);
 });
 
-test("quantiles come from buckets, of what was counted in between", () => {
+test("quantiles are computed from the bucket counts of each interval", () => {
   const bounds = [0.001, 0.002, 0.004];
   expect(quantileMs(bounds, [0, 0, 0, 0], 0.99)).toBeUndefined();
   expect(quantileMs(bounds, [100, 0, 0, 0], 0.5)).toBeCloseTo(0.5);
@@ -40,7 +40,7 @@ test("quantiles come from buckets, of what was counted in between", () => {
   expect([...window.next({ bounds, counts: [2, 2, 5, 4] })!]).toEqual([1, 0, 2, 0]);
 });
 
-test("a distance in entries becomes one in time", () => {
+test("lag in entries is converted to lag in time", () => {
   const times = new CommitTimes();
   expect(times.lagMs(0, 0)).toBe(0);
   for (let second = 1; second <= 10; second++) times.note(second * 100, second * 1_000);
@@ -52,7 +52,7 @@ test("a distance in entries becomes one in time", () => {
   expect(times.lagMs(999, 11_000)).toBe(1_000);
 });
 
-test("events are what changed, and each is told once for the cluster", () => {
+test("changes become events, and each is reported once per cluster", () => {
   const base: Observed = {
     leader: "1",
     term: 2,
@@ -94,7 +94,7 @@ test("events are what changed, and each is told once for the cluster", () => {
   ]);
 });
 
-test("a minute of the day has the mean of rates, the highest latency and all marks", () => {
+test("each minute of the day series has the mean rates, the highest latency and all markers", () => {
   const [hour, day] = [new Series(), new Series("day")];
   hour.add(600_000, { requestsPerSecond: 10, requestP99Ms: 9, marks: 1 });
   hour.add(655_000, { requestsPerSecond: 30, requestP99Ms: 2, marks: 4 });

@@ -57,7 +57,7 @@ test.each<[Partial<Pace>, string]>([
   expect(`${word}: ${sentence}`).toBe(text);
 });
 
-test("the verdict says what a quota for the client could apply to", () => {
+test("the verdict suggests a quota target for the client", () => {
   expect(verdictOf([{ requestP99Ms: 373, heaviest }]).slowness?.suspect).toEqual({
     user: "ann",
     prefix: "/registry/pods/",
@@ -65,7 +65,7 @@ test("the verdict says what a quota for the client could apply to", () => {
   });
 });
 
-test("who may not see the client and its keys is told neither", () => {
+test("the client and its keys are hidden from users without permission", () => {
   const verdict = verdictOf([{ requestP99Ms: 373, cpuPercent: 100, heaviest }], {
     seesAll: false,
     sees: () => false,
@@ -74,7 +74,7 @@ test("who may not see the client and its keys is told neither", () => {
   expect(JSON.stringify(verdict)).not.toMatch(/registry|10\.0|ann/);
 });
 
-test("slowness comes after a lost member and before a risk, and hides neither", () => {
+test("slowness ranks below a lost member and above a risk, and hides neither", () => {
   const overdue = "The scheduled backup is overdue.";
   expect(verdictOf([{ requestP99Ms: 200 }, {}, "silent"])).toMatchObject({
     kind: "degraded",

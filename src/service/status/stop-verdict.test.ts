@@ -26,7 +26,7 @@ function verdictOf(
   return judgeStop({ id: stopped, name: stopped }, voters, confirmed);
 }
 
-test("the other voters must be a quorum", () => {
+test("the remaining voters must form a quorum", () => {
   expect([1, 2, 3, 4, 5].map((size) => verdictOf(size).answer)).toEqual([
     "unsafe",
     "unsafe",
@@ -60,7 +60,7 @@ test.each([
   expect(verdictOf(3, change, "m2").answer).toBe("safe");
 });
 
-test("an older release is judged by its free space, and without that the answer is unknown", () => {
+test("an older release is assessed by its free space, and is unknown without that", () => {
   expect(verdictOf(3, { isDiskFull: undefined, diskFreeBytes: 2 ** 30 }).answer).toBe("safe");
   expect(verdictOf(3, { isDiskFull: undefined }).answer).toBe("unknown");
 });

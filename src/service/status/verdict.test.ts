@@ -19,7 +19,7 @@ const of = (members: readonly JudgedMember[], alarms: { type: string; member: st
   return `${kind}: ${sentence}`;
 };
 
-test("says how many members may be lost", () => {
+test("reports how many member failures can be tolerated", () => {
   expect(of(three)).toBe("healthy: Can lose 1 of 3 voting members.");
   expect(of([...three, member("4"), member("5")])).toBe("healthy: Can lose 2 of 5 voting members.");
   expect(of([...three, member("4", { learner: true })])).toBe("healthy: Can lose 1 of 3 voting members.");
@@ -61,7 +61,7 @@ test("members that differ in certificate authentication put the cluster at risk"
   expect(of(members)).toStartWith("healthy");
 });
 
-test("a member that has not verified its database since its start is named, and stays healthy", () => {
+test("a member that has not verified its database since startup is reported, and stays healthy", () => {
   const members = [
     member("1", { scrub: { verifiedAtMs: 5, progress: 0.5 } }),
     member("2", { scrub: { progress: 0.379 } }),
@@ -73,7 +73,7 @@ test("a member that has not verified its database since its start is named, and 
   });
 });
 
-test("members that do not answer cost spare, then the quorum", () => {
+test("unreachable members reduce fault tolerance, then break the quorum", () => {
   expect(of([member("1"), member("2"), member("3", gone)])).toBe(
     "degraded: n3 is unreachable; one more failure will stop writes.",
   );
@@ -91,7 +91,7 @@ test("members that do not answer cost spare, then the quorum", () => {
   );
 });
 
-test("a learner that was added and never started takes nothing away", () => {
+test("a learner that was added and never started does not reduce fault tolerance", () => {
   const awaited = member("4", { ...gone, learner: true, name: "" });
   expect(judge({ self: "1", members: [...three, awaited], alarms: [] })).toMatchObject({
     kind: "healthy",
@@ -105,14 +105,14 @@ test("a learner that was added and never started takes nothing away", () => {
   expect(of([...three, member("4", { ...gone, name: "" })])).toStartWith("degraded: 4 is unreachable");
 });
 
-test("figures older than three seconds count for nothing", () => {
+test("reports older than three seconds are ignored", () => {
   const old: Partial<JudgedMember> = { ageMs: 3_001, silentMs: 1 };
   expect(of([member("1"), member("2", old), member("3", old)])).toStartWith("no-quorum");
   expect(of([member("1"), member("2", { ageMs: 3_000 }), member("3", old)])).toStartWith("degraded");
   expect(of([member("1", { ageMs: 3_001 }), member("2"), member("3")])).toStartWith("unknown");
 });
 
-test("members that were only just asked are not called silent", () => {
+test("members that were only just polled are not reported as unreachable", () => {
   const asked: Partial<JudgedMember> = { ageMs: 3_600_000 };
   expect(of([member("1"), member("2", asked), member("3", { ageMs: undefined })])).toBe(
     "unknown: Waiting for n2 and n3 to respond.",
@@ -136,7 +136,7 @@ test("the last of three members reports no quorum and what to do; a removed memb
   );
 });
 
-test("members that answer but follow nobody are electing", () => {
+test("reachable members without a leader are reported as electing", () => {
   expect(of(three.map((one) => ({ ...one, leader: undefined })))).toBe(
     "no-quorum: There is no leader; an election is in progress.",
   );
@@ -145,12 +145,12 @@ test("members that answer but follow nobody are electing", () => {
   );
 });
 
-test("alarms stand above everything that still works", () => {
+test("CORRUPT and NOSPACE alarms determine the verdict of a reachable cluster", () => {
   expect(of(three, [{ type: "corrupt", member: "3" }])).toStartWith("corrupt: The data on n3 differs");
   expect(of(three, [{ type: "nospace", member: "2" }])).toStartWith("read-only: The database is full");
 });
 
-test("what will break soon is said before it does", () => {
+test("imminent failures are reported in advance", () => {
   expect(of([member("1"), member("2", { lagMs: 5_000 }), member("3")])).toBe(
     "degraded: n2 is lagging by 5 s.",
   );
@@ -175,7 +175,7 @@ test("NOSPACE is blamed on the quota, the disk or the alarm itself", () => {
   expect(causeWith({ databaseBytes: 100 }, "9")).toBe("alarm");
 });
 
-test("a CORRUPT alarm of a removed member does not ask to replace a member", () => {
+test("a CORRUPT alarm of a removed member does not suggest replacing a member", () => {
   expect(of(three, [{ type: "corrupt", member: "9" }])).toContain("not in the cluster");
   expect(of(three, [{ type: "corrupt", member: "0" }])).toStartWith(
     "corrupt: The data on one member differs",
@@ -201,7 +201,7 @@ test("a stalled member degrades the cluster; writes stop if all are stalled or n
   });
 });
 
-test("a learner says that it does not serve writes", () => {
+test("a learner reports that it does not serve writes", () => {
   const members = [...three, member("4", { learner: true })];
   expect(judge({ self: "4", members, alarms: [] }).reasons).toEqual([
     "n4 is a learner and serves only serializable reads.",

@@ -61,7 +61,7 @@ test("[E11] requests of one stream drive watchers, cancel and progress in order"
   expect(await client.seen()).toEqual(["#1 rev 3 b=1@3", "#-1 rev 3", "#1 rev 3 canceled"]);
 });
 
-test("a half-closed stream goes on receiving; cancel ends it and frees everything", async () => {
+test("a half-closed stream keeps receiving; cancellation closes it and frees its resources", async () => {
   const client = open();
   client.create(createRequest("a"));
   client.stream.halfClose();
@@ -74,7 +74,7 @@ test("a half-closed stream goes on receiving; cancel ends it and frees everythin
   expect(backend.listeners).toBe(0);
 });
 
-test("a stopping member ends streams with Unavailable, those that open later too", async () => {
+test("a stopping member closes streams with Unavailable, including those opened later", async () => {
   const client = open();
   client.create(createRequest("a"));
   await turn();
@@ -84,7 +84,7 @@ test("a stopping member ends streams with Unavailable, those that open later too
   expect(backend.hub.stats.streams).toBe(0);
 });
 
-test("while the client does not read, no further request is taken and nothing piles up", async () => {
+test("while the client does not read, no further request is processed and nothing is buffered", async () => {
   const client = open(1);
   for (let i = 0; i < 100; i++) client.create(createRequest("a"));
   await turn();
@@ -97,7 +97,7 @@ test("while the client does not read, no further request is taken and nothing pi
   expect(client.stream.sent).toHaveLength(100);
 });
 
-test("a slow client gets every event, in the end", async () => {
+test("a slow client eventually receives every event", async () => {
   const client = open(2);
   client.create(createRequest("a"));
   await turn();
@@ -116,7 +116,7 @@ test("a slow client gets every event, in the end", async () => {
   expect(values).toEqual(Array.from({ length: 200 }, (_, i) => i));
 });
 
-test("a caller without permission is told in gRPC's words, and the stream goes on", async () => {
+test("a caller without permission gets a gRPC-formatted error, and the stream stays open", async () => {
   const limited = Object.assign(backend, {
     refusal: (request: WatchCreateRequest) =>
       Buffer.from(request.key).toString() === "secret" ? refuse("permissionDenied") : undefined,
@@ -131,7 +131,7 @@ test("a caller without permission is told in gRPC's words, and the stream goes o
   ]);
 });
 
-test("a request that cannot be read ends the stream with its error", async () => {
+test("a malformed request closes the stream with its error", async () => {
   const client = open();
   const stream = Object.assign(client.stream, {});
   Object.defineProperty(stream, "requests", {
@@ -149,7 +149,7 @@ test("a request that cannot be read ends the stream with its error", async () =>
   expect(backend.hub.stats.streams).toBe(0);
 });
 
-test("what waits for a slow reader is counted until it is read or the reader has gone", async () => {
+test("data buffered for a slow reader is counted until it is read or the reader disconnects", async () => {
   const client = open(2);
   client.create(createRequest("a"));
   await turn();

@@ -80,7 +80,7 @@ describe("from feature level 5 on", () => {
     ).toBe("auth");
   });
 
-  test("a lease needs a login, and a certificate's name is none", () => {
+  test("a lease requires authentication, and a certificate name does not count as a login", () => {
     enable();
     const grant: Operation = { case: "leaseGrant", value: { ID: 1n, TTL: 60n } };
     expect(as("", grant, level)).toBe("userEmpty");
@@ -103,8 +103,8 @@ describe("from feature level 5 on", () => {
   });
 });
 
-describe("[E17] a log entry is judged when it is applied", () => {
-  test("by the permissions at its place in the log", () => {
+describe("[E17] a log entry is authorized when it is applied", () => {
+  test("using the permissions at its log index", () => {
     expect(as("", put("a"))).toBe("put");
     enable();
     expect(as("", put("b1"))).toBe("userEmpty");
@@ -118,12 +118,12 @@ describe("[E17] a log entry is judged when it is applied", () => {
     expect(as("", put("a"))).toBe("put");
   });
 
-  test("also when the member that proposed it did not know yet that authentication is on", () => {
+  test("even if the proposing member did not yet know that authentication was enabled", () => {
     enable();
     expect(as("", put("a"), { version: firstLevel })).toBe("userEmpty");
   });
 
-  test("but not what members propose themselves", () => {
+  test("except for members' internal proposals", () => {
     enable();
     as("root", { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
     as("root", put("z", { lease: 7n }));
@@ -132,7 +132,7 @@ describe("[E17] a log entry is judged when it is applied", () => {
     expect(state.range(rangeOf("z")).count).toBe(0);
   });
 
-  test("also when it repeats a write whose result is kept", () => {
+  test("even if it repeats a write whose result is stored", () => {
     enable();
     const more = { idempotencyKey: bytes("k"), requestHash: bytes("h"), proposedAtMs: 1_000n };
     expect(as("root", put("a", { prevKv: true }), more)).toBe("put");
@@ -140,7 +140,7 @@ describe("[E17] a log entry is judged when it is applied", () => {
     expect(as("root", put("a", { prevKv: true }), more)).toBe("put");
   });
 
-  test("and so is each change of users", () => {
+  test("including each change to users", () => {
     enable();
     expect(change({ case: "roleAdd", value: { name: "x" } }, "alice")).toBe("permissionDenied");
     expect(change({ case: "disable", value: {} }, "")).toBe("userEmpty");
@@ -149,7 +149,7 @@ describe("[E17] a log entry is judged when it is applied", () => {
   });
 });
 
-describe("[E17] holes that etcd had are closed", () => {
+describe("[E17] known etcd vulnerabilities are fixed", () => {
   type Op = NonNullable<MessageInitShape<typeof TxnRequestSchema>["success"]>[number];
   const txn = (value: MessageInitShape<typeof TxnRequestSchema>): Operation => ({ case: "txn", value });
   const inner = (success: Op[]): Op => ({ request: { case: "requestTxn", value: { success } } });
@@ -175,9 +175,9 @@ describe("[E17] holes that etcd had are closed", () => {
       "CVE-2026-33343: a comparison in a nested txn",
       txn({ failure: [{ request: { case: "requestTxn", value: { compare: [{ key: bytes("a") }] } } }] }),
     ],
-    ["#21681: the previous value of a key that may only be written", put("w", { prevKv: true })],
+    ["#21681: the previous value of a write-only key", put("w", { prevKv: true })],
     ["#21681: the same in a txn", txn({ success: [putting("w", { prevKv: true })] })],
-    ["#21685: a key attached to a lease of others", put("b", { lease: 7n })],
+    ["#21685: a key attached to another user's lease", put("b", { lease: 7n })],
     ["#21685: the same in a txn", txn({ success: [inner([putting("b", { lease: 7n })])] })],
     [
       "a delete with the previous values",
@@ -189,7 +189,7 @@ describe("[E17] holes that etcd had are closed", () => {
     expect(as("root", operation)).not.toBe("permissionDenied");
   });
 
-  test("GHSA-xg4h-6gfc-h4m8: a permission for one key is none for the keys behind it", () => {
+  test("GHSA-xg4h-6gfc-h4m8: a permission for one key does not cover the keys after it", () => {
     const alice = { user: "alice", authRevision: state.auth.revision };
     expect(state.auth.refusalOf(alice, { low: "w", high: "w\0" }, "write")).toBeUndefined();
     expect(state.auth.refusalOf(alice, { low: "w", high: undefined }, "write")).toBe("permissionDenied");
@@ -210,7 +210,7 @@ test("users, roles and the auth revision survive a restart, and so does their re
   expect(as("alice", put("a"))).toBe("permissionDenied");
 });
 
-test("members that do not know users cannot take part while there are some", () => {
+test("members without user support cannot participate while users exist", () => {
   expect(state.featureLevel).toBe(firstLevel);
   enable();
   expect(state.featureLevel).toBe(usersLevel);
@@ -234,7 +234,7 @@ test("a permission that is granted again replaces the earlier one", () => {
   expect(as("alice", put("x5"))).toBe("permissionDenied");
 });
 
-test("permitted ranges cover what all of them together contain", () => {
+test("permitted ranges cover exactly their union", () => {
   const place = fc.integer({ min: 0, max: 9 });
   const range = fc.tuple(place, fc.option(place, { nil: undefined }));
   const bounds = ([low, high]: readonly [number, number | undefined]) => ({

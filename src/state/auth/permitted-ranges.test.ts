@@ -5,7 +5,7 @@ import { keyRange } from "../mvcc/key-range";
 import { isPermissionRange } from "./auth-table";
 import { PermittedRanges } from "./permitted-ranges";
 
-test("a key is judged by its bytes as by its range", () => {
+test("checking a single key agrees with checking its range", () => {
   const bytes = fc
     .array(fc.constantFrom(0, 1, 0x80, 0xff), { maxLength: 3 })
     .map((list) => Uint8Array.from(list));

@@ -37,7 +37,7 @@ class FullDisk {
   }
 }
 
-test("what a refused commit lost is written again in bounded steps, and can be read all the time", () => {
+test("rows lost by a failed commit are rewritten in bounded steps, and stay readable throughout", () => {
   const disk = new FullDisk();
   const { state } = disk;
   for (let i = 0; i < keys; i++) put(state, keyOf(i), `${i}`);
@@ -87,7 +87,7 @@ test("what a refused commit lost is written again in bounded steps, and can be r
   disk.database.close();
 });
 
-test("a disk that fills up after a vacuum refuses the next commit, and nothing else happens", () => {
+test("a disk that fills up after a vacuum only fails the next commit", () => {
   const disk = new FullDisk();
   const { state } = disk;
   put(state, "a");
@@ -101,7 +101,7 @@ test("a disk that fills up after a vacuum refuses the next commit, and nothing e
   disk.database.close();
 });
 
-test("large rows end a step before there are many of them", () => {
+test("large rows reduce the number of rows per step", () => {
   const disk = new FullDisk();
   const { state } = disk;
   disk.isFull = true;
@@ -116,7 +116,7 @@ test("large rows end a step before there are many of them", () => {
   disk.database.close();
 });
 
-test("times are refused while their table is not whole, and never answered from half of it", () => {
+test("time lookups are rejected while their table is incomplete", () => {
   const disk = new FullDisk();
   const { state } = disk;
   disk.isFull = true;
@@ -134,7 +134,7 @@ test("times are refused while their table is not whole, and never answered from 
   disk.database.close();
 });
 
-test("rows whose removal a refused commit lost are neither read nor taken for damage", () => {
+test("rows whose deletion was lost by a failed commit are neither read nor reported as corrupt", () => {
   const disk = new FullDisk();
   const { state } = disk;
   for (let i = 0; i < keys; i++) put(state, keyOf(i % 10), `${i}`);

@@ -34,7 +34,7 @@ test("the migrated database has exactly drizzle's tables", () => {
   database.close();
 });
 
-test("a newer format and another program's database are refused with advice, and left alone", () => {
+test("a newer format and another program's database are rejected with advice, and not modified", () => {
   const directory = mkdtempSync(join(tmpdir(), "keelson-format-"));
   try {
     const path = join(directory, "state.db");

@@ -67,7 +67,7 @@ function storedMarks({ database }: StateMachine): string[] {
 const plain = filled(noKeys);
 const expected = visible(plain);
 
-test("clients, exports and founders see the same with and without encryption, and the file has no secret", () => {
+test("encryption is transparent to clients, exports and founding members, and the file has no plaintext", () => {
   const state = filled(testKeys(1));
   expect([marksIn(state.database.serialize(), [mark]), storedMarks(plain)]).toEqual([[], [mark]]);
   expect([visible(state), visible(reopened(state))]).toEqual([expected, expected]);
@@ -119,7 +119,7 @@ test("a change of the key survives a commit that fails on a full disk", () => {
   expect(visible(reopened(state))).toEqual(expected);
 });
 
-test("a missing key is named, and is not damage", () => {
+test("a missing key is reported by id, not as corruption", () => {
   const keys = testKeys(1);
   const { database } = filled(keys);
   const open = () => StateMachine.open(withKeys(database, testKeys(2)));
@@ -127,7 +127,7 @@ test("a missing key is named, and is not damage", () => {
   expect(open).toThrow(`data key ${keys.active!.fingerprint}`);
 });
 
-describe("with a checksum that was made to fit", () => {
+describe("with a forged checksum", () => {
   const changes: Record<string, (own: Uint8Array, other: Uint8Array) => Uint8Array> = {
     altered: (own) => own.with(30, own[30]! ^ 1),
     truncated: (own) => own.subarray(0, -1),
@@ -136,7 +136,7 @@ describe("with a checksum that was made to fit", () => {
     "marked as unencrypted": (own) => own.with(own[0] === 1 ? 12 : 0, 0),
   };
 
-  test.each(Object.keys(changes))("a row that was %s is damage", (name) => {
+  test.each(Object.keys(changes))("a row that was %s is reported as corrupt", (name) => {
     for (const valueOf of [objectValue, (number: number) => `a value with the number ${number}`]) {
       const state = StateMachine.open(openStateDatabase(":memory:", testKeys(1)));
       convertFully(state, true);
@@ -154,7 +154,7 @@ describe("with a checksum that was made to fit", () => {
     }
   });
 
-  test("settings that were swapped, or replaced by unencrypted ones, are damage", () => {
+  test("settings that were swapped, or replaced by unencrypted ones, are reported as corrupt", () => {
     const state = filled(testKeys(1));
     const [[name], [, other]] = state.database
       .query("SELECT name, value FROM settings WHERE name GLOB '~moment:*'")

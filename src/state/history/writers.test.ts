@@ -33,7 +33,7 @@ test("each revision has its own writer, across blocks and restarts, and none is 
   expect(state.writerOf(state.revision + 1)).toBeUndefined();
 });
 
-test("an expired lease is named as the writer of its deletions", () => {
+test("an expired lease is recorded as the writer of its deletions", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 5n } });
   put(state, "k", "v", 7n);
@@ -41,7 +41,7 @@ test("an expired lease is named as the writer of its deletions", () => {
   expect(state.writerOf(3)).toEqual({ user: "", address: "", by: "lease-expiry" });
 });
 
-test("writers go with their versions: a current value keeps its writer after compaction", () => {
+test("writers are compacted with their versions, and a current value keeps its writer", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   const config = write(state, "config", { user: "a".repeat(100_000), clientIpv4: 1 });
   for (let n = 0; n < 5_000; n++) write(state, "hot", { clientIpv4: 2 + (n % 9) });
@@ -53,7 +53,7 @@ test("writers go with their versions: a current value keeps its writer after com
   expect([again.writerOf(config + 1), again.writerOf(again.revision)?.by]).toEqual([undefined, "client"]);
 });
 
-test("one client takes next to no space", () => {
+test("the writer history of a single client takes almost no space", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   for (let n = 0; n < 5_000; n++) write(state, `k${n}`, { clientIpv4: 1 });
   expect(bulkBytes(state)).toBeWithin(1, 5_000 / 5);

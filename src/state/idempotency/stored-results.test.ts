@@ -78,8 +78,8 @@ describe("idempotency keys of users", () => {
   });
 });
 
-describe("writes under a key", () => {
-  test("are applied once, and answered as the first time", () => {
+describe("writes with an idempotency key", () => {
+  test("are applied once, and retries get the original response", () => {
     const first = keyed("k", putOf("a", "1"));
     expect(first).toMatchObject({ kind: "put", revision: 2, version: 1 });
     put(state, "a", "2");
@@ -102,7 +102,7 @@ describe("writes under a key", () => {
     expect(keyed("t", txn)).toEqual(ran);
   });
 
-  test("another request under the key is refused, and a refused one is not remembered", () => {
+  test("a different request with the same key is rejected, and a rejected one is not stored", () => {
     keyed("k", putOf("a", "1"));
     expect(keyed("k", putOf("a", "2"), "other")).toMatchObject({
       kind: "refused",
@@ -114,7 +114,7 @@ describe("writes under a key", () => {
     expect(keyed("r", missing)).toMatchObject({ kind: "put" });
   });
 
-  test("are remembered for a quarter of an hour of log time, over restarts, and outside HashKV", () => {
+  test("are stored for 15 minutes of log time, across restarts, and excluded from HashKV", () => {
     const plain = StateMachine.open(openStateDatabase(":memory:"));
     put(plain, "a", "1");
     keyed("k", putOf("a", "1"));
@@ -133,7 +133,7 @@ describe("writes under a key", () => {
     expect(StateMachine.open(database).revision).toBe(3);
   });
 
-  test("of a clock that was a year ahead are forgotten once the log knows better", () => {
+  test("stamped by a clock a year ahead expire once log time is corrected", () => {
     const yearMs = 365 * 24 * 3_600_000;
     nowMs += yearMs;
     keyed("nightly", putOf("a", "1"));
@@ -146,7 +146,7 @@ describe("writes under a key", () => {
     expect(StateMachine.open(database).newestKeptMs).toBe(nowMs);
   });
 
-  test.each([false, true])("are forgotten at the same entry by all members, started anew: %p", (restarts) => {
+  test.each([false, true])("expire at the same entry on all members (restarted: %p)", (restarts) => {
     const startMs = nowMs;
     nowMs = startMs + 60 * 60_000;
     keyed("lease", { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
@@ -161,7 +161,7 @@ describe("writes under a key", () => {
     expect(keyed("k", putOf("a", "1"))).toMatchObject({ revision: 3 });
   });
 
-  test("past 100,000 a new one is refused, and none is forgotten early", () => {
+  test("beyond 100,000 results a new write is rejected, and no result expires early", () => {
     for (let at = 0; at < 100_000; at++) keyed(`key-${at}`, putOf("a", ""));
     const { revision } = state;
     expect(keyed("one more", putOf("a", "x"))).toMatchObject({
@@ -177,7 +177,7 @@ describe("writes under a key", () => {
   });
 });
 
-describe("times of revisions", () => {
+describe("revision timestamps", () => {
   const at = (timeMs: number, key = "a"): void => {
     const command = create(CommandSchema, {
       version: newestLevel,
@@ -187,7 +187,7 @@ describe("times of revisions", () => {
     state.apply(state.appliedIndex + 1, 1, command);
   };
 
-  test("a time far ahead is taken back when writes say otherwise", () => {
+  test("a timestamp far in the future is corrected by later writes", () => {
     const start = 1_000_000_000_000;
     for (const offset of [0, 365 * 24 * 3_600_000, 365 * 24 * 3_600_000 + 2_000, 10_000, 12_000])
       at(start + offset);
@@ -199,7 +199,7 @@ describe("times of revisions", () => {
     expect(StateMachine.open(database).timeOf(6)).toBe(start + 12_000);
   });
 
-  test("each second of writes leaves a mark, by which revisions and times find each other", () => {
+  test("each second with writes records a mark that maps between revisions and times", () => {
     const start = 1_000_000_000_000;
     expect(state.revisionAt(start)).toBeUndefined();
     expect(state.timeOf(1)).toBeUndefined();
@@ -229,7 +229,7 @@ describe("times of revisions", () => {
     expect(state.timeOf(8)).toBe(start + 5_000);
   });
 
-  test("marks behind compaction go, but for the one that says when its revision was", () => {
+  test("compaction removes older marks, except the one for the compacted revision", () => {
     const start = 1_000_000_000_000;
     for (let second = 0; second < 30; second++) at(start + second * 1_000);
     const compaction: Operation = { case: "compaction", value: { revision: 20n } };
@@ -242,7 +242,7 @@ describe("times of revisions", () => {
   });
 });
 
-test("the past of a key, newest first, back to what compaction left", () => {
+test("a key's history is listed newest first, back to the last compaction", () => {
   for (const value of ["1", "2"]) put(state, "h", value);
   state.apply(
     state.appliedIndex + 1,

@@ -177,7 +177,7 @@ describe("a dictionary", () => {
   const secret = "correct-horse-battery-staple";
   const withSecret = (i: number) => secret + objectValue(i);
 
-  test("never gets what only two keys contain, however often they are written", () => {
+  test("never includes content that only two keys share, however often they are written", () => {
     const state = compressing();
     for (let i = 0; i < keys; i++) {
       put(state, `/app/${i}`, objectValue(i));
@@ -223,7 +223,7 @@ describe("a dictionary", () => {
     expect(contentOf(again)).toEqual(expected);
   });
 
-  test("stays with its rows in a restore", () => {
+  test("is restored with its rows", () => {
     const snapshot = reopened(fill(compressing()));
     const running = reopened(fill(compressing(), "/other/", withSecret));
     const { records } = contentOf(snapshot);
@@ -248,7 +248,7 @@ describe("a dictionary", () => {
 });
 
 describe("damage", () => {
-  test("in any byte of a compressed row is found, even behind a matching row checksum", () => {
+  test("in any byte of a compressed row is detected, even with a matching row checksum", () => {
     const state = fill(compressing());
     const { rows } = state.store;
     const [[sequence, main, sub, , stored]] = state.database
@@ -275,7 +275,7 @@ describe("damage", () => {
   test.each([
     "DELETE FROM settings WHERE name GLOB '~dictionary:*'",
     "UPDATE settings SET value = replace(value, 'Y', 'Z') WHERE name GLOB '~dictionary:*'",
-  ])("stops a start and a snapshot: %s", (sql) => {
+  ])("fails startup and snapshots: %s", (sql) => {
     const state = reopened(fill(compressing()));
     state.flush();
     state.database.run(sql);

@@ -3,7 +3,7 @@ import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { bytes, compact, hashOf, put, remove, txn } from "../test-support";
 
-test("whether anything lives at the hashed revision is found out in slices, too, with the same hash", () => {
+test("the search for live keys at the hashed revision also runs in slices, with the same hash", () => {
   const few = StateMachine.open(openStateDatabase(":memory:"));
   const many = StateMachine.open(openStateDatabase(":memory:"));
   for (const state of [few, many]) {
@@ -23,7 +23,7 @@ test("whether anything lives at the hashed revision is found out in slices, too,
   expect(many.hashKV(4).next(10_000)?.hash).toBe(answer.hash);
 });
 
-test("the hash at a revision stays what it was when the store is compacted there, however far its rows are gone", () => {
+test("the hash at a revision is unchanged at every stage of a compaction to that revision", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   const before = (revision: number): unknown => {
     const run = state.hashBeforeCompaction(revision);

@@ -71,7 +71,7 @@ test.each(["random", "rising", "falling"])(
   },
 );
 
-test("a walk over live keys passes over what a large delete has left", () => {
+test("an iteration over live keys skips the tombstones of a large delete", () => {
   const index = new KeyIndex();
   for (let i = 0; i < 100_000; i++) {
     const key = String(i).padStart(6, "0");
@@ -88,7 +88,7 @@ test("a walk over live keys passes over what a large delete has left", () => {
   expect(visited).toBeLessThanOrEqual(513);
 });
 
-test("a walk stops where it is told to", () => {
+test("an iteration stops when requested", () => {
   const index = new KeyIndex();
   for (const key of ["a", "b", "c"]) index.add(key, 1, 1, 1, 1, undefined, 0);
   const seen: string[] = [];
@@ -137,7 +137,7 @@ test("keys of any length and any bytes keep their order, entries and usage while
   }
 });
 
-test("an entry that a reader holds keeps answering for its revision after its key has changed or gone", () => {
+test("an entry held by a reader stays valid at its revision after the key is changed or deleted", () => {
   const index = new KeyIndex();
   for (let i = 1; i <= 3; i++) index.add("a", i, i, 1, i, undefined, 0);
   index.add("b", 2, -4, 0, 0, undefined, 0);

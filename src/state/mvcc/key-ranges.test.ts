@@ -4,7 +4,7 @@ import { KeyRanges } from "./key-ranges";
 
 const key = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
 
-test("a key is held exactly when one of the ranges added so far holds it", () => {
+test("a key is contained exactly when one of the added ranges contains it", () => {
   const step = fc.record({ low: key, high: key, asked: key, other: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {

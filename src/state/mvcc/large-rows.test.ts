@@ -22,7 +22,7 @@ function mixed(): StateMachine {
   return state;
 }
 
-test("a hash of large rows is made in slices of a few megabytes, and is the same", () => {
+test("large rows are hashed in slices of a few megabytes, with the same result", () => {
   const state = mixed();
   const run = state.hashKV(0);
   let slices = 1;
@@ -49,7 +49,7 @@ function slicesOf(state: StateMachine, options: Parameters<typeof rangeOf>[2]) {
   }
 }
 
-test("a range over large rows reads one or two of them a slice, in any order, and leaves nothing out", () => {
+test("a range over large rows reads one or two per slice, in any order, and omits none", () => {
   const state = mixed();
   const inOrder = Array.from({ length: 300 }, (_, i) => [`small-${i}`, `more-${i}`])
     .flat()
@@ -72,7 +72,7 @@ test("a range over large rows reads one or two of them a slice, in any order, an
   expect(slicesOf(state, { revision: 338n, limit: 3n }).keys).toEqual(past.keys.slice(0, 3));
 });
 
-test("a deletion that answers large values takes several slices, and answers all", () => {
+test("a delete that returns large values takes several slices, and returns all of them", () => {
   const state = mixed();
   const value = { key: bytes("large"), rangeEnd: bytes("largf"), prevKv: true };
   const command = create(CommandSchema, { version: 1, operation: { case: "deleteRange", value } });
@@ -83,7 +83,7 @@ test("a deletion that answers large values takes several slices, and answers all
   expect(slices).toBeGreaterThanOrEqual(3);
 });
 
-test("the history of large rows is read bit by bit, and complete", () => {
+test("the history of large rows is read incrementally and completely", () => {
   const state = mixed();
   const seen: number[] = [];
   for (let next = 2; next <= state.revision;) {
@@ -96,7 +96,7 @@ test("the history of large rows is read bit by bit, and complete", () => {
   expect(seen).toEqual(Array.from({ length: 640 }, (_, i) => i + 2));
 });
 
-test("compaction of large rows takes steps of a few megabytes, and removes the same", () => {
+test("large rows are compacted in steps of a few megabytes, with the same result", () => {
   const state = mixed();
   compact(state, state.revision);
   let steps = 1;
@@ -110,7 +110,7 @@ test("compaction of large rows takes steps of a few megabytes, and removes the s
   expect(steps).toBeGreaterThanOrEqual(removed / 3);
 });
 
-test("the index is rebuilt over large rows in slices of a megabyte or so", () => {
+test("the index of large rows is rebuilt in slices of about a megabyte", () => {
   const state = mixed();
   state.flush();
   const loading = new LoadingState(state.database);

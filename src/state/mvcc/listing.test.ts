@@ -85,7 +85,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("delete" as const), key }) },
 );
 
-test("pages of lists hold what looking at every key finds, at every revision", () => {
+test("paginated lists match a full scan at every revision", () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 40 }),
@@ -130,7 +130,7 @@ test("pages of lists hold what looking at every key finds, at every revision", (
   );
 });
 
-test("a level of the tree costs its children, not the keys below them", () => {
+test("listing a tree level costs in proportion to its children, not to all keys below them", () => {
   const state = opened();
   for (let folder = 0; folder < 20; folder++) {
     for (let at = 0; at < 1_100 * Number(folder === 3) + 300; at++)
@@ -146,7 +146,7 @@ test("a level of the tree costs its children, not the keys below them", () => {
   expect(visited).toBeLessThan(100);
 });
 
-test("deleted and compacted keys neither show nor cost a page", () => {
+test("deleted and compacted keys are not listed and do not use up a page", () => {
   const state = opened();
   for (let at = 0; at < 5_000; at++) put(state, `k${at.toString().padStart(5, "0")}`);
   remove(state, "k", "k04990");
@@ -160,7 +160,7 @@ test("deleted and compacted keys neither show nor cost a page", () => {
   expect(() => state.listing({ prefix: "", rowsMax: 1 }, 9_999)).toThrow("future");
 });
 
-test("the end of a prefix's range is the least key behind it", () => {
+test("the range end of a prefix is the smallest key after it", () => {
   expect(prefixEndOf("")).toBeUndefined();
   expect(prefixEndOf("a/")).toBe("a0");
   expect(prefixEndOf("a\xff\xff")).toBe("b");

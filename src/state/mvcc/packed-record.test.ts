@@ -56,7 +56,7 @@ test("a record can be unpacked after its dictionary was removed", () => {
   expect(records.map(unpack)).toEqual(listOf(state).map(unpack));
 });
 
-test("a changed row fails at the read; behind a matching checksum, it fails at unpacking", () => {
+test("a modified row fails on read, or on decompression if its checksum matches", () => {
   const state = filled(true);
   const { rows } = state.store;
   const [[sequence, main, sub, checksum, stored]] = state.database

@@ -20,7 +20,7 @@ const counter = fc.oneof(
 const lease = fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }));
 const bytes = fc.oneof(fc.uint8Array({ maxLength: 5 }), fc.uint8Array({ minLength: 120, maxLength: 140 }));
 
-test("records are what the protobuf library writes, and are read back", () => {
+test("records match the protobuf library's encoding, and round-trip", () => {
   fc.assert(
     fc.property(
       bytes,

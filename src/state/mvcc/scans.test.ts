@@ -49,7 +49,7 @@ test.each([
   ["2/2", at - 420],
   ["", at - 410],
   ["none", 5],
-] as const)("below %j since revision %d", (prefix, before) => {
+] as const)("scans under %j since revision %d match the model", (prefix, before) => {
   const bounds = { low: prefix, high: prefixEndOf(prefix) };
   const own = writes.filter(({ key }) => key.startsWith(prefix));
   const valuesAt = (last: number) =>

@@ -13,7 +13,7 @@ function survey(state: StateMachine, query: Partial<SurveyQuery> = {}): Findings
   }
 }
 
-test("counters and surveys agree with the rows, and say what a compaction removes", () => {
+test("counters and surveys match the rows, and predict what a compaction removes", () => {
   const rng = new SeededRng(1);
   let state = StateMachine.open(openStateDatabase(":memory:"));
   const stored = () =>
@@ -44,7 +44,7 @@ test("counters and surveys agree with the rows, and say what a compaction remove
   }
 });
 
-test("the cause of growth is the longest prefix with most of it, and shared levels are joined", () => {
+test("growth is attributed to the longest prefix with most of it, and shared levels are merged", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   for (let n = 0; n < 200; n++) put(state, `/registry/pods/ns${n % 4}/${n}`, "p".repeat(1_000 + n));
   expect(survey(state).cause).toMatchObject({

@@ -6,7 +6,7 @@ import { compact, compactFully, hashOf, put, remove, reopened } from "../test-su
 
 const newState = () => StateMachine.open(openStateDatabase(":memory:"));
 
-test("rows are removed in row order, and those that stay are not read", () => {
+test("rows are deleted in row order, and retained rows are not read", () => {
   const state = newState();
   for (let key = 0; key < 300; key++) put(state, `k${key}`);
   for (let key = 297; key >= 0; key -= 3) put(state, `k${key}`);

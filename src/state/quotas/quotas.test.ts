@@ -295,7 +295,7 @@ test("the owners of leases survive a restart, and end with the lease", () => {
     expect([leaseOwners.of("alice"), leaseOwners.of("bob")]).toEqual([new Set([-1n, 10n]), new Set()]);
 });
 
-describe("a user who has filled a shared pool locks out nobody else", () => {
+describe("a user who has filled a shared pool does not lock out others", () => {
   test("pending rollbacks", () => {
     const state = open();
     const provisional = (user: string, key: string, version = hardeningLevel) =>

@@ -19,7 +19,7 @@ const restore = {
   withUsers: false,
 };
 
-test("a restore ends a move: the store takes writes, and no further step", () => {
+test("a restore ends a migration: the store accepts writes and rejects further steps", () => {
   const [snapshot, running] = [open(), open()];
   put(snapshot, "a");
   movePart(running, 0n);
@@ -39,7 +39,7 @@ test("a restore keeps the format number by which older releases refuse the datab
   expect(snapshot.database.query("PRAGMA user_version").values()).toEqual([[hardeningFormat]]);
 });
 
-test("a restore with users ends the logins of those whose password differs", () => {
+test("a restore with users logs out those whose password differs", () => {
   const [snapshot, running] = [open(), open()];
   const level = { version: hardeningLevel };
   running.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });

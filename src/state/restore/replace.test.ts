@@ -28,7 +28,7 @@ function later(keys: number) {
   return { state, content, loading: new LoadingState(state.database) };
 }
 
-test("a state is read in slices, and then takes the place of another", () => {
+test("a state is loaded in slices, and then replaces the current one", () => {
   const state = grow(10);
   const { state: source, content, loading } = later(2_500);
   let slices = 1;
@@ -47,7 +47,7 @@ test("a state is read in slices, and then takes the place of another", () => {
   expect(state.lease(7n)?.keys).toEqual(["after", "leased"]);
 });
 
-test("a read that began before goes on at its revision, until its database is closed", () => {
+test("a read that started earlier continues at its revision until its database is closed", () => {
   // The records are too large for the cache.
   const state = grow(300, 3_000);
   state.flush();
@@ -72,7 +72,7 @@ test("a read that began before goes on at its revision, until its database is cl
   expect(state.range(everything).count).toBe(2_500);
 });
 
-test("what was being applied is dropped with the state that it was applied to", () => {
+test("a partly applied entry is discarded with the replaced state", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"), { sliceKeys: 10 });
   for (let i = 0; i < 100; i++) put(state, `k${i}`);
   const pending = state.apply(state.appliedIndex + 1, 1, {
@@ -109,7 +109,7 @@ test("what was being applied is dropped with the state that it was applied to", 
   expect(state.revision).toBe(source.revision + 1);
 });
 
-test("a state goes neither back nor half read", () => {
+test("an older or partly loaded state cannot replace the current one", () => {
   const state = grow(10);
   const { loading } = later(2_500);
   loading.step();
@@ -121,7 +121,7 @@ test("a state goes neither back nor half read", () => {
   expect(() => state.replace(behind)).toThrow("older than the applied index");
 });
 
-test("damage is met while the state is read, before anything is replaced", () => {
+test("corruption is detected during loading, before anything is replaced", () => {
   const { state: source } = later(1_500);
   source.database.run("UPDATE revisions SET record = zeroblob(length(record)) WHERE sequence = 1400");
   const loading = new LoadingState(source.database);

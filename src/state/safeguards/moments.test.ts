@@ -68,7 +68,7 @@ test.each([1, 2, 3])(
   },
 );
 
-test("above the limit the largest moment is given up, says so, and frees its space", () => {
+test("above the limit, the largest moment is dropped, reported and its space freed", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   state.moments.bytesMax = 50_000;
   const fill = (value: string) =>
@@ -86,7 +86,7 @@ test("above the limit the largest moment is given up, says so, and frees its spa
   expect(bulkBytes(again)).toBeLessThan(2_000);
 });
 
-test("a name is given once, and only to a revision that can be read", () => {
+test("a moment needs a unique name and a readable revision", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   put(state, "k");
   put(state, "k");
@@ -100,7 +100,7 @@ test("a name is given once, and only to a revision that can be read", () => {
 });
 
 test.each([10, 1_600, 4_700])(
-  "what is counted for a moment is what the file takes, with values of %d bytes",
+  "the accounted size of a moment matches its size on disk, with values of %d bytes",
   (valueBytes) => {
     const state = StateMachine.open(openStateDatabase(":memory:"));
     const emptyBytes = state.sizes().inUseBytes;

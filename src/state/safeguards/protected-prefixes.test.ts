@@ -27,13 +27,13 @@ test.each([
   ["\0", "\0", "%,%zz,", "app/,app/db/,z%2C%205%25%FF"],
   ["\0", "\0", "app/,app/db/,z%2C%205%25%FF", undefined],
   ["z", "\0", "z, 5%\xff", undefined],
-])("deleting from %j to %j with %j lacks %j", (key, end, confirm, expected) => {
+])("a delete from %j to %j with confirmation %j is missing %j", (key, end, confirm, expected) => {
   expect<unknown>(
     missing({ case: "deleteRange", value: { key: bytes(key), rangeEnd: bytes(end) } }, confirm),
   ).toBe(expected);
 });
 
-test("a nested deletion refuses the whole transaction, and a lease ends as always", () => {
+test("a nested delete rejects the whole transaction, and lease expiry is unaffected", () => {
   apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 5n } });
   put(state, "app/x", "v", 7n);
   const failure = [

@@ -19,7 +19,7 @@ const end = (state: StateMachine, revision: bigint, how: { keep?: boolean; byMem
 const values = (state: StateMachine) =>
   state.range(rangeOf("k")).records.map((record) => toBinaryString(recordValue(record)));
 
-test("the last confirmed value returns, after two attempts, a compaction and a restart", () => {
+test("the last confirmed value is restored after two attempts, a compaction and a restart", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   put(state, "k", "good\0\xff");
   expect([
@@ -34,7 +34,7 @@ test("the last confirmed value returns, after two attempts, a compaction and a r
   expect(end(again, 4n, { keep: true })).toBe("rollbackNotFound");
 });
 
-test("neither a kept value nor a later write is rolled back", () => {
+test("neither a confirmed value nor a later write is rolled back", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   attempt(state, "kept");
   expect([end(state, 2n, { keep: true }), end(state, 2n, { byMember: true }), values(state)]).toEqual([
@@ -52,7 +52,7 @@ test("neither a kept value nor a later write is rolled back", () => {
   expect(state.rollbacks.list()).toEqual([]);
 });
 
-test("a new key is deleted again, and a leased one returns to its lease or ends with it", () => {
+test("a new key is deleted, and a leased key is reattached to its lease or expires with it", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   end(state, BigInt(attempt(state, "new")));
   expect(values(state)).toEqual([]);

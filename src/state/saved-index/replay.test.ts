@@ -125,7 +125,7 @@ test.each(Object.keys(readers))("%s reports a missing or altered row as damage",
   }
 });
 
-test("a scan reports a removed row that has come back", () => {
+test("a scan reports a deleted row that has reappeared", () => {
   const { state, blocks } = saved();
   state.database.run("INSERT INTO revisions SELECT * FROM removed");
   expect(() => hashOf(StateMachine.open(state.database, {}, blocks))).toThrow("deleted row 1");

@@ -79,7 +79,7 @@ describe("from the hardening level on", () => {
     expect(apply(state, operation, 1, limited).result.kind).toBe("txn");
   });
 
-  test("a transaction's own puts and older revisions count", () => {
+  test("a transaction's own puts and older revisions are charged", () => {
     const state = newState();
     const value = { key: bytes("/a/0"), value: new Uint8Array(mebibyte) };
     const own = txnOf({ request: { case: "requestPut", value } }, ...times(5, nested(times(60, get()))));

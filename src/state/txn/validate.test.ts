@@ -27,31 +27,35 @@ const unknown = (value: number): number => value;
 const check = (txn: Txn, max = 128) => checkTxn(create(TxnRequestSchema, txn), max);
 
 test.each<[string, RefusalName | undefined, Txn]>([
-  ["one key put twice", "duplicateKey", { success: [put("a"), put("a")] }],
-  ["the same in the other branch", "duplicateKey", { failure: [put("a"), put("a")] }],
+  ["a key that is put twice", "duplicateKey", { success: [put("a"), put("a")] }],
+  ["a key that is put twice in the other branch", "duplicateKey", { failure: [put("a"), put("a")] }],
   ["a key in both branches", undefined, { success: [put("a")], failure: [put("a")] }],
   ["a put inside a deleted range, in either order", "duplicateKey", { success: [put("b"), del("a", "c")] }],
   ["a put at the end of a deleted range", undefined, { success: [del("a", "c"), put("c")] }],
   ["a put of a deleted key", "duplicateKey", { success: [del("a"), put("a")] }],
   ["overlapping deletes", undefined, { success: [del("a", "c"), del("b", "d"), del("b")] }],
-  ["reads of what is written", undefined, { success: [put("a"), read("a"), del("b", "c"), read("b")] }],
+  ["reads of written keys", undefined, { success: [put("a"), read("a"), del("b", "c"), read("b")] }],
   ["a nested put of the parent's key", "duplicateKey", { success: [put("a"), nest([put("a")])] }],
   [
-    "a nested put under the parent's delete",
+    "a nested put within the parent's delete range",
     "duplicateKey",
     { success: [del("a", "c"), nest([], [put("b")])] },
   ],
-  ["a parent's put under a nested delete", "duplicateKey", { success: [nest([del("a", "c")]), put("b")] }],
+  [
+    "a parent's put within a nested delete range",
+    "duplicateKey",
+    { success: [nest([del("a", "c")]), put("b")] },
+  ],
   ["both branches of one nested txn", undefined, { success: [nest([put("a")], [put("a")])] }],
   ["two nested txns", "duplicateKey", { success: [nest([put("a")]), nest([], [put("a")])] }],
   // As on etcd 3.6: the check does not see a delete to the end, and the transaction runs in order.
-  ["a put under a delete to the end", undefined, { success: [del("a", "\0"), put("b")] }],
+  ["a put within an open-ended delete range", undefined, { success: [del("a", "\0"), put("b")] }],
 ])("%s: %p", (_, refusal, txn) => {
   if (refusal === undefined) check(txn);
   else expect(() => check(txn)).toThrow(refuse(refusal).message);
 });
 
-test("probes 8, 9: the longest list bounds a txn, and what it leaves bounds those nested in it", () => {
+test("probes 8, 9: the operation limit applies to the longest list, and the remainder to nested txns", () => {
   const puts = (count: number, prefix: string) =>
     Array.from({ length: count }, (_, i) => put(`${prefix}${i}`));
   check({ success: puts(128, "k") });
@@ -64,7 +68,7 @@ test("probes 8, 9: the longest list bounds a txn, and what it leaves bounds thos
   expect(() => check({ success: [nest([deep])] })).toThrow("too many operations");
 });
 
-test("parts of a txn are refused for what they would be refused for alone", () => {
+test("operations in a txn are validated like standalone requests", () => {
   expect(() => check({ success: [put("")] })).toThrow("key is not provided");
   expect(() => check({ failure: [nest([read("")])] })).toThrow("key is not provided");
   expect(() => check({ compare: [{ target: 0 }] })).toThrow("key is not provided");
@@ -93,7 +97,7 @@ test("requests with missing or contradictory parts are refused", () => {
   checkPut(create(PutRequestSchema, { key, ignoreLease: true, ignoreValue: true }));
 });
 
-test("a txn of ranges only is read-only; one that nests goes through the log even if it only reads", () => {
+test("a txn with only ranges is read-only, but a nested txn always goes through the log", () => {
   const readOnly = (txn: Txn) => isReadOnlyTxn(create(TxnRequestSchema, txn));
   expect(readOnly({})).toBe(true);
   expect(readOnly({ success: [read("a")], failure: [read("b")] })).toBe(true);
@@ -101,7 +105,7 @@ test("a txn of ranges only is read-only; one that nests goes through the log eve
   expect(readOnly({ success: [nest([read("a")])] })).toBe(false);
 });
 
-test("the check of a txn takes time in proportion to its size, however it mixes deletes and puts", async () => {
+test("txn validation takes linear time for any mix of deletes and puts", async () => {
   const names = (count: number, prefix: string) => Array.from({ length: count }, (_, at) => `${prefix}${at}`);
   const leaf = (ops: Op[]) => nest(ops.slice(0, 40), ops.slice(40));
   const tree = (prefix: string, op: (key: string) => Op) =>

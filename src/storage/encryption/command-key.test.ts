@@ -63,7 +63,7 @@ test.each([
     expect(String(error)).not.toContain(secret);
 });
 
-test("a timeout ends the command's children too", async () => {
+test("a timeout also kills the command's children", async () => {
   const pidFile = join(folder, "pid");
   const key = commandMasterKey(`sleep 60 & echo $! > ${pidFile}; wait`, "--flag", 50);
   const outcome = key.currentId().catch(String);

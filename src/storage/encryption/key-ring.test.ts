@@ -100,7 +100,7 @@ test("data keys rotate without the master key, Workers see them, and ids are reu
   expect(worker.active!.fingerprint).not.toBe(oldest.fingerprint);
 });
 
-test("after a restart, the count of uses is not below the true one", async () => {
+test("after a restart, a key's usage count is never underestimated", async () => {
   const ring = await created();
   await ring.saveUses();
   for (let count = 0; count < 10; count++)

@@ -67,7 +67,7 @@ test.each<[Changes, string]>([
   expect(await outcomeOf(keyWith(changes).unwrap(wrapped))).toBe(outcome);
 });
 
-test("unwrapping needs no status, and the plugin is not asked for a local key", async () => {
+test("unwrapping needs no status call, and a local key does not call the plugin", async () => {
   expect(await keyWith({ status: down }).unwrap(wrapped)).toEqual(plaintext);
   expect(await keyWith({}).unwrap({ ...wrapped, keyId: "0123456789abcdef" })).toBeUndefined();
 });

@@ -30,7 +30,7 @@ const nested: Request = {
   value: { success: [{ request: { case: "requestTxn", value: { success: [putOp] } } }] },
 };
 
-test("a write without permission is left out, unless only newer releases check it", () => {
+test("a write without permission is skipped, unless only newer releases check it", () => {
   const { state, send } = begin();
   send({ case: "userAdd", value: { name: "root", password: "as 3.4 logs it" } });
   send({ case: "userAdd", value: { name: "alice", options: { noPassword: true } } });
@@ -46,7 +46,7 @@ test("a write without permission is left out, unless only newer releases check i
   expect(() => send(nested, "alice")).toThrow("cannot determine how etcd applied entry 9");
 });
 
-test("so is a write under NOSPACE", () => {
+test("a write under NOSPACE is skipped", () => {
   const { state, send } = begin();
   send({ case: "alarm", value: { action: AlarmAction.ACTIVATE, alarm: AlarmType.NOSPACE } });
   send(plain);
@@ -54,7 +54,7 @@ test("so is a write under NOSPACE", () => {
   expect(() => send(nested)).toThrow("cannot determine how etcd applied");
 });
 
-test("in etcd 3.4 a put may have come before the lease that the database has", () => {
+test("in etcd 3.4, a put may precede the lease stored in the database", () => {
   const { send } = begin(true);
   const grant: Request = { case: "leaseGrant", value: { ID: 1n, TTL: 9n } };
   send(grant);

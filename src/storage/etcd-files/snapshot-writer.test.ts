@@ -60,7 +60,7 @@ function walk(file: Buffer, page: number): { keys: string[]; depth: number; page
 }
 
 test.each([900, 3_900, 9_000])(
-  "with keys of %i bytes, no branch has one child, and its keys are their first",
+  "with keys of %i bytes, no branch page has a single child, and each key is its child's first",
   (keyBytes) => {
     for (let length = 0; length < 60; length++) {
       const keys = Array.from({ length }, (_, n) => String(n).padStart(keyBytes, "0"));
@@ -77,7 +77,7 @@ test.each([900, 3_900, 9_000])(
   },
 );
 
-test("any history comes back with its hash, however far its compaction has come", () => {
+test("any history round-trips with its hash, at any stage of compaction", () => {
   const step = fc.tuple(fc.nat(9), fc.nat(5), fc.constantFrom(0, 3, 2_100, 4_050, 70_000));
   const property = fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
     const state = newState();
@@ -117,7 +117,7 @@ function richState(): StateMachine {
   return state;
 }
 
-test("every table is known to the export, and comes back row for row", () => {
+test("every table is covered by the export, and round-trips row for row", () => {
   const state = richState();
   const back = restored(saved(state));
   const tables = state.database.query("SELECT name FROM sqlite_master WHERE type = 'table'").values().flat();
@@ -130,7 +130,7 @@ test("every table is known to the export, and comes back row for row", () => {
   expect(back.timeOf(3)).toBe(10_000);
 });
 
-test("a file with format 1 of the own bucket is read for ever", () => {
+test("a file with format 1 of Keelson's bucket stays readable", () => {
   // Written once from `richState`. Never write it anew.
   const fixture = join(import.meta.dir, "../../../test/fixtures/own-bucket-1.db.gz");
   const file = newPath();
@@ -159,7 +159,7 @@ function edited(file: string, from: string, to: string): string {
   return path;
 }
 
-test("the own bucket is ignored behind later writes of an etcd, and refused if newer or damaged", () => {
+test("Keelson's bucket is ignored after later writes by etcd, and rejected if newer or corrupt", () => {
   const file = saved(richState());
   const stale = restored(edited(file, '"revision":4', '"revision":3'));
   expect([stale.revision, stale.timeOf(4), stale.newestKeptMs]).toEqual([4, undefined, 0]);
@@ -168,7 +168,7 @@ test("the own bucket is ignored behind later writes of an etcd, and refused if n
     expect(() => restored(edited(file, "[2,5000]", damage))).toThrow("is damaged");
 });
 
-test("a revision that was raised without a write does not fall back", () => {
+test("a revision that was bumped without a write is preserved", () => {
   const state = richState();
   state.flush();
   rebaseState(state.database, {
@@ -184,7 +184,7 @@ test("a revision that was raised without a write does not fall back", () => {
   expect(hashOf(restored(saved(back)))).toEqual(hashOf(back));
 });
 
-test("reads in any order give the same file, whatever is written meanwhile", () => {
+test("reads in any order produce the same file, despite concurrent writes", () => {
   const state = richState();
   for (let n = 0; n < 5_000; n++) put(state, `k${n}`, "v".repeat(300));
   const whole = readFileSync(saved(state));
@@ -205,7 +205,7 @@ test.each([
   "UPDATE time_marks SET time_ms = time_ms + 1",
   "UPDATE kept_results SET time_ms = 1",
   "DELETE FROM kept_results",
-])("damage gets no fresh checksum: %s", (sql) => {
+])("corrupt data is not given a new checksum: %s", (sql) => {
   const state = richState();
   state.flush();
   state.database.run(sql);

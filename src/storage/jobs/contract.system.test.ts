@@ -106,7 +106,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       file.close();
     };
 
-    test("a checkpoint covers what was applied when it began, and nothing before it is covered", async () => {
+    test("a checkpoint covers the entries applied when it started, and none are covered before it", async () => {
       for (let i = 0; i < 20; i++) put(`k${i}`);
       expect(jobs.coveredIndex).toBe(0);
       expect(await jobs.checkpoint()).toBe(20);
@@ -114,7 +114,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       expect([jobs.coveredIndex, jobs.holding]).toEqual([20, false]);
     });
 
-    test("an image is the state of its moment, whatever is written and covered later", async () => {
+    test("an image is a point-in-time view, unaffected by later writes and checkpoints", async () => {
       for (let i = 0; i < 20; i++) put(`k${i}`);
       const image = await jobs.holdImage();
       const { appliedIndex, appliedTerm, revision } = state;
@@ -134,7 +134,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       image.close();
     });
 
-    test("who works with an image that is let go hears of it, and others go on", async () => {
+    test("releasing an image fails the jobs that use it, and other jobs continue", async () => {
       for (let i = 0; i < 20; i++) put(`k${i}`);
       const [image, other] = [await jobs.holdImage(), await jobs.holdImage()];
       image.close();
@@ -148,7 +148,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       other.close();
     });
 
-    test("a damaged file is told from a whole one", async () => {
+    test("a corrupt file is distinguished from an intact one", async () => {
       put("k");
       write(target(), Buffer.from("mine"));
       expect(await failureOf(jobs.examineSnapshotFile(target()))).toBeInstanceOf(DatabaseJobError);
@@ -157,7 +157,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       await jobs.holdImage();
     });
 
-    test("without room jobs are refused, change nothing, and are done once there is some", async () => {
+    test("on a full disk, jobs fail without side effects, and succeed once space is freed", async () => {
       for (let i = 0; i < 20; i++) put(`k${i}`, "x".repeat(10_000));
       state.flush();
       place.fill(true);
@@ -168,7 +168,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       expect((await jobs.holdImage()).appliedIndex).toBe(20);
     });
 
-    test("no image is without what was applied before: one that waits for room itself is refused", async () => {
+    test("an image has all applied entries, and is rejected while a commit waits for disk space", async () => {
       state.guardCommits({ isRefusal: () => true, mayTry: () => true, committed: () => {} });
       put("before");
       state.flush();
@@ -183,7 +183,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       image.close();
     });
 
-    test("a close ends everything with its reason, and what is covered stays known", async () => {
+    test("closing fails all jobs with its reason, and the checkpointed index is retained", async () => {
       for (let i = 0; i < 20; i++) put(`k${i}`);
       const image = await jobs.holdImage();
       await jobs.checkpoint();

@@ -18,7 +18,7 @@ function open(folder: string) {
   return { path, state, jobs, [Symbol.asyncDispose]: close };
 }
 
-test("another program's look into the database leaves its WAL alone, whatever was held and copied before", async () => {
+test("another program opening the database leaves its WAL intact, even after images and copies", async () => {
   await using opened = open(scratchDir("image"));
   const { path, state, jobs } = opened;
   put(state, "k", "v");
@@ -35,7 +35,7 @@ test("another program's look into the database leaves its WAL alone, whatever wa
   expect(await jobs.checkpoint()).toBe(2);
 });
 
-test("without free space for what changes, the image is given up and the database continues", async () => {
+test("without free space for changed pages, the image is abandoned and the database continues", async () => {
   const disk = SmallDisk.mount(scratchDir("small"), 24);
   try {
     await using opened = open(disk.path);

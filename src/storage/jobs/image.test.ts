@@ -90,7 +90,7 @@ function sha256(bytes: Uint8Array): string {
   return new Bun.CryptoHasher("sha256").update(bytes).digest("hex");
 }
 
-test("an image stays what it was while rows are written, compacted and given back at full speed", async () => {
+test("an image is unchanged while rows are written, compacted and vacuumed at full speed", async () => {
   const value = crypto.getRandomValues(new Uint8Array(20_000));
   for (let i = 0; i < 400; i++) put(`k${i}`, value);
   const image = await jobs.holdImage();
@@ -160,7 +160,7 @@ test.if(process.platform === "linux")("an image is read without read-ahead", asy
   expect(cachedBytes(path) - beforeBytes).toBeLessThanOrEqual(4 * 65_536);
 });
 
-test("several images are held at once, each of its own moment", async () => {
+test("several images can be held at once, each at its own point in time", async () => {
   const images: DatabaseImage[] = [];
   for (let at = 1; at <= 4; at++) {
     for (let i = 0; i < 200; i++) put(`k${i}`, Buffer.alloc(2_000, at));
@@ -177,7 +177,7 @@ test("several images are held at once, each of its own moment", async () => {
   expect(readdirSync(directory).filter((name) => name.includes("aside"))).toEqual([]);
 });
 
-test("what was applied before an image was asked for is in it, also in the midst of a long entry", async () => {
+test("an image contains everything applied before it was requested, even during a long entry", async () => {
   put("acknowledged");
   const held = jobs.holdImage();
   put("later");
@@ -185,7 +185,7 @@ test("what was applied before an image was asked for is in it, also in the midst
   (await held).close();
 });
 
-test("an image that cannot be held leaves nothing open", async () => {
+test("a failure to create an image leaks no open handles", async () => {
   put("k");
   (await jobs.holdImage()).close();
   await jobs.checkpoint();
@@ -201,7 +201,7 @@ test("an image that cannot be held leaves nothing open", async () => {
   expect(openFiles()).toBe(before);
 });
 
-test("a hash that nobody waits for any more is given up with its image", async () => {
+test("a hash without waiters is cancelled, and its image released", async () => {
   put("k");
   const image = await jobs.holdImage();
   const checked = image.digest().then(() => "it came to its end", String);
@@ -209,7 +209,7 @@ test("a hash that nobody waits for any more is given up with its image", async (
   expect(await checked).toContain("was released");
 });
 
-test("who reads an image is told when the jobs are closed", async () => {
+test("reading an image fails when the jobs are closed", async () => {
   put("k");
   const image = await jobs.holdImage();
   await jobs.close("a snapshot is replacing the database");
@@ -217,7 +217,7 @@ test("who reads an image is told when the jobs are closed", async () => {
   expect(await jobs.holdImage().catch(String)).toContain("is replacing the database");
 });
 
-test("the end of a scrub's Worker does not checkpoint behind an image", async () => {
+test("the exit of a scrub's Worker does not checkpoint while an image is held", async () => {
   put("before");
   const image = await jobs.holdImage();
   const before = await contentOf(image);

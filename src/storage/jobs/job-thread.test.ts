@@ -8,9 +8,9 @@ const directory = mkdtempSync(join(tmpdir(), "keelson-job-thread-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 test.each([
-  ["ends without a word", "process.exit(0)"],
+  ["exits silently", "process.exit(0)"],
   ["fails outside its job", 'setTimeout(() => { throw new Error("out of nowhere"); })'],
-])("who waits for a Worker that %s hears of it, and so does whoever asks later", async (_name, end) => {
+])("pending and later requests fail when a Worker %s", async (_name, end) => {
   const script = join(directory, "worker.ts");
   writeFileSync(script, `self.addEventListener("message", () => { ${end}; });`);
   const thread = new JobThread<string>(new Worker(script));

@@ -76,7 +76,7 @@ async function checkedRows(): Promise<string> {
   );
 }
 
-test("a checkpoint covers what was applied when it began", async () => {
+test("a checkpoint covers the entries applied when it started", async () => {
   expect(jobs.coveredIndex).toBe(0);
   for (let i = 0; i < 100; i++) put(`k${i}`);
   expect(await jobs.checkpoint()).toBe(100);
@@ -90,7 +90,7 @@ test("a checkpoint covers what was applied when it began", async () => {
   copy.close();
 });
 
-test("a large WAL is started over instead of growing for ever", async () => {
+test("a large WAL is restarted instead of growing without bound", async () => {
   const value = new Uint8Array(1024 ** 2);
   let largest = 0;
   for (let round = 0; round < 6; round++) {
@@ -104,7 +104,7 @@ test("a large WAL is started over instead of growing for ever", async () => {
   expect(largest).toBeLessThan(70 * 1024 ** 2);
 });
 
-test("a snapshot file holds exactly the state of one entry, whatever is written meanwhile", async () => {
+test("a snapshot file holds exactly the state at one entry, despite concurrent writes", async () => {
   for (let i = 0; i < 500; i++) put(`k${i}`, `${i}`);
   const target = join(directory, "snapshot.db");
   const index = state.appliedIndex;
@@ -128,7 +128,7 @@ test("a snapshot file holds exactly the state of one entry, whatever is written 
   copy.close();
 });
 
-test("a snapshot file is examined elsewhere: what it holds, and that it is whole", async () => {
+test("a snapshot file's contents and integrity are checked in a Worker", async () => {
   for (let i = 0; i < 50; i++) put(`k${i}`);
   const target = join(directory, "snapshot.db");
   const taken = await saveImage(jobs, target);
@@ -174,7 +174,7 @@ test("a snapshot file has rows of every kind", async () => {
   expect(await checkedRows()).toBe("sound");
 });
 
-test("who was started with little priority takes snapshots all the same, and asks for no more of it", async () => {
+test("a low-priority process can take snapshots without raising its priority", async () => {
   const script = `
     import { readdirSync, readFileSync } from "node:fs";
     import { StateMachine } from ${JSON.stringify(join(import.meta.dir, "../../state/state-machine"))};
@@ -201,7 +201,7 @@ test("who was started with little priority takes snapshots all the same, and ask
   expect([child.exitCode, child.stderr.toString(), child.stdout.toString().trim()]).toEqual([0, "", "15"]);
 });
 
-test("an image that is being read does not hold up a close", async () => {
+test("an image that is being read does not block closing", async () => {
   const value = crypto.getRandomValues(new Uint8Array(64 * 1024));
   for (let i = 0; i < 1_000; i++) put(`k${i}`, value);
   const outcome = failureOf((await jobs.holdImage()).digest());
@@ -215,7 +215,7 @@ test("an image that is being read does not hold up a close", async () => {
   expect(await checkpointed).toBe(1_000);
 });
 
-test("the check agrees with the state about sound rows and names a changed one", async () => {
+test("the check accepts intact rows and reports a modified one", async () => {
   for (let i = 0; i < 20; i++) put(`k${i}`);
   expect(await checkedRows()).toBe("sound");
   state.flush();
@@ -225,7 +225,7 @@ test("the check agrees with the state about sound rows and names a changed one",
   expect(await checkedRows()).toMatch(/is damaged: .*row 7 is missing/);
 });
 
-test("what cannot be opened now is tried again; after a checkpoint has failed none is", async () => {
+test("a failed open is retried, but a failed checkpoint is not", async () => {
   put("k");
   expect(await jobs.checkpoint()).toBe(1);
   const place = join(directory, "elsewhere");

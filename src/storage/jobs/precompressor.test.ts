@@ -43,7 +43,7 @@ test("a result is given only for the same bytes and dictionary, once, and only i
   expect(precompressor.take(textOf(3, 2_000), emptyDictionary)).toBeUndefined();
 });
 
-test("results stay right while the queue wraps, overflows and changes dictionaries", async () => {
+test("results stay correct while the queue wraps, overflows and changes dictionaries", async () => {
   const { precompressor, work } = await setUp();
   const rng = new SeededRng(5);
   const dictionaries = Array.from({ length: 40 }, (_, i) => new Dictionary(textOf(i, 100 * i)));
@@ -70,7 +70,7 @@ test("results stay right while the queue wraps, overflows and changes dictionari
   expect(Math.min(seen.hits, seen.misses)).toBeGreaterThan(2_000);
 });
 
-test("the Worker compresses what is offered", async () => {
+test("the Worker compresses the submitted values", async () => {
   const precompressor = new WorkerPrecompressor();
   const dictionary = new Dictionary(textOf(1, 500));
   let result;

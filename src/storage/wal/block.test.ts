@@ -61,7 +61,7 @@ describe("compressed entries", () => {
     expect((await reopen()).recovered.tail).toEqual(written);
   });
 
-  test("count with their uncompressed size in the tail", async () => {
+  test("count towards the tail at their uncompressed size", async () => {
     const { log, reopen } = await setUp(compressing());
     await log.append({ entries: entries(1, 320) });
     expect((await reopen(300_000)).recovered.tail).toEqual(entries(1, 320).slice(-64));
@@ -92,7 +92,7 @@ describe("compressed entries", () => {
     expect((await reopen()).recovered.tail).toEqual(expected);
   });
 
-  test("are refused if the batch before them is", async () => {
+  test("are rejected if the preceding batch is rejected", async () => {
     const { ends, encoding } = held();
     const { disk, log } = await setUp(encoding);
     disk.failSyncs(1, "ENOSPC");
@@ -106,7 +106,7 @@ describe("compressed entries", () => {
     ["malformed", () => new Uint8Array(20)],
     ["longer than recorded", () => Bun.zstdCompressSync(new Uint8Array(10_000_000))],
     ["shorter than recorded", () => Bun.zstdCompressSync(new Uint8Array(3_999))],
-  ])("are damaged if they match their checksum but are %s", async (_name, content) => {
+  ])("are reported as corrupt if they match their checksum but are %s", async (_name, content) => {
     const { log } = await setUp({
       compressor: {
         runsOf: ([entry]) => [{ payloads: [entry!.data], compressed: content(), busy: undefined }],
@@ -150,7 +150,7 @@ test("an encrypted block that was altered, moved or replaced by a plain one is n
   expect(() => decodeBlock(withOtherKey!, ring)).toThrow(EncryptionKeyError);
 });
 
-test("after a roll, a cut removes every older segment, also in an idle log", async () => {
+test("after a segment roll, truncation removes every older segment, even in an idle log", async () => {
   const { disk, log, reopen } = await setUp(undefined);
   await log.append({ entries: entries(1, 5, 8), hardState: { term: 1, vote: 2n, commit: 3 } });
   const first = await log.roll();

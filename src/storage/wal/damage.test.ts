@@ -82,12 +82,12 @@ for (const end of ["closed", "killed"] as const) {
       image = await build(end);
     });
 
-    test("has an image worth damaging", async () => {
+    test("the fixture has enough content to corrupt", async () => {
       expect(image.files.length).toBeGreaterThanOrEqual(5);
       expect(await judge(image, () => {})).toBe("harmless");
     });
 
-    test("a flipped bit is refused wherever it hits, or is harmless", async () => {
+    test("a flipped bit at any position is detected or harmless", async () => {
       const outcomes = { refused: 0, harmless: 0 };
       const rng = new SeededRng(3);
       for (const file of image.files) {
@@ -102,7 +102,7 @@ for (const end of ["closed", "killed"] as const) {
       expect(outcomes.harmless).toBeGreaterThan(0);
     });
 
-    test("a file cut short is refused at whatever length, and so is a missing one", async () => {
+    test("a file truncated to any length is rejected, and so is a missing one", async () => {
       for (const file of image.files) {
         const isSpare = usedBytes(image.disk, file) === 0;
         for (let size = 0; size < usedBytes(image.disk, file); size += 7) {
@@ -120,7 +120,7 @@ for (const end of ["closed", "killed"] as const) {
       }
     });
 
-    test("a sector of zeros is refused, or is harmless", async () => {
+    test("a zeroed sector is detected or harmless", async () => {
       let refused = 0;
       for (const file of image.files) {
         for (let offset = 0; offset < image.disk.content(file).length; offset += 512) {
@@ -137,7 +137,7 @@ for (const end of ["closed", "killed"] as const) {
       expect(refused).toBeGreaterThanOrEqual(image.files.length);
     });
 
-    test("a sector written to the wrong place is refused, or is harmless", async () => {
+    test("a misdirected sector write is detected or harmless", async () => {
       let refused = 0;
       for (const from of image.files) {
         for (const to of image.files) {
@@ -164,7 +164,7 @@ for (const end of ["closed", "killed"] as const) {
       expect(refused).toBeGreaterThan(image.files.length);
     });
 
-    test("segments that changed places are refused", async () => {
+    test("swapped segments are rejected", async () => {
       const [first, second] = [image.files[1]!, image.files[2]!];
       const swap = (disk: SimulatedDisk) => {
         const one = disk.content(first).slice();
@@ -177,7 +177,7 @@ for (const end of ["closed", "killed"] as const) {
   });
 }
 
-describe("[P20] a log that does not reach far enough", () => {
+describe("[P20] a log that does not cover the applied index", () => {
   const data = new Uint8Array(10);
   const entriesTo = (last: number): Entry[] =>
     Array.from({ length: last }, (_, i) => ({ index: i + 1, term: 1, kind: "command", data }));
@@ -188,7 +188,7 @@ describe("[P20] a log that does not reach far enough", () => {
     return openLog({ directory, disk, segmentBytes, tailBytesMax: 1e6, appliedIndex });
   }
 
-  test("to the applied index is refused", async () => {
+  test("is rejected if it ends too early", async () => {
     const opening = openWith(6, async (disk) => {
       const log = await createLog({ directory, disk, identity, segmentBytes });
       await log.append({ entries: entriesTo(5) });
@@ -198,7 +198,7 @@ describe("[P20] a log that does not reach far enough", () => {
     await opening.catch(() => {});
   });
 
-  test("back to the applied index is refused, unless a snapshot waits to be installed", async () => {
+  test("is rejected if it starts too late, unless a snapshot is waiting to be installed", async () => {
     const snapshot = {
       index: 50,
       term: 3,
@@ -225,7 +225,7 @@ describe("[P20] a log that does not reach far enough", () => {
 });
 
 describe("a log of a newer format", () => {
-  test("is refused with advice, and left as it is", async () => {
+  test("is rejected with advice, and not modified", async () => {
     const image = await build("closed");
     const file = image.files[0]!;
     image.disk.damage(file, (content) => {
@@ -244,8 +244,8 @@ describe("a log of a newer format", () => {
   });
 });
 
-describe("a record that rots while the member runs", () => {
-  test("is noticed when it is read", async () => {
+describe("a record corrupted while the member runs", () => {
+  test("is detected when it is read", async () => {
     const disk = new SimulatedDisk(new SeededRng(1));
     const log = await createLog({ directory, disk, identity, segmentBytes: 65_536 });
     await log.append({
@@ -256,7 +256,7 @@ describe("a record that rots while the member runs", () => {
     expect(() => log.read(1, 2, 1000)).toThrow(LogDamagedError);
   });
 
-  test("is noticed in a compressed block too", async () => {
+  test("is also detected in a compressed block", async () => {
     const disk = new SimulatedDisk(new SeededRng(1));
     const log = await createLog({ directory, disk, identity, segmentBytes: 65_536, encoding: compressing() });
     const data = new Uint8Array(300).fill(7);

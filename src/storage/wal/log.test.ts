@@ -46,7 +46,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       return openLog({ directory, disk, segmentBytes: 4096, tailBytesMax, appliedIndex });
     };
 
-    test("no directory is synced on the event loop while the log is at work, and each before it counts", async () => {
+    test("directories are synced off the event loop, and before the writes that depend on them complete", async () => {
       await (await create()).close();
       const synced: string[] = [];
       const watched: Disk = {
@@ -71,7 +71,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       await log.close();
     });
 
-    test("a new log is empty, and opens as whose it is", async () => {
+    test("a new log is empty, and reopens with its owner's identity", async () => {
       expect(logExists(directory, disk)).toBe(false);
       const log = await create();
       expect(logExists(directory, disk)).toBe(true);
@@ -89,12 +89,12 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       });
     });
 
-    test("a second log is not begun over the first", async () => {
+    test("a new log cannot be created over an existing one", async () => {
       await (await create()).close();
       expect(create()).rejects.toThrow(/already/);
     });
 
-    test("entries and hard state come back after a reopen, of every kind and size", async () => {
+    test("entries of every kind and size and the hard state survive a reopen", async () => {
       const log = await create();
       const written: Entry[] = [
         entry(1, 1, 0),
@@ -123,7 +123,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect([19, 20, 23].map((index) => again.term(index))).toEqual([1, 2, undefined]);
     });
 
-    test("what is appended can be read at once, written or not, with overwrites among it", async () => {
+    test("appended entries are readable immediately, flushed or not, including overwrites", async () => {
       const log = await create();
       const waits = [
         log.append({ entries: entries(1, 10) }),
@@ -140,7 +140,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect((await reopen(log)).recovered.tail).toEqual(expected);
     });
 
-    test("a read stops at about the bytes asked for, but gives one entry at least", async () => {
+    test("a read stops near the byte limit, but returns at least one entry", async () => {
       const log = await create(1 << 20);
       await log.append({ entries: entries(1, 2000, 1, 100) });
       expect(log.read(1, 2001, 1)).toHaveLength(1);
@@ -148,7 +148,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect(log.read(1990, 5000, 1e9)).toHaveLength(11);
     });
 
-    test("the recovered tail fits into the bytes asked for", async () => {
+    test("the recovered tail fits within the byte limit", async () => {
       const log = await create();
       await log.append({ entries: entries(1, 300, 1, 100) });
       const { recovered } = await reopen(log, 0, 5000);
@@ -157,7 +157,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect(recovered.tail.length).toBeLessThan(50);
     });
 
-    test("a batch larger than a segment is written all the same", async () => {
+    test("a batch larger than a segment can be written", async () => {
       const log = await create();
       await log.append({ entries: entries(1, 3, 1, 10_000) });
       await log.append({ entries: entries(4, 6, 1, 10_000) });
@@ -166,7 +166,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect(recovered.tail).toEqual([...entries(1, 6, 1, 10_000), entry(7)]);
     });
 
-    test("a cut removes whole segments, and the rest starts where it should after a reopen", async () => {
+    test("truncation removes whole segments, and the first index is correct after a reopen", async () => {
       const log = await create();
       for (let index = 1; index <= 200; index++)
         await log.append({ entries: entries(index, index, index, 100) });
@@ -192,7 +192,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect((await reopen(again, 200)).recovered.lastIndex).toBe(201);
     });
 
-    test("a segment whose predecessors' entries it rewrote is not made the first", async () => {
+    test("a segment that overwrote entries of earlier segments does not become the first", async () => {
       const log = await create();
       for (let index = 1; index <= 100; index++) await log.append({ entries: entries(index, index, 1, 100) });
       await log.append({ entries: entries(20, 30, 2, 100) });
@@ -230,7 +230,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect((await reopen(carried.log, 690)).recovered.snapshot).toBeUndefined();
     });
 
-    test("a snapshot that the log agrees with leaves the entries behind it", async () => {
+    test("a snapshot that matches the log keeps the entries after it", async () => {
       const log = await create();
       await log.append({ entries: entries(1, 10, 3) });
       await log.append({ entries: [], snapshot: snapshotAt(5, 3) });
@@ -259,7 +259,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       await log.close();
     });
 
-    test("a gap, or a commit beyond the end, is a broken invariant", async () => {
+    test("a gap, or a commit index beyond the last entry, violates an invariant", async () => {
       const log = await create();
       expect(() => log.append({ entries: [entry(2)] })).toThrow(/cannot append entry/);
       expect(() => log.append({ entries: [], hardState: { term: 1, vote: 0n, commit: 1 } })).toThrow(
@@ -268,7 +268,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       await log.append({ entries: [entry(1)] });
     });
 
-    test("closing writes what waits, and refuses what comes after", async () => {
+    test("closing flushes pending batches and rejects later ones", async () => {
       const log = await create();
       const wait = log.append({ entries: entries(1, 5) });
       const closed = log.close();
@@ -277,7 +277,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       expect((await reopen(undefined)).recovered.lastIndex).toBe(5);
     });
 
-    test("a log that is opened again and again without writes stays sound", async () => {
+    test("a log that is reopened repeatedly without writes stays valid", async () => {
       let log = await create(1024);
       await log.append({ entries: [entry(1)] });
       for (let i = 0; i < 40; i++) {
@@ -299,7 +299,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
 registerLogContract("on the real disk", systemDisk);
 registerLogContract("on the simulated disk", () => new SimulatedDisk(new SeededRng(1)));
 
-test("[P1] a process killed while it writes finds all that it was told is on disk", async () => {
+test("[P1] a process killed while writing recovers all acknowledged entries", async () => {
   const directory = join(root, "killed");
   const source = `
     import { systemDisk } from ${JSON.stringify(join(import.meta.dir, "..", "disk.ts"))};

@@ -455,8 +455,8 @@ async function firstFailure(
   return undefined;
 }
 
-describe("[P1] power cuts", () => {
-  test("at every operation of a life, and again later: nothing acknowledged is lost and the log goes on", async () => {
+describe("[P1] power failures", () => {
+  test("at every operation, and again later, lose nothing acknowledged and leave the log usable", async () => {
     const whole = makeDriver(42);
     await whole.live(60);
     const operations = whole.simulated.operations;
@@ -474,7 +474,7 @@ describe("[P1] power cuts", () => {
     expect(repairs).toBeGreaterThan(operations / 10);
   });
 
-  test("random lives with power cuts, kills and failed syncs lose nothing acknowledged", async () => {
+  test("random runs with power failures, kills and failed syncs lose nothing acknowledged", async () => {
     const seen = { lives: 0, repairs: 0, cuts: 0, snapshots: 0, compressions: 0 };
     const failure = await firstFailure(async (seed) => {
       const driver = await randomRun(seed);
@@ -493,7 +493,7 @@ describe("[P1] power cuts", () => {
     expect(seen.snapshots).toBeGreaterThan(randomRuns / 4);
   });
 
-  test("a disk that is full only at a sync loses nothing either, and the log goes on by itself", async () => {
+  test("ENOSPC during a sync loses nothing, and the log recovers automatically", async () => {
     const seen = { refusals: 0, snapshots: 0 };
     const failure = await firstFailure(async (seed) => {
       const driver = await refusedRun(seed);
@@ -506,7 +506,7 @@ describe("[P1] power cuts", () => {
     expect(seen.snapshots).toBeGreaterThan(randomRuns / 32);
   });
 
-  test("a build that answers before the sync is caught", async () => {
+  test("a build that acknowledges before the sync is caught", async () => {
     const failure = await firstFailure((seed) => randomRun(seed, answersEarly), 50);
     expect(failure).toMatch(/seed \d+: CheckFailed: .*(no prefix|does not start|is gone)/);
   });
@@ -523,7 +523,7 @@ test("a build that does not sync directories is caught", async () => {
 });
 
 describe("failed syncs", () => {
-  test("reject what waits and everything after, and are not tried again", async () => {
+  test("reject pending and later appends, and are not retried", async () => {
     const driver = makeDriver(1);
     await driver.start();
     const { simulated } = driver;
@@ -581,7 +581,7 @@ describe("a full disk", () => {
     hardState: { term: 1, vote: 3n, commit: index - 1 },
   });
 
-  test("refuses batches with a clear error at whatever point it is met, and the log goes on when there is room", async () => {
+  test("rejects batches with a clear error at any point, and the log resumes once space is freed", async () => {
     let refused = 0;
     let warned = 0;
     for (let budget = segmentBytes; budget < 6 * segmentBytes; budget += 96) {
@@ -618,7 +618,7 @@ describe("a full disk", () => {
     expect(warned).toBeGreaterThan(30);
   });
 
-  test("that shows only at a sync has the batch written to a fresh segment, whatever the other one holds", async () => {
+  test("detected only at a sync causes the batch to be rewritten to a new segment", async () => {
     const simulated = new SimulatedDisk(new SeededRng(4));
     const log = await createLog({ directory, disk: simulated, identity, segmentBytes });
     await log.append(batchAt(1));
@@ -636,7 +636,7 @@ describe("a full disk", () => {
     expect(log.read(1, 4, 1e9).map(({ index }) => index)).toEqual([1, 2, 3]);
   });
 
-  test("without a free descriptor refuses what needs a new file, and what is cut goes later", async () => {
+  test("or descriptor exhaustion rejects batches that need a new file, and defers truncation", async () => {
     const simulated = new SimulatedDisk(new SeededRng(6));
     let descriptors = Number.POSITIVE_INFINITY;
     const open = <Answer>(work: () => Answer): Answer => {
@@ -672,7 +672,7 @@ describe("a full disk", () => {
     expect((await openLog(options)).recovered.lastIndex).toBe(lastIndex);
   });
 
-  test("does not keep a member with an uncertain tail from starting, while there is room for that tail", async () => {
+  test("does not block startup with an unsynced tail, as long as that tail fits", async () => {
     const simulated = new SimulatedDisk(new SeededRng(8), { manualSync: true });
     const driver = new Driver(simulated, simulated, new SeededRng(9));
     await driver.start();
@@ -686,7 +686,7 @@ describe("a full disk", () => {
     await driver.settle(driver.log!.close());
   });
 
-  test("leaves room for what a member writes down at a start, several times over", async () => {
+  test("leaves enough space for the startup records of several restarts", async () => {
     const large = 1024 ** 2;
     const simulated = new SimulatedDisk(new SeededRng(3), { budgetBytes: large + 4096 });
     let log = await createLog({ directory, disk: simulated, identity, segmentBytes: large });
@@ -713,7 +713,7 @@ describe("a full disk", () => {
     }
   });
 
-  test("leaves nothing half-made when the log is begun, and a later start begins it", async () => {
+  test("leaves no partial files during log creation, and a later start creates the log", async () => {
     const simulated = new SimulatedDisk(new SeededRng(5), { budgetBytes: 100 });
     expect(createLog({ directory, disk: simulated, identity, segmentBytes })).rejects.toThrow(LogFullError);
     expect(logExists(directory, simulated)).toBe(false);

@@ -38,7 +38,7 @@ function withoutCopies<Result>(work: () => Result): Result {
   }
 }
 
-describe("the pieces of an encoded answer", () => {
+describe("the chunks of an encoded response", () => {
   for (const [schema, message] of [
     [RangeResponseSchema, range],
     [TxnResponseSchema, txn],
@@ -46,7 +46,7 @@ describe("the pieces of an encoded answer", () => {
     const bytes = toBinary(schema, message as never);
     const expected = toJson(schema, message as never, { useProtoFieldName: true });
 
-    test(`of ${schema.name} are one JSON value, also cut within fields`, () => {
+    test(`of ${schema.name} form one JSON value, even if split within fields`, () => {
       const rng = new SeededRng(3);
       expect(text(jsonPieces(schema, new EncodedMessage([bytes])))).toEqual(expected);
       for (let round = 0; round < 20; round++) {
@@ -61,14 +61,14 @@ describe("the pieces of an encoded answer", () => {
     });
   }
 
-  test("of a large txn, encoded in slices, are written without a copy of everything", async () => {
+  test("of a large txn, encoded in slices, are written without a full copy", async () => {
     const expected = toJson(TxnResponseSchema, txn, { useProtoFieldName: true });
     const encoded = await encodeTxn(txn, () => Promise.resolve());
     expect(encoded.chunks.length).toBeGreaterThan(4);
     expect(withoutCopies(() => text(jsonPieces(TxnResponseSchema, encoded)))).toEqual(expected);
   });
 
-  test("that come in whole fields are written without a copy of everything", () => {
+  test("that contain whole fields are written without a full copy", () => {
     const chunks = [
       toBinary(RangeResponseSchema, create(RangeResponseSchema, { header: { revision: 7n } })),
       toBinary(RangeResponseSchema, create(RangeResponseSchema, { kvs: kvs.slice(0, 200) })),

@@ -179,8 +179,8 @@ async function post(
 
 const key = (text: string): { key: string } => ({ key: Buffer.from(text).toString("base64") });
 
-describe("calls with one answer", () => {
-  test("answers have proto names, 64-bit integers as strings and no defaults", async () => {
+describe("unary calls", () => {
+  test("responses have proto field names, 64-bit integers as strings and no default values", async () => {
     const answer = await post("/v3/kv/range", key("foo"));
     expect(answer.status).toBe(200);
     expect(answer.json).toEqual({
@@ -213,13 +213,13 @@ describe("calls with one answer", () => {
     expect((await post("/v3/kv/range", `${JSON.stringify(key("a"))} trailing`)).status).toBe(200);
   });
 
-  test("/v3beta and etcd's aliases lead to the same calls", async () => {
+  test("/v3beta and etcd's aliases route to the same calls", async () => {
     expect((await post("/v3beta/kv/range", key("foo"))).status).toBe(200);
     expect((await post("/v3/kv/lease/leases", {})).json).toMatchObject({ code: 12 });
     expect((await post("/v3/kv/%72ange", key("foo"))).status).toBe(200);
   });
 
-  test("[E5] other methods are not allowed, other paths not found", async () => {
+  test("[E5] other methods get 405, and other paths 404", async () => {
     const status = async (method: string, path: string): Promise<readonly [number, unknown]> => {
       const response = await fetch(httpServer.url + path, { method });
       return [response.status, await response.json()];
@@ -236,7 +236,7 @@ describe("calls with one answer", () => {
     expect(await status("POST", "/v3/")).toEqual([404, { code: 5, message: "Not Found" }]);
   });
 
-  test("[E6] each status has its HTTP status", async () => {
+  test("[E6] each gRPC status maps to its HTTP status", async () => {
     const expected: readonly (readonly [number, number])[] = [
       [1, 499],
       [2, 500],
@@ -264,7 +264,7 @@ describe("calls with one answer", () => {
     }
   });
 
-  test("malformed JSON is the client's fault, an unexpected failure ours, a broken invariant fatal", async () => {
+  test("malformed JSON is a client error, an unexpected failure a server error, a broken invariant fatal", async () => {
     expect(await post("/v3/kv/range", "{")).toMatchObject({
       status: 400,
       json: { code: 3, message: "unexpected EOF" },
@@ -275,7 +275,7 @@ describe("calls with one answer", () => {
     expect(fatal).toHaveLength(1);
   });
 
-  test("a request larger than gRPC would let in is refused, also unread", async () => {
+  test("a request above the gRPC size limit is rejected, even before it is read", async () => {
     // This server has the default timeouts, because a busy machine needs seconds for these large bodies.
     const patient = await runHttpServer(services);
     const put = (body: unknown): Promise<Answered> => post("/v3/kv/put", body, {}, patient.url);
@@ -296,7 +296,7 @@ describe("calls with one answer", () => {
     await patient.close();
   });
 
-  test("the log hears of a call what it would over gRPC", async () => {
+  test("a call is logged as it would be over gRPC", async () => {
     const calls: (HandledCall | undefined)[] = [];
     const watched = await runHttpServer(
       services,
@@ -320,7 +320,7 @@ describe("calls with one answer", () => {
     await watched.close();
   });
 
-  test("large ranges that nobody takes leave memory for everything else, and further ones are refused", async () => {
+  test("unread large ranges leave memory for other requests, and further ranges are rejected", async () => {
     const bounded = await runHttpServer(services, {}, { answerBytesMax: 60_000_000 });
     try {
       const body = JSON.stringify({ key: Buffer.from("huge").toString("base64") });
@@ -346,7 +346,7 @@ describe("calls with one answer", () => {
     }
   });
 
-  test("large answers arrive whole", async () => {
+  test("large responses arrive intact", async () => {
     const { json, status } = await post("/v3/kv/range", key("large"));
     expect(status).toBe(200);
     const {
@@ -368,7 +368,7 @@ describe("calls with one answer", () => {
     });
   });
 
-  test("a large answer may be read for longer than the call's deadline", async () => {
+  test("reading a large response may outlast the call's deadline", async () => {
     const durations: number[] = [];
     const observer = { handled: (_method: unknown, _code: unknown, ms: number) => void durations.push(ms) };
     const own = await runHttpServer(services, {}, { observer });
@@ -393,7 +393,7 @@ describe("calls with one answer", () => {
     await own.close();
   });
 
-  test("a client that leaves cancels its call", async () => {
+  test("a client disconnect cancels the call", async () => {
     const [before, earlier] = [canceledRanges, seen.call];
     const controller = new AbortController();
     const request = fetch(`${httpServer.url}/v3/kv/range`, {
@@ -409,7 +409,7 @@ describe("calls with one answer", () => {
     expect(httpServer.gateway.counts().calls).toBe(0);
   });
 
-  test("a body that never ends is cut", async () => {
+  test("a body that never ends is aborted", async () => {
     const began = performance.now();
     await withinDeadline(2_500, () =>
       httpServer.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{"),
@@ -440,7 +440,7 @@ describe("headers", () => {
     expect(seen.call!.caller).toBe(nobody);
   });
 
-  test("a deadline ends the call", async () => {
+  test("a deadline cancels the call", async () => {
     const answer = await post("/v3/kv/range", key("never"), { "grpc-timeout": "30m" });
     expect(answer).toMatchObject({ status: 504, json: { code: 4, message: "context deadline exceeded" } });
     expect(await post("/v3/kv/range", key("a"), { "grpc-timeout": "-1S" })).toMatchObject({ status: 504 });
@@ -480,8 +480,8 @@ describe("headers", () => {
   });
 });
 
-describe("calls with a stream of answers", () => {
-  test("a body with several messages gets a line for each, and ends with them", async () => {
+describe("streaming calls", () => {
+  test("a body with several messages gets one response line each, then the stream ends", async () => {
     const answer = await post("/v3/lease/keepalive", `{"ID":"99"} {"ID":98}\n`);
     expect(answer.status).toBe(200);
     expect(answer.json).toEqual([
@@ -492,7 +492,7 @@ describe("calls with a stream of answers", () => {
     expect((await fetch(`${httpServer.url}/v3/lease/keepalive`, { method: "POST" })).status).toBe(200);
   });
 
-  test("messages are answered as they arrive, however the body is cut", async () => {
+  test("messages are answered as they arrive, however the body is chunked", async () => {
     const socket = await httpServer.connect();
     let text = "";
     socket.on("data", (chunk: Buffer) => (text += chunk.toString()));
@@ -526,7 +526,7 @@ describe("calls with a stream of answers", () => {
     expect(canceledWatches).toBe(before + 1);
   });
 
-  test("a failure before the first line has its status, after it is the last line", async () => {
+  test("an error before the first line sets the HTTP status, and a later one is the last line", async () => {
     expect(await post("/v3/watch", `{"progress_request":{}}`)).toMatchObject({
       status: 503,
       json: { error: { code: 14, message: "etcdserver: no leader" } },
@@ -541,7 +541,7 @@ describe("calls with a stream of answers", () => {
     });
   });
 
-  test("a body that stops being JSON ends the stream with a word about it", async () => {
+  test("invalid JSON in the body ends the stream with an error", async () => {
     expect(await post("/v3/watch", `{"create_request":{}} garbage`)).toMatchObject({
       status: 200,
       json: [
@@ -562,7 +562,7 @@ describe("calls with a stream of answers", () => {
     });
   });
 
-  test("a stream with hasleader ends after three looks without one", async () => {
+  test("a stream with hasleader ends after three checks without a leader", async () => {
     // The headers come with the first line.
     const response = await fetch(`${httpServer.url}/v3/watch`, {
       method: "POST",
@@ -578,14 +578,14 @@ describe("calls with a stream of answers", () => {
     ]);
   });
 
-  test("large answers of a stream keep their order", async () => {
+  test("large responses on a stream stay in order", async () => {
     const { json } = await post("/v3/maintenance/snapshot", "");
     const lines = json as { result: { remaining_bytes?: string; blob: string } }[];
     expect(lines.map((line) => line.result.remaining_bytes)).toEqual(["2", "1", undefined]);
     expect(lines.map((line) => Buffer.from(line.result.blob, "base64")[39_999])).toEqual([0, 1, 2]);
   });
 
-  test("a failure behind a large answer is told behind it", async () => {
+  test("an error after a large response is sent after it", async () => {
     const own = await runHttpServer({
       maintenance: {
         async snapshot(stream) {
@@ -602,7 +602,7 @@ describe("calls with a stream of answers", () => {
     await own.close();
   });
 
-  test("a slow reader holds its service back instead of filling memory", async () => {
+  test("a slow reader applies backpressure instead of filling memory", async () => {
     const socket = await httpServer.connect();
     socket.pause();
     const body = `{"create_request":{"watch_id":"99"}}`;
@@ -625,7 +625,7 @@ describe("calls with a stream of answers", () => {
     while (httpServer.gateway.counts().calls > 0) await steadySleep(10);
   });
 
-  test("long requests wait with the client while the service is busy", async () => {
+  test("large requests are not read while the service is busy", async () => {
     const { promise, resolve } = Promise.withResolvers<void>();
     const seen = { received: 0, served: 0, text: "" };
     const busy = {
@@ -659,7 +659,7 @@ describe("calls with a stream of answers", () => {
     await own.close();
   });
 
-  test("stopping ends streams as unavailable and lets no call begin", async () => {
+  test("a shutdown ends streams with Unavailable and rejects new calls", async () => {
     const stopped = await runHttpServer(services);
     const request = fetch(`${stopped.url}/v3/watch`, { method: "POST", body: `{"create_request":{}}` });
     const response = await request;
@@ -671,12 +671,12 @@ describe("calls with a stream of answers", () => {
   });
 });
 
-describe("pieces of a large answer", () => {
+describe("the chunks of a large response", () => {
   const same = (pieces: Iterable<string>, whole: string): void => {
     expect(JSON.parse([...pieces].join(""))).toEqual(JSON.parse(whole) as object);
   };
 
-  test("say the same as the whole, at every depth", () => {
+  test("equal the whole response at every depth", () => {
     const range = create(RangeResponseSchema, {
       header,
       kvs: Array.from({ length: 300 }, (_, i) =>

@@ -29,7 +29,7 @@ function problem(desc: DescMessage, body: string | Uint8Array): string {
   return "accepted";
 }
 
-describe("refusals have the words and places that etcd's gateway answers with", () => {
+describe("errors have the same messages and positions as in etcd's gateway", () => {
   const cases: readonly (readonly [DescMessage, string, string])[] = [
     [
       RangeRequestSchema,
@@ -145,7 +145,7 @@ describe("refusals have the words and places that etcd's gateway answers with", 
     test(body, () => expect(problem(desc, body)).toBe(message));
   }
 
-  test("bytes that are no UTF-8 are refused where they stand, in unknown fields too", () => {
+  test("invalid UTF-8 is rejected with its position, also in unknown fields", () => {
     const body = Buffer.concat([
       Buffer.from(`{"key":"YQ==","x":"`),
       Buffer.of(0xff, 0xfe),
@@ -156,12 +156,12 @@ describe("refusals have the words and places that etcd's gateway answers with", 
     );
   });
 
-  test("half a surrogate pair is no text", () => {
+  test("an unpaired surrogate is rejected", () => {
     expect(problem(AuthUserAddRequestSchema, `{"name":"a\\ud800b"}`)).toStartWith("proto: syntax error");
   });
 });
 
-describe("a request means exactly what it says", () => {
+describe("requests are parsed exactly", () => {
   test("integers above 2^53 given as bare numbers are not rounded", () => {
     expect(read(RangeRequestSchema, `{"revision":9007199254740993}`)).toMatchObject({
       revision: 9007199254740993n,
@@ -171,7 +171,7 @@ describe("a request means exactly what it says", () => {
     });
   });
 
-  test("numbers with a point or an exponent count when they are integers", () => {
+  test("numbers with a decimal point or an exponent are accepted if they are integers", () => {
     expect(exactInteger("1e2")).toBe(100n);
     expect(exactInteger("1.0")).toBe(1n);
     expect(exactInteger("12300e-2")).toBe(123n);
@@ -184,7 +184,7 @@ describe("a request means exactly what it says", () => {
     expect(exactInteger(`0.${"0".repeat(100_000)}1`)).toBeUndefined();
   });
 
-  test("fields go by either spelling, nulls are unset, unknown fields and enum names are passed over", () => {
+  test("both field spellings are accepted, nulls are unset, and unknown fields and enum names are ignored", () => {
     const message = read(
       RangeRequestSchema,
       `{"key":"YQ==","rangeEnd":"Yg==","limit":null,"sort_order":"NOSUCH","sortTarget":"MOD","x":{"a":[1,{"b":"}"},[]],"n":1e400},"keysOnly":true}`,
@@ -199,7 +199,7 @@ describe("a request means exactly what it says", () => {
     });
   });
 
-  test("a null beside a oneof's member does not take its place", () => {
+  test("a null does not override another member of a oneof", () => {
     const message = read(
       TxnRequestSchema,
       `{"success":[{"request_range":{"key":"YQ=="},"request_put":null}]}`,
@@ -212,7 +212,7 @@ describe("a request means exactly what it says", () => {
     expect(message).toMatchObject({ requestUnion: { value: { filters: [1, 0, 7] } } });
   });
 
-  test("base64 is taken in both alphabets, padded or not", () => {
+  test("base64 is accepted in both alphabets, padded or not", () => {
     expect(decodeBase64("_-8=")).toEqual(new Uint8Array([0xff, 0xef]));
     expect(decodeBase64("/+8")).toEqual(new Uint8Array([0xff, 0xef]));
     expect(decodeBase64("YW\nJj")).toEqual(new Uint8Array([97, 98, 99]));
@@ -221,7 +221,7 @@ describe("a request means exactly what it says", () => {
     expect(decodeBase64("Zm 9v")).toBeUndefined();
   });
 
-  test("what protobuf writes as JSON reads back the same", () => {
+  test("protobuf's JSON output round-trips", () => {
     const bytes = fc.uint8Array({ maxLength: 40 });
     const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     const range = fc.record({
@@ -264,8 +264,8 @@ describe("a request means exactly what it says", () => {
   });
 });
 
-describe("nesting has a limit", () => {
-  test("of any JSON", () => {
+describe("nesting depth is limited", () => {
+  test("for any JSON", () => {
     const nested = (depth: number): string => `${'{"a":'.repeat(depth)}1${"}".repeat(depth)}`;
     expect(problem(RangeRequestSchema, nested(jsonDepthMax))).toBe("accepted");
     expect(problem(RangeRequestSchema, nested(jsonDepthMax + 1))).toBe(
@@ -273,7 +273,7 @@ describe("nesting has a limit", () => {
     );
   });
 
-  test("of messages", () => {
+  test("for messages", () => {
     const nested = (depth: number): string =>
       `${'{"success":[{"request_txn":'.repeat(depth)}{}${"}]}".repeat(depth)}`;
     expect(problem(TxnRequestSchema, nested((messageDepthMax - 2) / 2))).toBe("accepted");
@@ -283,7 +283,7 @@ describe("nesting has a limit", () => {
   });
 });
 
-describe("a body may be cut anywhere", () => {
+describe("a body split at any position", () => {
   const body = Buffer.from(
     ` {"a":[1,-2.5e+3,true,null,"q\\"\\u00e9é"],"b":{}} [ ] "x\\\\" 12 {"c":{"d":[{}]}}\n3`,
   );
@@ -296,7 +296,7 @@ describe("a body may be cut anywhere", () => {
     "3",
   ];
 
-  test("and its values come out whole", () => {
+  test("yields complete values", () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: body.length }), { maxLength: 12 }), (cuts) => {
         const scanner = new JsonScanner();
@@ -318,7 +318,7 @@ describe("a body may be cut anywhere", () => {
     );
   });
 
-  test("and arbitrary bytes are a value or a refusal, never anything else", () => {
+  test("yields a value or a rejection for arbitrary bytes", () => {
     const piece = fc.constantFrom(
       "{",
       "}",

@@ -7,7 +7,7 @@ import { KeyValueJson } from "./key-value-json";
 const number = fc.oneof(fc.constant(0n), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), fc.bigInt(0n, 300n));
 const bytes = fc.uint8Array({ maxLength: 40 });
 
-test("the text is the one that the protobuf library's value has, wherever the message lies", () => {
+test("the output matches the protobuf library's JSON at any buffer offset", () => {
   fc.assert(
     fc.property(bytes, bytes, fc.tuple(number, number, number, number), (key, value, numbers) => {
       const [createRevision, modRevision, version, lease] = numbers;
@@ -21,7 +21,7 @@ test("the text is the one that the protobuf library's value has, wherever the me
   );
 });
 
-test("what it does not know it leaves to others", () => {
+test("a message with unknown fields falls back to the generic encoder", () => {
   const known = toBinary(KeyValueSchema, create(KeyValueSchema, { key: Buffer.from("a") }));
   const withMore = Buffer.concat([known, Buffer.from([0x3a, 1, 65])]);
   expect(new KeyValueJson(withMore).text(0, withMore.length)).toBeUndefined();

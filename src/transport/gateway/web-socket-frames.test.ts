@@ -22,7 +22,7 @@ function masked(opcode: number, payload: Buffer, final = true): Buffer {
   return Buffer.concat([head, mask, payload.map((byte, at) => byte ^ mask[at & 3]!)]);
 }
 
-test("text is UTF-8 wherever it is cut, and nothing else is", () => {
+test("UTF-8 validation is correct wherever the text is split", () => {
   const text = Buffer.from("a\u00e4\u20ac\u{1f600}z");
   const takes = (bytes: Buffer, pieceBytes: number): boolean => {
     const check = new Utf8Check();
@@ -49,7 +49,7 @@ test("text is UTF-8 wherever it is cut, and nothing else is", () => {
   }
 });
 
-test("a close frame has no reason, or one that exists", () => {
+test("a close frame has either no status code or a valid one", () => {
   const closing = (...bytes: number[]): number | undefined => {
     try {
       return closeCodeOf(Buffer.from(bytes));
@@ -67,8 +67,8 @@ test("a close frame has no reason, or one that exists", () => {
   expect(closing(0x03, 0xe8, 0xff)).toBe(-1007);
 });
 
-describe("frames of a client", () => {
-  test("are the same however they are cut", () => {
+describe("client frames", () => {
+  test("parse the same however they are split", () => {
     const rng = new SeededRng(1);
     const messages = [0, 1, 125, 126, 70_000].map((bytes) => Buffer.alloc(bytes, bytes % 251));
     const sent = Buffer.concat([
@@ -102,7 +102,7 @@ describe("frames of a client", () => {
     }
   });
 
-  test("keep nothing back but heads: what a large one carries is handed on as it comes", () => {
+  test("are streamed: only headers are buffered, not large payloads", () => {
     const reader = new FrameReader(8 * 1024 ** 2);
     const sent = masked(Opcode.text, Buffer.alloc(6 * 1024 ** 2, "x"));
     let handedOn = 0;
@@ -114,7 +114,7 @@ describe("frames of a client", () => {
     expect(handedOn).toBe(6 * 1024 ** 2);
   });
 
-  test("that break the protocol are told why", () => {
+  test("that violate the protocol are rejected with the reason", () => {
     const code = (bytes: readonly number[]): number | undefined => {
       try {
         for (const _frame of new FrameReader(1_000).push(Buffer.from(bytes)));

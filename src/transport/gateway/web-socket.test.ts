@@ -43,7 +43,7 @@ const turns = async (count: number): Promise<void> => {
   for (let at = 0; at < count; at++) await new Promise((resolve) => setImmediate(resolve));
 };
 
-test("a client that reads no pongs is not read", async () => {
+test("reading pauses for a client that does not read its pongs", async () => {
   const socket = new ClientSocket(false);
   open(socket);
   const pings = Buffer.alloc(131 * 500, Buffer.from([0x89, 0xfd, 0, 0, 0, 0, ...Buffer.alloc(125, "x")]));
@@ -56,7 +56,7 @@ test("a client that reads no pongs is not read", async () => {
   socket.destroy();
 });
 
-test("one that broke the protocol is hung up on, whatever it sends further", async () => {
+test("a client that violates the protocol is disconnected, whatever it sends next", async () => {
   const socket = new ClientSocket(true);
   open(socket);
   socket.push(Buffer.from([0x81, 0x01, 0x61]));
@@ -70,7 +70,7 @@ test("one that broke the protocol is hung up on, whatever it sends further", asy
   expect(socket.destroyed).toBe(true);
 });
 
-test("a list of a hundred spaces and more in its protocols is read at once", async () => {
+test("a subprotocol header with very many spaces is parsed quickly", async () => {
   const socket = new ClientSocket(true);
   const headers = {
     "sec-websocket-key": key,
@@ -108,7 +108,7 @@ function messagesOf(socket: ClientSocket): { text: string; fragments: number }[]
   return messages;
 }
 
-test("each line is a message; a long one leaves in fragments, and is never joined", async () => {
+test("each line is a message, and a long one is sent in fragments without being joined", async () => {
   const socket = new ClientSocket(true);
   let answer: Writable | undefined;
   open(socket, ((_request: IncomingMessage, response: Writable) => {
@@ -129,7 +129,7 @@ test("each line is a message; a long one leaves in fragments, and is never joine
   expect(messages[3]!.text).toBe('{"d":1}');
 });
 
-test("an answer that breaks off does not look like a whole one", async () => {
+test("an aborted response does not look complete", async () => {
   const socket = new ClientSocket(true);
   let answer: Writable | undefined;
   open(socket, ((_request: IncomingMessage, response: Writable) => {
@@ -142,7 +142,7 @@ test("an answer that breaks off does not look like a whole one", async () => {
   expect(messagesOf(socket)).toEqual([]);
 });
 
-test("what is still answered to a client that said goodbye is dropped, not its connection", async () => {
+test("responses after a client's close frame are dropped without resetting the connection", async () => {
   const socket = new ClientSocket(true);
   let answer: Writable | undefined;
   open(socket, ((_request: IncomingMessage, response: Writable) => {
@@ -157,7 +157,7 @@ test("what is still answered to a client that said goodbye is dropped, not its c
   socket.destroy();
 });
 
-test("a gateway that fails costs one connection, not the process", async () => {
+test("a gateway failure closes one connection, and does not crash the process", async () => {
   const socket = new ClientSocket(true);
   open(socket, () => {
     throw new Error("unexpected");

@@ -61,7 +61,7 @@ function compressed(bytes: Uint8Array): Buffer {
   return framed;
 }
 
-test("a client library that compresses everything gets compressed answers, in order", async () => {
+test("a client library that compresses everything gets compressed responses, in order", async () => {
   const client = new grpc.Client(`127.0.0.1:${running.port}`, grpc.credentials.createInsecure(), {
     "grpc.default_compression_algorithm": grpc.compressionAlgorithms.gzip,
     "grpc.max_receive_message_length": -1,
@@ -97,7 +97,7 @@ test("a client library that compresses everything gets compressed answers, in or
   client.close();
 });
 
-test("an answer is compressed when the request may be, unless the client cannot read that", async () => {
+test("a response is compressed if the request allows it, unless the client does not accept gzip", async () => {
   const http2 = session(running.url);
   const gzip = { "grpc-encoding": "gzip" };
   const cases: readonly [headers: Record<string, string>, body: Buffer, answeredCompressed: boolean][] = [
@@ -119,7 +119,7 @@ test("an answer is compressed when the request may be, unless the client cannot 
   http2.destroy();
 });
 
-test("what cannot be decompressed, or is too large then, ends its call in grpc-go's words", async () => {
+test("a corrupt or oversized compressed message fails the call with grpc-go's error", async () => {
   const http2 = session(running.url);
   const broken = compressed(rangeOf(10));
   broken[broken.length - 6]! ^= 1;
@@ -150,7 +150,7 @@ test("what cannot be decompressed, or is too large then, ends its call in grpc-g
   http2.destroy();
 });
 
-test("large messages are worked on outside the event loop, and not at all for a caller that left", async () => {
+test("large messages are processed off the event loop, and skipped for cancelled calls", async () => {
   const gzip = new Gzip();
   const large = Buffer.alloc(2_000_000, "large");
   let turns = 0;

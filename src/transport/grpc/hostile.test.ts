@@ -52,7 +52,7 @@ async function stillServes(): Promise<void> {
 }
 
 describe("hostile clients", () => {
-  test("any bytes as the body of a call end in a status", async () => {
+  test("any request body results in a gRPC status", async () => {
     const http2 = session(running.url);
     await fc.assert(
       fc.asyncProperty(
@@ -69,7 +69,7 @@ describe("hostile clients", () => {
     await stillServes();
   });
 
-  test("any HTTP/2 frames after the preface never stop the server", async () => {
+  test("no sequence of HTTP/2 frames after the preface crashes the server", async () => {
     const someFrame = fc
       .record({
         type: fc.integer({ min: 0, max: 10 }),
@@ -100,7 +100,7 @@ describe("hostile clients", () => {
     await until("nothing is left", () => running.server.counts().calls === 0);
   });
 
-  test("odd metadata is carried or refused, never fatal", async () => {
+  test("unusual metadata is accepted or rejected, and never fatal", async () => {
     const http2 = session(running.url);
     for (const value of ["", "\u00ff", "%%%", "a".repeat(20_000), "a, b"]) {
       for (const name of ["x-odd", "x-odd-bin", "token", "authorization", "hasleader"]) {
@@ -113,7 +113,7 @@ describe("hostile clients", () => {
     http2.destroy();
   });
 
-  test("requests that never end are bounded per connection, and given back when it goes", async () => {
+  test("unfinished requests are bounded per connection, and released when it closes", async () => {
     const own = await start({ methods, connectionBufferedBytesMax: 100_000 });
     const http2 = session(own.url);
     const unfinished = Buffer.concat([Buffer.from([0, 0, 0x10, 0, 0]), Buffer.alloc(40_000)]);
@@ -126,7 +126,7 @@ describe("hostile clients", () => {
     await own.close();
   });
 
-  test("answers that a client does not read are bounded per connection", async () => {
+  test("unread responses are bounded per connection", async () => {
     const large = new EncodedMessage([Buffer.from([0x7a, 0xc0, 0x9a, 0x0c]), Buffer.alloc(200_000)]);
     const own = await start({
       methods: bindMethods({ kv: { range: () => large } }),
@@ -226,7 +226,7 @@ describe("hostile clients", () => {
     });
   }
 
-  test("an answer that its client leaves unread for long is given up, one that is read slowly is not", async () => {
+  test("a response left unread for too long is dropped, but a slowly read one is not", async () => {
     const large = new EncodedMessage([Buffer.from([0x7a, 0x80, 0x89, 0x7a]), Buffer.alloc(2_000_000)]);
     // The test triggers the periodic check itself. With a timer, a process pause would look like a client that has
     // stopped reading.
@@ -271,7 +271,7 @@ describe("hostile clients", () => {
     await own.close();
   });
 
-  test("a connection without a call gives way to a newcomer, the oldest first; others stay", async () => {
+  test("idle connections are evicted for new ones, oldest first, and active ones stay", async () => {
     const own = await start({ methods });
     const [idle, busy] = [session(own.url), session(own.url)];
     await until("both are there", () => own.server.counts().connections === 2);
@@ -287,7 +287,7 @@ describe("hostile clients", () => {
     await own.close();
   });
 
-  test("a connection whose long call has just ended does not give way", async () => {
+  test("a connection whose long call has just ended is not evicted", async () => {
     using _pauses = ignorePauses();
     const slow = bindMethods({
       kv: {
@@ -305,7 +305,7 @@ describe("hostile clients", () => {
     await own.close();
   });
 
-  test("a client that falls silent is pinged, and dropped when it does not answer", async () => {
+  test("an idle client is pinged, and disconnected if it does not respond", async () => {
     using _pauses = ignorePauses();
     const own = await start({ methods, keepaliveIntervalMs: 60, keepaliveTimeoutMs: 100 });
     const alive = session(own.url);
@@ -326,7 +326,7 @@ describe("hostile clients", () => {
 });
 
 describe("ping policy", () => {
-  test("two early pings are forgiven, the next is not; traffic wipes the slate", () => {
+  test("two early pings are tolerated but not a third, and traffic resets the count", () => {
     const policy = new PingPolicy(5_000);
     expect([0, 6_000, 12_000].map((at) => policy.received(at, true))).toEqual([true, true, true]);
     expect([12_001, 12_002].map((at) => policy.received(at, true))).toEqual([true, true]);
@@ -347,7 +347,7 @@ describe("ping policy", () => {
 });
 
 describe("frames", () => {
-  test("any messages cut anywhere come out as they went in", () => {
+  test("messages round-trip when split at any position", () => {
     fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: 30 }), { maxLength: 6 }),
@@ -373,7 +373,7 @@ describe("frames", () => {
 });
 
 describe("headers", () => {
-  test("timeouts in every unit", () => {
+  test("timeouts are parsed in every unit", () => {
     expect(["2H", "3M", "4S", "5m", "6u", "7n"].map(parseTimeoutMs)).toEqual([
       7_200_000, 180_000, 4_000, 5, 0.006, 7e-6,
     ]);
@@ -382,7 +382,7 @@ describe("headers", () => {
     }
   });
 
-  test("messages are printable ASCII on the wire and decode to what was said", () => {
+  test("status messages are encoded as printable ASCII, and round-trip", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         const wire = encodeGrpcMessage(text);
@@ -393,7 +393,7 @@ describe("headers", () => {
     );
   });
 
-  test("content types of gRPC", () => {
+  test("gRPC content types are recognised", () => {
     expect(grpcContentType("application/grpc")).toBe("application/grpc");
     expect(grpcContentType("application/grpc+proto")).toBe("application/grpc+proto");
     expect(grpcContentType("application/grpc;charset=utf8")).toBe("application/grpc+charset=utf8");
@@ -403,7 +403,7 @@ describe("headers", () => {
   });
 });
 
-test("a deadline of days is kept to", async () => {
+test("a deadline of several days is honoured", async () => {
   let nowMs = 0;
   const deadlines = new Deadlines(() => nowMs);
   const fired: string[] = [];
@@ -436,7 +436,7 @@ test("deadlines fire once, in time, and leave no timer behind", async () => {
   expect(deadlines.armed).toBe(0);
 });
 
-test("a far deadline wakes nobody, and does not delay a nearer one", async () => {
+test("a distant deadline causes no wakeups, and does not delay an earlier one", async () => {
   let looks = 0;
   const deadlines = new Deadlines(() => (looks++, performance.now()));
   deadlines.arm({ expire() {} }, performance.now() + 60_000);

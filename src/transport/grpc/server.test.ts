@@ -162,21 +162,21 @@ describe("unary calls", () => {
     expect((await unary(putPath, put("a"))).code).toBe(0);
   });
 
-  test("[E3] carry a refusal's code and exact text", async () => {
+  test("[E3] return a rejection's code and exact message", async () => {
     expect(await unary(rangePath, keyed(""))).toMatchObject({
       code: GrpcCode.invalidArgument,
       text: "etcdserver: key is not provided",
     });
   });
 
-  test("carry any other error as Unknown with its text, UTF-8 and control characters included", async () => {
+  test("return any other error as Unknown with its message, including UTF-8 and control characters", async () => {
     expect(await unary(rangePath, keyed("ütf"))).toMatchObject({
       code: GrpcCode.unknown,
       text: "käputt: 100%\n",
     });
   });
 
-  test("a broken invariant is escalated and the client is told nothing about the outcome", async () => {
+  test("a broken invariant is escalated, and the client gets no outcome", async () => {
     const http2 = session(running.url);
     const raised = raw(http2, grpcHeaders(rangePath), [message(keyed("invariant"))]);
     await until("escalation", () => fatal.length === 1);
@@ -189,7 +189,7 @@ describe("unary calls", () => {
     expect(await raised).toMatchObject({ status: undefined, body: Buffer.alloc(0) });
   });
 
-  test("a large answer arrives whole, in order, and is sent over many turns of the event loop", async () => {
+  test("a large response arrives intact and in order, and is sent over many event loop turns", async () => {
     const turnBytes: number[] = [];
     const { turnEnded } = Output.prototype;
     using turns = spyOn(Output.prototype, "turnEnded");
@@ -210,7 +210,7 @@ describe("unary calls", () => {
     expect(Math.max(...turnBytes)).toBeWithin(largeChunkBytes, 2 * largeChunkBytes + 1);
   });
 
-  test("many large requests on one connection all get through", async () => {
+  test("many large requests on one connection all succeed", async () => {
     const http2 = session(running.url);
     const value = Buffer.alloc(1_400_000, 1);
     const request = message(toBinary(PutRequestSchema, create(PutRequestSchema, { value })));
@@ -223,7 +223,7 @@ describe("unary calls", () => {
     http2.destroy();
   });
 
-  test("a deadline that passed before the handler ran leaves the store untouched", async () => {
+  test("a deadline that expires before the handler runs leaves the store unchanged", async () => {
     const http2 = session(running.url);
     const before = kv.puts;
     for (const timeout of ["0n", "1n", "0S"]) {
@@ -234,7 +234,7 @@ describe("unary calls", () => {
     http2.destroy();
   });
 
-  test("a deadline that passes later tells client and handler, and frees the call", async () => {
+  test("a deadline that expires later is reported to client and handler, and frees the call", async () => {
     using _pauses = ignorePauses();
     const http2 = session(running.url);
     const answer = await raw(http2, grpcHeaders(putPath, { "grpc-timeout": "100m" }), [message(put("wait"))]);
@@ -246,7 +246,7 @@ describe("unary calls", () => {
     http2.destroy();
   });
 
-  test("a reset stream and a lost connection reach the handler", async () => {
+  test("the handler is notified of a stream reset and of a lost connection", async () => {
     for (const how of ["reset", "lost"] as const) {
       const http2 = session(running.url);
       const stream = http2.request(grpcHeaders(putPath));
@@ -268,7 +268,7 @@ describe("unary calls", () => {
   });
 });
 
-describe("what is not gRPC, or broken, is answered as etcd's transport does", () => {
+describe("non-gRPC and malformed requests get the same responses as from etcd", () => {
   const wellFormed = message(keyed("a"));
   const cases: [string, Record<string, string>, Uint8Array[], number, number, string][] = [
     [
@@ -291,7 +291,7 @@ describe("what is not gRPC, or broken, is answered as etcd's transport does", ()
       'invalid gRPC request content-type "application/json"',
     ],
     [
-      "content type that only starts like gRPC",
+      "content type that only has gRPC's as a prefix",
       { "content-type": "application/grpcx" },
       [wellFormed],
       415,
@@ -339,7 +339,7 @@ describe("what is not gRPC, or broken, is answered as etcd's transport does", ()
       "grpc: received unexpected payload format 2",
     ],
     [
-      "encoding that is not installed",
+      "unsupported encoding",
       { "grpc-encoding": "snappy" },
       [wellFormed],
       200,
@@ -355,10 +355,10 @@ describe("what is not gRPC, or broken, is answered as etcd's transport does", ()
       "grpc: received message larger than max (2147483647 vs. 2097152)",
     ],
     ["no message", {}, [], 200, 2, "EOF"],
-    ["part of a prefix", {}, [Buffer.from([0, 0, 0])], 200, 2, "unexpected EOF"],
-    ["part of a message", {}, [wellFormed.subarray(0, 6)], 200, 2, "unexpected EOF"],
+    ["truncated prefix", {}, [Buffer.from([0, 0, 0])], 200, 2, "unexpected EOF"],
+    ["truncated message", {}, [wellFormed.subarray(0, 6)], 200, 2, "unexpected EOF"],
     [
-      "a number where the key belongs",
+      "a number in place of the key",
       {},
       [message(Buffer.from([0x08, 1]))],
       200,
@@ -366,7 +366,7 @@ describe("what is not gRPC, or broken, is answered as etcd's transport does", ()
       "grpc: error unmarshalling request: proto: wrong wireType = 0 for field Key",
     ],
     [
-      "cut message inside a whole frame",
+      "truncated message in a complete frame",
       {},
       [message(Buffer.from([0x0a, 9, 0x61]))],
       200,
@@ -392,7 +392,7 @@ describe("what is not gRPC, or broken, is answered as etcd's transport does", ()
     http2.destroy();
   });
 
-  test("a missing te header and content subtypes are no obstacle", async () => {
+  test("a missing te header and content subtypes are accepted", async () => {
     const http2 = session(running.url);
     const headers = grpcHeaders(rangePath, { "content-type": "application/grpc+proto" });
     delete headers["te"];
@@ -403,7 +403,7 @@ describe("what is not gRPC, or broken, is answered as etcd's transport does", ()
   });
 });
 
-describe("messages survive every way of cutting them", () => {
+describe("messages are reassembled from any split", () => {
   test("a unary request split at each byte", async () => {
     const http2 = session(running.url);
     const whole = message(keyed("some-key"));
@@ -431,8 +431,8 @@ describe("messages survive every way of cutting them", () => {
   });
 });
 
-describe("[E4] metadata rules come in etcd's order", () => {
-  test("[E17] a caller who cannot be identified is told when its request arrives, however late", async () => {
+describe("[E4] metadata checks run in etcd's order", () => {
+  test("[E17] an unauthenticated caller is rejected when its request arrives, however late", async () => {
     const callers = {
       enabled: true,
       identify: () => nobody,
@@ -514,7 +514,7 @@ describe("[E4] metadata rules come in etcd's order", () => {
 });
 
 describe("streams", () => {
-  test("a client that does not read holds the sender back", async () => {
+  test("a client that does not read applies backpressure to the sender", async () => {
     using _pauses = ignorePauses();
     const http2 = session(running.url);
     const stream = http2.request(grpcHeaders(watchPath));
@@ -536,7 +536,7 @@ describe("streams", () => {
     await until("the handler ended", () => watch.open === 0);
   });
 
-  test("a client far ahead of its handler loses nothing, not even its end", async () => {
+  test("a client far ahead of its handler loses no messages, nor the end of the stream", async () => {
     const http2 = session(running.url);
     const created = message(Buffer.from([0x0a, 0x03, 0x0a, 0x01, 0x61]));
     const messages = 20_000;
@@ -591,7 +591,7 @@ describe("streams", () => {
 });
 
 describe("[E1] pings", () => {
-  test("with every piece of a large answer, as grpc-go sends them to measure, are no strikes", async () => {
+  test("sent for each chunk of a large response, like grpc-go's BDP pings, are not strikes", async () => {
     const http2 = session(running.url);
     let pings = 0;
     let waiting = false;
@@ -663,7 +663,7 @@ describe("stopping", () => {
     await own.listener.close();
   });
 
-  test("cuts what does not end within the grace", async () => {
+  test("aborts calls that do not finish within the grace period", async () => {
     const own = await start({ methods: bindMethods({ kv }) });
     const http2 = session(own.url);
     const waiting = raw(http2, grpcHeaders(putPath), [message(put("wait"))]);

@@ -9,27 +9,27 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { wireProblem } from "./wire-check";
 
-describe("an encoded message is refused in etcd's words", () => {
+describe("a malformed message is rejected with etcd's error", () => {
   // The error texts are those of a real etcd 3.4 that was sent these bytes.
   const cases: [string, number[], string][] = [
-    ["a number where the key belongs", [0x08, 0x01], "proto: wrong wireType = 0 for field Key"],
-    ["a wire type that does not exist", [0x0f, 0x09, 0x61], "proto: wrong wireType = 7 for field Key"],
+    ["a number in place of the key", [0x08, 0x01], "proto: wrong wireType = 0 for field Key"],
+    ["an invalid wire type", [0x0f, 0x09, 0x61], "proto: wrong wireType = 7 for field Key"],
     ["field zero", [0x02, 0x01, 0x61], "proto: RangeRequest: illegal tag 0 (wire type 2)"],
-    ["an endless number", [0x18, ...Array<number>(11).fill(0xff)], "proto: integer overflow"],
+    ["an unterminated varint", [0x18, ...Array<number>(11).fill(0xff)], "proto: integer overflow"],
     ["a length beyond the end", [0x0a, 0x09, 0x61], "unexpected EOF"],
   ];
   test.each(cases)("%s", (_name, bytes, problem) => {
     expect(wireProblem(RangeRequestSchema, Uint8Array.from(bytes))).toBe(problem);
   });
 
-  test("bytes that the decoder would take for a key", () => {
+  test("bytes that the decoder would mistake for a key", () => {
     const bytes = Uint8Array.from([0x08, 0x01, 0x61]);
     // Without the check, the decoder reads the key "a" from a field whose type says that it is a number.
     expect(fromBinary(RangeRequestSchema, bytes).key).toEqual(Uint8Array.from([0x61]));
     expect(wireProblem(RangeRequestSchema, bytes)).toBe("proto: wrong wireType = 0 for field Key");
   });
 
-  test("nesting without end", () => {
+  test("unbounded nesting", () => {
     let bytes: Uint8Array = new Uint8Array();
     for (let depth = 0; depth < 300; depth++) {
       const length = bytes.length < 128 ? [bytes.length] : [(bytes.length & 127) | 128, bytes.length >> 7];
@@ -40,7 +40,7 @@ describe("an encoded message is refused in etcd's words", () => {
   });
 });
 
-test("whatever the encoder makes passes, unknown fields too", () => {
+test("all encoder output is accepted, including unknown fields", () => {
   const put = create(PutRequestSchema, {
     key: Buffer.from("k"),
     value: new Uint8Array(300),
@@ -62,7 +62,7 @@ test("whatever the encoder makes passes, unknown fields too", () => {
   expect(wireProblem(TxnRequestSchema, unknown)).toBeUndefined();
 });
 
-test("what passes never makes the decoder fail, other than for a string that is not UTF-8", () => {
+test("an accepted message always decodes, unless a string is invalid UTF-8", () => {
   let passed = 0;
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {

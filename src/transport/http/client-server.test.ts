@@ -32,7 +32,7 @@ async function get(
 }
 
 describe("/health", () => {
-  test("says true as a string while all is well", async () => {
+  test("returns the string true when healthy", async () => {
     const answer = await get("/health");
     expect(answer).toMatchObject({ status: 200, body: '{"health":"true","reason":""}' });
     expect(answer.headers.get("content-type")).toBe("text/plain; charset=utf-8");
@@ -54,7 +54,7 @@ describe("/health", () => {
     expect((await get("/health?exclude=NOSPACE&exclude=CORRUPT")).status).toBe(200);
   });
 
-  test("fails without a leader and when the read fails, but a serializable question asks neither", async () => {
+  test("fails without a leader or when the read fails, but a serializable check skips both", async () => {
     httpServer.health.leader = false;
     expect((await get("/health")).body).toBe('{"health":"false","reason":"RAFT NO LEADER"}\n');
     expect((await get("/health?serializable=true")).status).toBe(200);
@@ -68,7 +68,7 @@ describe("/health", () => {
 });
 
 describe("/livez and /readyz", () => {
-  test("say ok, and with verbose each check", async () => {
+  test("return ok, and list each check with verbose", async () => {
     expect(await get("/livez")).toMatchObject({ status: 200, body: "ok\n" });
     expect((await get("/livez?verbose")).body).toBe("[+]serializable_read ok\nok\n");
     expect((await get("/readyz?verbose")).body).toBe(
@@ -93,7 +93,7 @@ describe("/livez and /readyz", () => {
     expect((await get("/readyz")).status).toBe(200);
   });
 
-  test("a read that hangs is a failure, not a hanging probe", async () => {
+  test("a hung read fails the probe instead of blocking it", async () => {
     const slow = await runHttpServer({}, { healthTimeoutMs: 50 });
     slow.health.read = () => new Promise(() => {});
     const response = await fetch(`${slow.url}/readyz/linearizable_read`);
@@ -102,14 +102,14 @@ describe("/livez and /readyz", () => {
     await slow.close();
   });
 
-  test("an unknown check to exclude only warns, and only once", async () => {
+  test("excluding an unknown check only logs a warning, once", async () => {
     const before = httpServer.log.lines.length;
     expect((await get("/readyz?exclude=zzz")).status).toBe(200);
     expect((await get("/readyz?exclude=zzz")).status).toBe(200);
     expect(httpServer.log.lines.slice(before).filter((line) => line.level === "warn")).toHaveLength(1);
   });
 
-  test("each check has a path, and only of its own kind", async () => {
+  test("each check has its own path, only under its own probe", async () => {
     for (const name of ["data_corruption", "serializable_read", "linearizable_read", "non_learner"]) {
       expect((await get(`/readyz/${name}`)).body).toBe("ok\n");
     }
@@ -120,7 +120,7 @@ describe("/livez and /readyz", () => {
 });
 
 describe("the other paths", () => {
-  test("/version tells the three versions", async () => {
+  test("/version returns the three versions", async () => {
     const answer = await get("/version");
     expect(answer.headers.get("content-type")).toBe("application/json");
     expect(answer.body).toBe('{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}');
@@ -135,7 +135,7 @@ describe("the other paths", () => {
     );
   });
 
-  test("other methods are refused with what is allowed", async () => {
+  test("other methods are rejected with the list of allowed ones", async () => {
     for (const path of ["/health", "/livez", "/readyz", "/version", "/readyz/non_learner"]) {
       const answer = await get(path, { method: "POST", body: "x" });
       expect(answer).toMatchObject({ status: 405, body: "Method Not Allowed\n" });
@@ -150,7 +150,7 @@ describe("the other paths", () => {
     expect((await get("/v3")).status).toBe(404);
   });
 
-  test("by default only pages of the own origin are let in", async () => {
+  test("by default, only same-origin pages are allowed", async () => {
     const statusOf = async (headers: Record<string, string>, init: RequestInit = {}): Promise<number> =>
       (await fetch(`${httpServer.url}/version`, { ...init, headers })).status;
     expect(await statusOf({})).toBe(200);
@@ -179,7 +179,7 @@ describe("the other paths", () => {
     expect(gateway.headers.get("access-control-allow-origin")).toBeNull();
   });
 
-  test("with --cors=* browsers of every origin are let in, as etcd does by default", async () => {
+  test("--cors=* allows every origin, as etcd does by default", async () => {
     const open = await runHttpServer({}, { cors: ["*"] });
     const answer = await fetch(`${open.url}/version`, { headers: { origin: "https://a.example" } });
     expect(answer.status).toBe(200);
@@ -193,7 +193,7 @@ describe("the other paths", () => {
     await open.close();
   });
 
-  test("with a list of origins only those are let in", async () => {
+  test("a list of origins allows only those origins", async () => {
     const strict = await runHttpServer({}, { cors: ["https://a.example"] });
     const asked = async (origin: string): Promise<unknown> => {
       const answer = await fetch(`${strict.url}/version`, { headers: { origin } });
@@ -204,7 +204,7 @@ describe("the other paths", () => {
     await strict.close();
   });
 
-  test("by default a Host that another site could own is turned away: DNS rebinding", async () => {
+  test("by default, a foreign Host is rejected to prevent DNS rebinding", async () => {
     const known = await runHttpServer({}, { ownNames: ["store.example.com"] });
     const ask = (host: string, path = "/debug/vars"): Promise<string> =>
       known.raw(`GET ${path} HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
@@ -225,7 +225,7 @@ describe("the other paths", () => {
     await known.close();
   });
 
-  test("probes, scrapes and etcd's API are answered by any name, unless a page asks", async () => {
+  test("probes, scrapes and etcd's API accept any Host, except from a browser page", async () => {
     const company = "Host: etcd1.example.com\r\nConnection: close\r\n";
     const page = `${company}Origin: http://etcd1.example.com\r\n`;
     for (const path of ["/health", "/livez", "/readyz", "/metrics", "/version"]) {
@@ -240,7 +240,7 @@ describe("the other paths", () => {
     expect(await httpServer.raw(`POST /v3/kv/range HTTP/1.1\r\n${page}${call}`)).toStartWith("HTTP/1.1 421 ");
   });
 
-  test("a Host that is no name is refused, whatever it ends with", async () => {
+  test("a malformed Host is rejected, whatever its suffix", async () => {
     for (const host of [
       "evil.example#.local",
       "evil.example/.local",
@@ -264,7 +264,7 @@ describe("the other paths", () => {
     }
   });
 
-  test("a small answer leaves in one write, so that who reads once has it all", async () => {
+  test("a small response is sent in a single write", async () => {
     const http = createClientHttpServer({
       health: httpServer.health,
       metrics: httpServer.metrics,
@@ -289,7 +289,7 @@ describe("the other paths", () => {
     }
   });
 
-  test("so does each line of a watch", async () => {
+  test("each line of a watch is sent in a single write", async () => {
     const own = await runHttpServer({
       lease: {
         async leaseKeepAlive(stream) {
@@ -317,7 +317,7 @@ describe("the other paths", () => {
     await own.close();
   });
 
-  test("a client that sends to the end before it reads learns why it was refused", async () => {
+  test("a client that sends its whole body before reading still receives the rejection", async () => {
     const own = await runHttpServer(
       {},
       {
@@ -344,7 +344,7 @@ describe("the other paths", () => {
     await own.close();
   });
 
-  test("/metrics is compressed for those who take it, and scrapes at once share one text", async () => {
+  test("/metrics is compressed if the client accepts it, and concurrent scrapes share one rendering", async () => {
     const plain = await fetch(`${httpServer.url}/metrics`, { headers: { "accept-encoding": "identity" } });
     expect(plain.headers.get("content-encoding")).toBeNull();
     const text = await plain.text();
@@ -371,7 +371,7 @@ describe("the other paths", () => {
     expect(made).toBe(1);
   });
 
-  test("/debug/vars is etcd's: the command line without secrets, memory, and the limit of open files", async () => {
+  test("/debug/vars matches etcd: the command line without secrets, memory and the open file limit", async () => {
     const answer = await get("/debug/vars");
     expect(answer.headers.get("content-type")).toBe("application/json; charset=utf-8");
     const vars = JSON.parse(answer.body) as Record<string, unknown>;
@@ -410,7 +410,7 @@ describe("the other paths", () => {
     ]);
   });
 
-  test("OPTIONS tells the methods of a path", async () => {
+  test("OPTIONS lists the methods of a path", async () => {
     const allowed = async (path: string): Promise<string | null> => {
       const answer = await fetch(`${httpServer.url}${path}`, { method: "OPTIONS" });
       expect([answer.status, await answer.text()]).toEqual([200, ""]);
@@ -421,7 +421,7 @@ describe("the other paths", () => {
     expect(await allowed("/nothing")).toBeNull();
   });
 
-  test("with a list of hosts others are misdirected", async () => {
+  test("with a host whitelist, other hosts get 421 Misdirected Request", async () => {
     const strict = await runHttpServer({}, { hostWhitelist: ["good.example"] });
     const ask = (host: string): Promise<string> =>
       strict.raw(`GET /version HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
@@ -448,7 +448,7 @@ describe("the other paths", () => {
     await only.close();
   });
 
-  test("targets are read in origin and in absolute form", () => {
+  test("request targets are parsed in origin and absolute form", () => {
     expect(splitTarget("/a%2Fb?c=d?e")).toEqual({ path: "/a/b", query: "c=d?e" });
     expect(splitTarget("http://x:1/health?q")).toEqual({ path: "/health", query: "q" });
     expect(splitTarget("http://x")).toEqual({ path: "/", query: "" });
@@ -458,7 +458,7 @@ describe("the other paths", () => {
 });
 
 describe("clients that misbehave", () => {
-  test("garbage gets a refusal, and the server keeps serving", async () => {
+  test("garbage is rejected, and the server keeps serving", async () => {
     const garbage: readonly string[] = [
       "GARBAGE\r\n\r\n",
       "\u0000\u0001\u0002\r\n\r\n",
@@ -477,7 +477,7 @@ describe("clients that misbehave", () => {
     expect((await get("/livez")).body).toBe("ok\n");
   });
 
-  test("a request whose headers never end, and a silent connection, are cut", async () => {
+  test("incomplete headers and idle connections time out", async () => {
     using _pauses = ignorePauses();
     const strict = await runHttpServer({}, { timeouts: { headersMs: 100, idleMs: 150, bodyMs: 200 } });
     const [slow, idle, body] = await withinDeadline(2_000, () =>
@@ -493,7 +493,7 @@ describe("clients that misbehave", () => {
     await strict.close();
   });
 
-  test("requests in a row are answered in order on one connection", async () => {
+  test("pipelined requests are answered in order", async () => {
     const answer = await httpServer.raw(
       "GET /version HTTP/1.1\r\nHost: x\r\n\r\nGET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
     );
@@ -502,10 +502,10 @@ describe("clients that misbehave", () => {
   });
 });
 
-describe("what comes behind a request", () => {
+describe("data after a request", () => {
   const head = "HTTP/1.1\r\nHost: x\r\n";
 
-  test("is no second request when its body cannot be told from it", async () => {
+  test("is not parsed as a second request if the body length is ambiguous", async () => {
     for (const coding of ["gzip", "foo", "gzip, chunked", "identity"]) {
       const answers = await httpServer.raw(
         `POST /v3/kv/range ${head}Transfer-Encoding: ${coding}\r\n\r\nGET /health ${head}\r\n`,
@@ -515,7 +515,7 @@ describe("what comes behind a request", () => {
     }
   });
 
-  test("is left undone behind one that was said to be the last", async () => {
+  test("is ignored after a request that closes the connection", async () => {
     let asked = 0;
     const counting = await runHttpServer(
       {},
@@ -542,7 +542,7 @@ describe("what comes behind a request", () => {
 });
 
 describe("requests to switch protocols", () => {
-  test("are answered over HTTP/1.1: a proposal may be declined", async () => {
+  test("are answered over HTTP/1.1, ignoring the upgrade", async () => {
     const h2c = await httpServer.raw(
       "GET /version HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n\r\n",
       "etcdserver",
@@ -556,7 +556,7 @@ describe("requests to switch protocols", () => {
   });
 });
 
-test("a client that leaves is noticed, though it asked for a WebSocket behind the answer under way", async () => {
+test("a disconnect is detected even if a WebSocket upgrade is queued behind the current response", async () => {
   const watches = { open: 0, canceled: 0 };
   const own = await runHttpServer({
     watch: {
@@ -581,7 +581,7 @@ test("a client that leaves is noticed, though it asked for a WebSocket behind th
   await own.close();
 });
 
-test("an answer may take longer than a body, a body that does not come may not", async () => {
+test("the body timeout applies to a missing body, not to a slow response", async () => {
   using _pauses = ignorePauses();
   const httpServer = await runHttpServer(
     {},

@@ -5,7 +5,7 @@ import { runHttpServer } from "./test-support";
 import { writePieces } from "./write";
 import { ignorePauses } from "../../../test/tools/pauses";
 
-test("a client that takes nothing of a large answer is cut off; a slow one is not", async () => {
+test("a client that does not read a large response is disconnected, but a slow one is not", async () => {
   using _pauses = ignorePauses();
   const piece = "x".repeat(100_000);
   const ends: boolean[] = [];

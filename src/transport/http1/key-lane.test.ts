@@ -127,7 +127,7 @@ const put = (body: string, rest = ""): string =>
 const close = "Connection: close\r\n";
 
 describe("plain requests", () => {
-  test("are answered in order however they are cut", async () => {
+  test("are answered in order however they are split", async () => {
     const bytes = Buffer.from(
       `${get()}${put("one")}${put("")}${get("Connection: Keep-Alive\r\n")}${put("two\r\n\r\nGET", close)}`,
     );
@@ -153,13 +153,13 @@ describe("plain requests", () => {
     expect(lane.answered - before).toBe(40 * 5);
   });
 
-  test("are checked anew when their headers differ", async () => {
+  test("are checked again when their headers differ", async () => {
     lane.admitted = [];
     await short.raw(get() + get() + get("Authorization: x\r\n") + get("Authorization: x\r\n") + get(close));
     expect(lane.admitted).toEqual([false, true, false, true, false]);
   });
 
-  test("keep their connection for the full server's requests that follow", async () => {
+  test("keep the connection usable for later requests to the full server", async () => {
     const before = lane.answered;
     const text = await short.raw(
       `${get()}GET /api/v1/other HTTP/1.1\r\nHost: localhost\r\n\r\n${get()}${put("x", close)}`,
@@ -169,7 +169,7 @@ describe("plain requests", () => {
     expect(lane.answered - before).toBe(1);
   });
 
-  test("of an unknown Host, or of a page elsewhere, are refused", async () => {
+  test("with an unknown Host or a foreign origin are rejected", async () => {
     const before = lane.answered;
     expect(
       await short.raw("GET /api/v1/kv/a HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n"),
@@ -190,13 +190,13 @@ describe("plain requests", () => {
 const hostile: Readonly<Record<string, string>> = {
   "both lengths": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n`,
   chunked: `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n`,
-  "chunked in disguise": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Transfer-Encoding : chunked\r\n\r\n0\r\n\r\n`,
+  "obfuscated chunked encoding": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Transfer-Encoding : chunked\r\n\r\n0\r\n\r\n`,
   "two lengths": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: 1\r\nContent-Length: 2\r\n\r\nab`,
   "a list of lengths": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: 1, 1\r\n\r\na`,
   "a signed length": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: +1\r\n\r\na`,
   "a negative length": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: -1\r\n\r\n`,
   "a hexadecimal length": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: 0x1\r\n\r\na`,
-  "an immense length": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: 99999999999999999999\r\n\r\n`,
+  "a huge length": `PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: 99999999999999999999\r\n\r\n`,
   "no Host": `GET /api/v1/kv/a HTTP/1.1\r\n${close}\r\n`,
   "two Hosts": get(`Host: other\r\n${close}`),
   "a folded line": get(`A: b\r\n c\r\n${close}`),
@@ -212,8 +212,8 @@ const hostile: Readonly<Record<string, string>> = {
   "two spaces": `GET  /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}\r\n`,
   "absolute form": `GET http://localhost/api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}\r\n`,
   HEAD: `HEAD /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}\r\n`,
-  "a body of GET": `GET /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: 3\r\n\r\nabc`,
-  "a wish to go on": put("abc", `Expect: 100-continue\r\n${close}`),
+  "a GET with a body": `GET /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\n${close}Content-Length: 3\r\n\r\nabc`,
+  "Expect: 100-continue": put("abc", `Expect: 100-continue\r\n${close}`),
   "a long head": get(`A: ${"a".repeat(20_000)}\r\n${close}`),
   "a long body": put("b".repeat(100_000), close),
   "an upgrade": get(`Connection: Upgrade\r\nUpgrade: h2c\r\n`),
@@ -222,7 +222,7 @@ const hostile: Readonly<Record<string, string>> = {
 
 describe("requests that are not plain", () => {
   for (const [name, bytes] of Object.entries(hostile)) {
-    test(`${name}: the full server's, as if there were no other`, async () => {
+    test(`${name}: handled by the full server, as without the fast path`, async () => {
       const before = lane.answered;
       const [answer, expected] = await Promise.all([short.raw(bytes), long.raw(bytes)]);
       expect(essence(answer)).toEqual(essence(expected));
@@ -234,7 +234,7 @@ describe("requests that are not plain", () => {
     });
   }
 
-  test("however they are bent, nobody understands anything else", async () => {
+  test("mutated requests are never interpreted differently by the fast path", async () => {
     const rng = new SeededRng(20_261);
     const bends = [
       "\r",
@@ -283,8 +283,8 @@ describe("requests that are not plain", () => {
   });
 });
 
-describe("clients that hold or flood", () => {
-  test("heads and bodies that do not arrive, and silence, are cut", async () => {
+describe("slow and flooding clients", () => {
+  test("incomplete heads, incomplete bodies and idle connections time out", async () => {
     const [head, body, silent] = await withinDeadline(3_000, () =>
       Promise.all([
         short.raw("GET /api/v1/kv/a HTTP/1.1\r\nHo"),
@@ -296,7 +296,7 @@ describe("clients that hold or flood", () => {
     expect(silent).toStartWith("HTTP/1.1 200 ");
   });
 
-  test("an answered connection whose client does not close its side is let go", async () => {
+  test("a finished connection is released even if the client does not close its side", async () => {
     const socket = connect({ port: short.port, host: "127.0.0.1", allowHalfOpen: true });
     let text = "";
     const client = { gone: false };
@@ -315,7 +315,7 @@ describe("clients that hold or flood", () => {
     socket.destroy();
   });
 
-  test("a client that asks and does not read is not answered without end", async () => {
+  test("responses to a client that does not read are bounded", async () => {
     const slow = new Lane();
     slow.size = 60_000;
     const httpServer = await run({ keys: slow, timeouts: { ...timeouts, idleMs: 5_000 } });
@@ -339,7 +339,7 @@ describe("clients that hold or flood", () => {
     await httpServer.close();
   });
 
-  test("a long body that is sent ahead in pieces is read to its end", async () => {
+  test("a long pipelined body sent in chunks is read completely", async () => {
     const held = new Lane();
     const { promise, resolve } = Promise.withResolvers<void>();
     held.wait = promise;
@@ -368,7 +368,7 @@ describe("clients that hold or flood", () => {
     socket.destroy();
   });
 
-  test("whoever leaves before the answer is noticed, and nothing is kept", async () => {
+  test("a disconnect before the response is detected, and leaks nothing", async () => {
     const waiting = new Lane();
     const { promise, resolve } = Promise.withResolvers<void>();
     waiting.wait = promise;
@@ -387,15 +387,15 @@ describe("clients that hold or flood", () => {
   });
 });
 
-describe("heads", () => {
-  test("values are trimmed of tabs and spaces alone, however many there are", async () => {
+describe("request heads", () => {
+  test("values are trimmed only of tabs and spaces, however many", async () => {
     const value = `a${" \t".repeat(100_000)}b\xa0`;
     // A regular expression for this needed twenty seconds.
     const fields = await withinDeadline(2_000, () => readFields(`Host:\t x \t\r\nX-Wide: ${value} \r\n`));
     expect(fields?.headers).toEqual({ host: "x", "x-wide": value });
   });
 
-  test("are read or left alone", () => {
+  test("are parsed, or left to the full server", () => {
     const read = (text: string) => readHead(Buffer.from(text, "latin1"), undefined);
     expect(read("GET /x HT")).toBe("incomplete");
     expect(read(`GET /x HTTP/1.1\r\nA: ${"a".repeat(headBytesMax)}`)).toBe("unusual");
@@ -408,7 +408,7 @@ describe("heads", () => {
 });
 
 describe("answers", () => {
-  test("say how long they are, and hold no line ends of others", () => {
+  test("state their length, and contain no injected line breaks", () => {
     const text = (answer: Parameters<typeof answerBytes>[0]): string =>
       answerBytes(answer, false).toString("utf8");
     expect(text({ status: 200, headers: { a: "b" }, body: "ä" })).toMatch(

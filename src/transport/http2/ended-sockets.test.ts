@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { Duplex } from "node:stream";
 import { closeWhenEnded } from "./ended-sockets";
 
-test("when many sockets end at once, all are closed, and other work goes on in between", async () => {
+test("many sockets that end at once are all closed, without blocking other work", async () => {
   const sockets = Array.from({ length: 1_050 }, () => new Duplex({ allowHalfOpen: false, read() {} }));
   for (const socket of sockets) {
     closeWhenEnded(socket, () => socket.destroy());

@@ -234,7 +234,7 @@ describe("a connection", () => {
     ]);
   });
 
-  test("takes every byte on its own", async () => {
+  test("accepts input one byte at a time", async () => {
     const client = await Client.raw();
     const padded = frameOf(
       frameType.data,
@@ -260,7 +260,7 @@ describe("a connection", () => {
   });
 
   test.each(["GET / HTTP/1.1\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSX\r\n\r\n"])(
-    "%j is no preface",
+    "%j is not a valid preface",
     async (text) => {
       const client = await Client.raw();
       client.socket.write(text, "latin1");
@@ -268,7 +268,7 @@ describe("a connection", () => {
     },
   );
 
-  test("a client without a table gets written-out headers behind a size update", async () => {
+  test("a client without a dynamic table gets literal headers after a size update", async () => {
     const client = await Client.open(settingOf(setting.headerTableSize, 0));
     client.call(1, "x");
     client.call(3, "y");
@@ -282,7 +282,7 @@ describe("a connection", () => {
   });
 });
 
-describe("what breaks the connection", () => {
+describe("connection errors", () => {
   const huge = Buffer.alloc(16_385);
   const cases: [string, () => Buffer[], number][] = [
     ["a first frame that is not SETTINGS", () => [], errorCode.protocolError],
@@ -291,18 +291,22 @@ describe("what breaks the connection", () => {
     ["DATA on an idle stream", () => [frameOf(frameType.data, 0, 1, "x")], errorCode.protocolError],
     ["HEADERS on stream 0", () => [headers(0)], errorCode.protocolError],
     ["HEADERS on an even stream", () => [headers(2)], errorCode.protocolError],
-    ["HEADERS on a stream that ended", () => [headers(1), headers(3), headers(1)], errorCode.streamClosed],
+    ["HEADERS on a closed stream", () => [headers(1), headers(3), headers(1)], errorCode.streamClosed],
     ["a smaller stream id", () => [headers(5), headers(3)], errorCode.streamClosed],
     ["RST_STREAM on stream 0", () => [frameOf(3, 0, 0, uint32(8))], errorCode.protocolError],
     ["RST_STREAM on an idle stream", () => [frameOf(3, 0, 1, uint32(8))], errorCode.protocolError],
     [
-      "RST_STREAM of another length",
+      "RST_STREAM with a wrong length",
       () => [headers(1, request("/x")), frameOf(3, 0, 1, "abc")],
       errorCode.frameSizeError,
     ],
     ["SETTINGS on a stream", () => [frameOf(4, 0, 1)], errorCode.protocolError],
-    ["SETTINGS of another length", () => [frameOf(4, 0, 0, "12345")], errorCode.frameSizeError],
-    ["an acknowledgement with content", () => [frameOf(4, 1, 0, Buffer.alloc(6))], errorCode.frameSizeError],
+    ["SETTINGS with a wrong length", () => [frameOf(4, 0, 0, "12345")], errorCode.frameSizeError],
+    [
+      "a SETTINGS acknowledgement with a payload",
+      () => [frameOf(4, 1, 0, Buffer.alloc(6))],
+      errorCode.frameSizeError,
+    ],
     ["ENABLE_PUSH of 2", () => [frameOf(4, 0, 0, settingOf(2, 2))], errorCode.protocolError],
     [
       "a stream window above 2^31-1",
@@ -313,13 +317,13 @@ describe("what breaks the connection", () => {
     ["a frame size above 2^24-1", () => [frameOf(4, 0, 0, settingOf(5, 2 ** 24))], errorCode.protocolError],
     ["PUSH_PROMISE", () => [frameOf(5, 4, 1, uint32(2))], errorCode.protocolError],
     ["PING on a stream", () => [frameOf(6, 0, 1, Buffer.alloc(8))], errorCode.protocolError],
-    ["PING of another length", () => [frameOf(6, 0, 0, Buffer.alloc(7))], errorCode.frameSizeError],
+    ["PING with a wrong length", () => [frameOf(6, 0, 0, Buffer.alloc(7))], errorCode.frameSizeError],
     ["GOAWAY on a stream", () => [frameOf(7, 0, 1, uint32(0, 0))], errorCode.protocolError],
-    ["WINDOW_UPDATE of nothing", () => [frameOf(8, 0, 0, uint32(0))], errorCode.protocolError],
-    ["WINDOW_UPDATE of another length", () => [frameOf(8, 0, 0, "abc")], errorCode.frameSizeError],
+    ["WINDOW_UPDATE of zero", () => [frameOf(8, 0, 0, uint32(0))], errorCode.protocolError],
+    ["WINDOW_UPDATE with a wrong length", () => [frameOf(8, 0, 0, "abc")], errorCode.frameSizeError],
     ["WINDOW_UPDATE on an idle stream", () => [frameOf(8, 0, 7, uint32(1))], errorCode.protocolError],
     ["a window that overflows", () => [frameOf(8, 0, 0, uint32(2 ** 31 - 1))], errorCode.flowControlError],
-    ["CONTINUATION of nothing", () => [frameOf(9, 4, 1, "x")], errorCode.protocolError],
+    ["CONTINUATION without HEADERS", () => [frameOf(9, 4, 1, "x")], errorCode.protocolError],
     [
       "a frame within a header block",
       () => [headers(1, request(), 0), frameOf(6, 0, 0, Buffer.alloc(8))],
@@ -332,7 +336,7 @@ describe("what breaks the connection", () => {
     ],
     ["PRIORITY on stream 0", () => [frameOf(2, 0, 0, Buffer.alloc(5))], errorCode.protocolError],
     [
-      "padding above the payload",
+      "padding longer than the payload",
       () => [headers(1, request(), 4), frameOf(0, 8, 1, "\u0009x")],
       errorCode.protocolError,
     ],
@@ -342,20 +346,16 @@ describe("what breaks the connection", () => {
       errorCode.frameSizeError,
     ],
     [
-      "HEADERS padded above the payload",
+      "HEADERS with padding longer than the payload",
       () => [headers(1, Buffer.of(9, 0x83), 0xc)],
       errorCode.protocolError,
     ],
-    ["a header index that is not there", () => [headers(1, Buffer.of(0xfe))], errorCode.compressionError],
-    [
-      "a header block that ends early",
-      () => [headers(1, Buffer.of(0x40, 5, 0x61))],
-      errorCode.compressionError,
-    ],
+    ["an invalid header index", () => [headers(1, Buffer.of(0xfe))], errorCode.compressionError],
+    ["a truncated header block", () => [headers(1, Buffer.of(0x40, 5, 0x61))], errorCode.compressionError],
     ["a table above 4096", () => [headers(1, Buffer.of(0x3f, 0xe2, 0x1f))], errorCode.compressionError],
-    ["a broken Huffman string", () => [headers(1, Buffer.of(0x04, 0x81, 0))], errorCode.compressionError],
+    ["an invalid Huffman string", () => [headers(1, Buffer.of(0x04, 0x81, 0))], errorCode.compressionError],
     [
-      "a header block without end",
+      "an unbounded header block",
       () => [
         headers(1, Buffer.alloc(0), 0),
         ...Array.from({ length: 6 }, () => frameOf(9, 0, 1, Buffer.alloc(16_384))),
@@ -386,7 +386,7 @@ describe("what breaks the connection", () => {
       errorCode.enhanceYourCalm,
     ],
     [
-      "streams begun and reset in a flood",
+      "a rapid reset flood",
       () =>
         Array.from({ length: 22_000 }, (_, i) =>
           Buffer.concat([headers(2 * i + 1, request("/x")), frameOf(3, 0, 2 * i + 1, uint32(8))]),
@@ -394,7 +394,7 @@ describe("what breaks the connection", () => {
       errorCode.enhanceYourCalm,
     ],
     [
-      "streams begun and made to be reset in a flood",
+      "a flood of provoked stream resets",
       () =>
         Array.from({ length: 22_000 }, (_, i) =>
           Buffer.concat([headers(2 * i + 1, request("/x")), frameOf(8, 0, 2 * i + 1, uint32(0))]),
@@ -402,7 +402,7 @@ describe("what breaks the connection", () => {
       errorCode.enhanceYourCalm,
     ],
     [
-      "more streams than allowed, again and again",
+      "repeatedly exceeding the stream limit",
       () => Array.from({ length: 210_000 }, (_, i) => headers(2 * i + 1, request("/x"))),
       errorCode.enhanceYourCalm,
     ],
@@ -431,7 +431,7 @@ describe("what breaks the connection", () => {
     expect(seen[0]!.abandoned).toBe(true);
   });
 
-  test("GOAWAY names the last stream that was taken up", async () => {
+  test("GOAWAY names the last processed stream", async () => {
     const client = await Client.open();
     client.send(headers(1, request("/x")), headers(7, request("/x")), frameOf(6, 0, 1, Buffer.alloc(8)));
     const goAway = await client.goneAway(errorCode.protocolError);
@@ -440,24 +440,28 @@ describe("what breaks the connection", () => {
   });
 });
 
-describe("what breaks a stream only", () => {
+describe("stream errors", () => {
   const open = (id: number): Buffer => headers(id, request("/x"), flag.endHeaders);
   const cases: [string, () => Buffer[], number][] = [
-    ["DATA behind the end", () => [headers(1, request("/x")), frameOf(0, 0, 1, "x")], errorCode.streamClosed],
     [
-      "HEADERS behind the end",
+      "DATA after END_STREAM",
+      () => [headers(1, request("/x")), frameOf(0, 0, 1, "x")],
+      errorCode.streamClosed,
+    ],
+    [
+      "HEADERS after END_STREAM",
       () => [headers(1, request("/x")), headers(1, request("/x"))],
       errorCode.streamClosed,
     ],
     ["trailers without END_STREAM", () => [open(1), headers(1, field("a", "b"), 4)], errorCode.protocolError],
     ["pseudo headers in trailers", () => [open(1), headers(1, request())], errorCode.protocolError],
-    ["WINDOW_UPDATE of nothing", () => [open(1), frameOf(8, 0, 1, uint32(0))], errorCode.protocolError],
+    ["WINDOW_UPDATE of zero", () => [open(1), frameOf(8, 0, 1, uint32(0))], errorCode.protocolError],
     [
       "a window that overflows",
       () => [open(1), frameOf(8, 0, 1, uint32(2 ** 31 - 1))],
       errorCode.flowControlError,
     ],
-    ["PRIORITY of another length", () => [open(1), frameOf(2, 0, 1, "abc")], errorCode.frameSizeError],
+    ["PRIORITY with a wrong length", () => [open(1), frameOf(2, 0, 1, "abc")], errorCode.frameSizeError],
     ["no path", () => [headers(1, post)], errorCode.protocolError],
     ["an empty path", () => [headers(1, request(""))], errorCode.protocolError],
     ["two paths", () => [headers(1, request("/", [field(":path", "/")]))], errorCode.protocolError],
@@ -472,12 +476,12 @@ describe("what breaks a stream only", () => {
       errorCode.protocolError,
     ],
     [
-      "a pseudo header of answers",
+      "a response pseudo header",
       () => [headers(1, request("/", [Buffer.of(0x88)]))],
       errorCode.protocolError,
     ],
     [
-      "a pseudo header behind others",
+      "a pseudo header after regular headers",
       () => [headers(1, Buffer.concat([post, field("a", "b"), field(":path", "/")]))],
       errorCode.protocolError,
     ],
@@ -489,7 +493,7 @@ describe("what breaks a stream only", () => {
       errorCode.protocolError,
     ],
     [
-      "a header of the connection",
+      "a connection-specific header",
       () => [headers(1, request("/", [field("connection", "close")]))],
       errorCode.protocolError,
     ],
@@ -525,7 +529,7 @@ describe("what breaks a stream only", () => {
     await until("the next answer", () => client.finished(3));
   });
 
-  test("streams above the limit are refused, and taken again when others have ended", async () => {
+  test("streams above the limit are refused, and accepted again when others have closed", async () => {
     const client = await Client.open();
     const ids = Array.from({ length: streamsMax + 1 }, (_, i) => 2 * i + 1);
     client.send(...ids.map((id) => headers(id, request("/x"))));
@@ -537,7 +541,7 @@ describe("what breaks a stream only", () => {
   });
 });
 
-describe("what is let pass", () => {
+describe("tolerated input", () => {
   test("unknown frames, unknown settings, PRIORITY, RST_STREAM and WINDOW_UPDATE on closed streams", async () => {
     const client = await Client.open(settingOf(0x99, 5));
     client.send(frameOf(0x77, 0xff, 5, "whatever"), frameOf(2, 0, 9, Buffer.alloc(5)));
@@ -554,7 +558,7 @@ describe("what is let pass", () => {
     expect(client.body(1).subarray(5).toString()).toBe("abc");
   });
 
-  test("what a client sends on a stream that this side just reset", async () => {
+  test("frames on a stream that the server has just reset", async () => {
     const client = await Client.open();
     client.send(headers(1, request("/x"), 4));
     await until("the stream", () => seen.length === 1);
@@ -566,8 +570,8 @@ describe("what is let pass", () => {
   });
 });
 
-describe("windows", () => {
-  test("are kept to the byte, and opened by the client bit by bit", async () => {
+describe("flow-control windows", () => {
+  test("are respected exactly as the client opens them incrementally", async () => {
     const client = await Client.open(settingOf(setting.initialWindowSize, 7));
     client.call(1, "0123456789");
     await until("the first seven bytes", () => client.body(1).length === 7);
@@ -585,7 +589,7 @@ describe("windows", () => {
     expect(client.body(1).subarray(5).toString()).toBe("0123456789");
   });
 
-  test("of the connection hold back all streams, which then go on in turns", async () => {
+  test("of the connection block all streams, which then resume in turns", async () => {
     const client = await Client.open(settingOf(setting.initialWindowSize, 2 ** 30));
     client.send(headers(1, request("/x")), headers(3, request("/x")));
     await until("both streams", () => seen.length === 2);
@@ -600,7 +604,7 @@ describe("windows", () => {
     expect(client.of(frameType.data).every(({ payload }) => payload.length <= 16_384)).toBe(true);
   });
 
-  test("are opened again for what was received, unless the stream is paused", async () => {
+  test("are replenished for received data, unless the stream is paused", async () => {
     const client = await Client.open();
     client.send(headers(1, request("/x"), 4));
     await until("the stream", () => seen.length === 1);
@@ -632,7 +636,7 @@ describe("sending", () => {
     expect(client.of(frameType.data, 1).map(({ payload }) => payload.length)).toEqual([800]);
   });
 
-  test("a client that does not read is held back, bounded, and served when it goes on", async () => {
+  test("output to a client that does not read is bounded, and resumes when it reads", async () => {
     const client = await Client.open(settingOf(setting.initialWindowSize, 2 ** 31 - 1));
     client.send(frameOf(8, 0, 0, uint32(2 ** 31 - 1 - 65_535)), headers(1, request("/x")));
     await until("the stream", () => seen.length === 1);
@@ -659,7 +663,7 @@ describe("sending", () => {
     expect(client.body(1).length).toBe(sent * (message.length + 5));
   });
 
-  test("trailers longer than a frame are continued", async () => {
+  test("trailers longer than a frame use CONTINUATION frames", async () => {
     const client = await Client.open();
     client.send(headers(1, request("/x")));
     await until("the stream", () => seen.length === 1);
@@ -672,7 +676,7 @@ describe("sending", () => {
     expect(client.of(frameType.headers, 1)[0]!.flags).toBe(flag.endStream);
   });
 
-  test("a message that was begun arrives whole before the status, what waits behind it is dropped", async () => {
+  test("a partly sent message is completed before the status, and queued ones are dropped", async () => {
     const client = await Client.open(settingOf(setting.initialWindowSize, 100));
     client.send(headers(1, request("/x")));
     await until("the stream", () => seen.length === 1);
@@ -692,7 +696,7 @@ describe("sending", () => {
     expect(seen[0]!.finished).toBe(true);
   });
 
-  test("an answer that waits is dropped with its stream", async () => {
+  test("a queued response is dropped with its stream", async () => {
     const client = await Client.open(settingOf(setting.initialWindowSize, 0));
     client.call(1, "never");
     await until("it waits", () => sessions[0]!.queuedBytes === 10);
@@ -702,7 +706,7 @@ describe("sending", () => {
   });
 });
 
-test("any frames in any pieces never throw, and nothing is left of them", async () => {
+test("arbitrary frames in arbitrary chunks neither throw nor leak state", async () => {
   const heavy = process.env["KEELSON_TEST_HEAVY"] !== undefined;
   const id = fc.integer({ min: 0, max: 9 });
   const block = fc.oneof(

@@ -211,7 +211,7 @@ describe("the secret file", () => {
     secrets.some((secret) => secret.verifies("dialer", hello, dialer!.prove("dialer", hello)));
   const header = "# This file is managed by the deployment tool.";
 
-  test("has one secret per line, and its line ends do not matter", () => {
+  test("has one secret per line, with any line endings", () => {
     const secrets = read(`${right}\r\n\n${other}`);
     expect(accepts([new Secret(right)], secrets)).toBe(true);
     expect(accepts(secrets, [new Secret(other)])).toBe(true);

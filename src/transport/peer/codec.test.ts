@@ -231,7 +231,7 @@ function wellTyped(message: PeerMessage): boolean {
 
 describe("a message", () => {
   for (const [kind, arbitrary] of Object.entries(arbitraries)) {
-    test(`of kind ${kind} comes back as it was`, () => {
+    test(`of kind ${kind} round-trips`, () => {
       fc.assert(
         fc.property(arbitrary as fc.Arbitrary<PeerMessage>, (message) => {
           expect(decoded(encoded(message))).toEqual(message);
@@ -241,7 +241,7 @@ describe("a message", () => {
     });
   }
 
-  test("that is cut anywhere is refused", () => {
+  test("that is truncated anywhere is rejected", () => {
     fc.assert(
       fc.property(anyMessage, fc.nat(), (message, at) => {
         const bytes = encoded(message);
@@ -252,7 +252,7 @@ describe("a message", () => {
     );
   });
 
-  test("with anything behind it is refused", () => {
+  test("with trailing bytes is rejected", () => {
     fc.assert(
       fc.property(anyMessage, fc.nat(255), (message, more) => {
         expect(() => decoded(Buffer.concat([encoded(message), Buffer.of(more)]))).toThrow(Malformed);
@@ -260,7 +260,7 @@ describe("a message", () => {
     );
   });
 
-  test("that was changed is refused, or has the types it should have", () => {
+  test("that was mutated is rejected, or decodes to valid types", () => {
     let accepted = 0;
     fc.assert(
       fc.property(
@@ -287,7 +287,7 @@ describe("a message", () => {
     expect(accepted).toBeGreaterThan(100);
   });
 
-  test("of random bytes is refused, or has the types it should have", () => {
+  test("of random bytes is rejected, or decodes to valid types", () => {
     fc.assert(
       fc.property(fc.nat(17), fc.uint8Array({ maxLength: 60 }), (kind, body) => {
         const bytes = Buffer.concat([Buffer.alloc(prefixBytes), Buffer.of(codecVersion, kind), body]);
@@ -301,7 +301,7 @@ describe("a message", () => {
     );
   });
 
-  test("that consensus takes for well formed stays so", () => {
+  test("that is well-formed for Raft stays so after a round trip", () => {
     const message: Message = {
       kind: "append",
       from,
@@ -318,7 +318,7 @@ describe("a message", () => {
     expect(wellFormed(decoded(encoded(message)) as Message)).toBe(true);
   });
 
-  test("whose numbers cannot be counters is not sent", () => {
+  test("with invalid counter values is not sent", () => {
     const heartbeat = { kind: "heartbeat", from, to, term: 1, commit: 1, readRound: 0 } as const;
     for (const wrong of [-1, 0.5, Number.NaN, 2 ** 53]) {
       expect(() => encoded({ ...heartbeat, commit: wrong })).toThrow(RangeError);
@@ -338,7 +338,7 @@ describe("a message", () => {
   });
 });
 
-test("numbers have one form only", () => {
+test("numbers have one canonical encoding", () => {
   fc.assert(
     fc.property(counter, (value) => {
       const writer = new ByteWriter(1);
@@ -357,7 +357,7 @@ test("numbers have one form only", () => {
 });
 
 describe("a stream", () => {
-  test("gives the same messages however it is cut", () => {
+  test("yields the same messages however it is split", () => {
     fc.assert(
       fc.property(
         fc.array(anyMessage, { minLength: 1, maxLength: 8 }),
@@ -383,7 +383,7 @@ describe("a stream", () => {
     );
   });
 
-  test("notices every changed byte", () => {
+  test("detects every changed byte", () => {
     fc.assert(
       fc.property(anyMessage, fc.nat(), fc.integer({ min: 1, max: 255 }), (message, at, by) => {
         const bytes = encoded(message, { kind: "timeout-now", from, to, term: 1 });
@@ -406,7 +406,7 @@ describe("a stream", () => {
     );
   });
 
-  test("reserves nothing for a length alone, and refuses one above the limit", () => {
+  test("allocates nothing for a length prefix alone, and rejects one above the limit", () => {
     const assembler = new MessageAssembler(from, to, bytesMax, () => {});
     const head = Buffer.alloc(prefixBytes);
     head.writeUInt32BE(bytesMax);

@@ -69,7 +69,7 @@ test("a member of an older release gets nothing compressed", async () => {
   expect((await replicate(4)).calls).toEqual([0, 0]);
 });
 
-test("while compression hangs, only a limited number of appends waits", () => {
+test("while compression hangs, the number of queued appends is limited", () => {
   const sent: unknown[] = [];
   const lane = { acceptsCompressed: true, send: (message: unknown) => sent.push(message) > 0 };
   const queue = new CompressingQueue(

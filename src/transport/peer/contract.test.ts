@@ -152,7 +152,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       return [one, two] as const;
     };
 
-    test("messages arrive whole, once, and in the order in which they were sent", async () => {
+    test("messages arrive intact, once and in order", async () => {
       const [one, two] = await pair();
       two.received.length = 0;
       for (let index = 1; index <= 200; index++) {
@@ -168,7 +168,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect(appends).toEqual(sent.map((index) => one.append(two, index, index * 10)));
     });
 
-    test("what is said never to leave never arrives, whoever comes and goes meanwhile", async () => {
+    test("a message reported as unsent is never delivered, even as members connect and disconnect", async () => {
       const one = await open(1n);
       const two = await open(2n);
       const refused = new Set<number>();
@@ -193,7 +193,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect(new Set(arrived).size).toBe(arrived.length);
     });
 
-    test("nothing goes to somebody who is no member, and the sender is told", async () => {
+    test("a message to a non-member is not sent, and the sender is notified", async () => {
       const [one, two] = await pair();
       const three = await open(3n);
       three.start(one);
@@ -204,7 +204,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect(await settled(one.transport.fetchPiece(3n, "a", 0, 1))).toHaveProperty("error");
     });
 
-    test("only members are heard; of a stranger it is told who that is and where", async () => {
+    test("messages from unknown members are dropped, and their id and address are reported", async () => {
       const readPiece = () => Promise.resolve(Buffer.from("a piece"));
       const [one, two] = [await open(1n), await open(2n, { handler: { readPiece } })];
       two.start();
@@ -225,7 +225,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect(two.transport.activeSinceMs(1n)).toBeUndefined();
     });
 
-    test("a removed member is told so, and is not heard", async () => {
+    test("a removed member is notified, and its messages are dropped", async () => {
       const [one, two] = await pair();
       two.removedIds.add(1n);
       two.knows();
@@ -235,7 +235,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect(two.received).toEqual([]);
     });
 
-    test("a member that comes without the data it had is told so, and neither heard nor spoken to", async () => {
+    test("a member that lost its data is notified, and no messages are exchanged with it", async () => {
       const [one, two] = [await open(1n), await open(2n)];
       one.isFresh = true;
       two.livedIds.add(1n);
@@ -247,7 +247,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect([...one.received, ...two.received]).toEqual([]);
     });
 
-    test("members of two clusters, or of releases that cannot live together, do not hear each other", async () => {
+    test("members of different clusters or incompatible releases exchange no messages", async () => {
       const one = await open(1n);
       const two = await open(2n, { clusterId: 5n });
       const three = await open(3n);
@@ -260,7 +260,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect([2n, 3n].map((id) => one.transport.newestLevel(id))).toEqual([undefined, undefined]);
     });
 
-    test("whether a member is there is known, and what its release knows", async () => {
+    test("a member's reachability and supported features are reported", async () => {
       const [one, two] = [await open(1n), await open(2n)];
       two.levels = { oldest: 1, newest: 7 };
       one.start(two);
@@ -275,7 +275,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       await until("it is absent", () => one.transport.isAbsent?.(2n) !== false);
     });
 
-    test("a member that closes its port is heard to the end, and hears and says nothing more", async () => {
+    test("a closing member's pending messages are delivered, and then it neither sends nor receives", async () => {
       const [one, two] = await pair();
       one.received.length = 0;
       expect(one.transport.send([proposal(one, two, 1)])).toBeTrue();
@@ -288,7 +288,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect(one.rounds.filter((round) => round > 0)).toEqual([]);
     });
 
-    test("a later process of a member takes the place of the earlier, which is neither heard nor sent to", async () => {
+    test("a member's newer process supersedes the older one, which neither sends nor receives", async () => {
       const [earlier, two] = await pair();
       const later = await open(1n, { incarnation: 9n });
       later.start(two);
@@ -308,7 +308,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect(earlier.received).toEqual([]);
     });
 
-    test("pieces of a file come from any offset, none from its end, and none of what is not offered", async () => {
+    test("file chunks are served from any offset, but not past the end or from files that are not offered", async () => {
       const file = Buffer.from("0123456789");
       const asked: bigint[] = [];
       const readPiece = async (from: bigint, name: string, offset: number, bytesMax: number) => {

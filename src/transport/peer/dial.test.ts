@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { targetOf } from "./dial";
 
-test("a URL that an earlier release took into the log is told, and ends nobody", () => {
+test("an invalid URL that an earlier release committed is logged, and is not fatal", () => {
   for (const url of ["unix://a%zz", "unix:///run/%00", "http://10.0.0.256:2380", "http://a%zz:2380", ""]) {
     expect(targetOf(url)).toBeString();
   }

@@ -38,8 +38,8 @@ const piecesOf = (file: Buffer) => ({
       : Promise.reject(new Error(`there is no file ${name}`)),
 });
 
-describe("pieces", () => {
-  test("of a file come from any offset, and none from its end", async () => {
+describe("file chunks", () => {
+  test("are served from any offset, but not past the end", async () => {
     const file = fileOf(1000);
     const [one] = await pair(piecesOf(file));
     const piece = (offset: number, bytes: number) =>
@@ -52,14 +52,14 @@ describe("pieces", () => {
     expect(await piece(4, 4)).toEqual(file.subarray(4, 8));
   });
 
-  test("are asked for as far as they go in one answer", async () => {
+  test("are limited to the size of one response", async () => {
     const file = fileOf(pieceBytesMax + 100);
     const [one] = await pair(piecesOf(file));
     const piece = await one.transport.fetchPiece(2n, "state-7 copy", 0, pieceBytesMax + 100);
     expect(piece.length).toBe(pieceBytesMax);
   });
 
-  test("of 100 MB pass beside heartbeats, which overtake them", async () => {
+  test("of 100 MB are transferred without delaying heartbeats", async () => {
     const file = fileOf(100 * 1024 ** 2);
     let pieces = 0;
     const [one, two] = await pair({
@@ -78,7 +78,7 @@ describe("pieces", () => {
     expect(pieces).toBe(25);
   });
 
-  test("go on after the connection was lost", async () => {
+  test("resume after a lost connection", async () => {
     const file = fileOf(4 * 1024 ** 2);
     const [one, two] = await pair(piecesOf(file));
     const first = await one.transport.fetchPiece(2n, "state-7 copy", 0, 1024 ** 2);
@@ -99,7 +99,7 @@ describe("pieces", () => {
     expect(Buffer.concat([first, rest]).equals(file)).toBe(true);
   });
 
-  test("are asked for at the next peer URL where another member answers, or nobody does", async () => {
+  test("are requested at the next peer URL if the wrong member or none responds", async () => {
     const file = fileOf(100);
     const one = await TestMember.open(1n);
     const two = await TestMember.open(2n, { handler: piecesOf(file) });
@@ -117,7 +117,7 @@ describe("pieces", () => {
     expect(answers).toEqual([undefined, undefined, file]);
   });
 
-  test("that wait for their turn wait, and fail with the member", async () => {
+  test("that are queued stay pending, and fail when the member does", async () => {
     const { promise: turn, resolve } = Promise.withResolvers<Uint8Array>();
     let asked = 0;
     const [one, two] = await pair({
@@ -142,7 +142,7 @@ describe("pieces", () => {
   });
 });
 
-test("a question is read as it was written, and nothing else is a question", () => {
+test("a chunk request round-trips, and malformed ones are rejected", () => {
   const question = { name: "a b/ü&=%", offset: Number.MAX_SAFE_INTEGER, bytesMax: 17 };
   expect(readPieceRequest(pieceQuery(question))).toEqual(question);
   for (const wrong of [

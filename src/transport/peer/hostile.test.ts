@@ -105,7 +105,7 @@ function messages(...rounds: number[]): Buffer {
 }
 
 describe("the peer port", () => {
-  test("answers pages as etcd does", async () => {
+  test("serves the same HTTP endpoints as etcd", async () => {
     const member = await alone();
     const list = await fetch(`${member.url}/members`);
     expect(await list.text()).toBe(
@@ -133,20 +133,20 @@ describe("the peer port", () => {
     ]);
   });
 
-  test("has no pages before its member has started", async () => {
+  test("serves no HTTP endpoints before its member has started", async () => {
     const member = await TestMember.open(2n);
     members.push(member);
     expect((await fetch(`${member.url}/members`)).status).toBe(503);
     expect((await ask(member, urgent)).status).toBe(503);
   });
 
-  test("a list of members that is not whole yet is not told", async () => {
+  test("does not serve an incomplete member list", async () => {
     const member = await alone({ pages: { ...pages, members: () => undefined } });
     expect((await fetch(`${member.url}/members`)).status).toBe(503);
     expect((await fetch(`${member.url}/version`)).status).toBe(200);
   });
 
-  test("tells clients that came by mistake where to go", async () => {
+  test("points misdirected clients to the client port", async () => {
     const member = await alone();
     const gateway = await fetch(`${member.url}/v3/kv/range`, { method: "POST", body: "{}" });
     expect(gateway.status).toBe(404);
@@ -176,7 +176,7 @@ describe("the peer port", () => {
     expect(member.logged("rejected a connection on the peer port", "gRPC client")).toBe(1);
   });
 
-  test("ends what is neither HTTP/2 nor HTTP/1", async () => {
+  test("closes connections that are neither HTTP/2 nor HTTP/1", async () => {
     const member = await alone();
     for (let time = 0; time < 5; time++) {
       const { socket, text } = await raw(member);
@@ -187,7 +187,7 @@ describe("the peer port", () => {
     expect(member.logged("rejected a connection on the peer port", "neither")).toBe(1);
   });
 
-  test("answers one page of ten thousand that are sent ahead, and makes none for the others", async () => {
+  test("answers only the first of 10,000 pipelined requests", async () => {
     const listed = mock(pages.members);
     const member = await alone({ pages: { ...pages, members: listed } });
     const requests = "GET /members HTTP/1.1\r\nHost: a\r\n\r\n".repeat(10_000);
@@ -212,7 +212,7 @@ describe("the peer port", () => {
     expect((await fetch(`${member.url}/version`)).status).toBe(200);
   });
 
-  test("ends connections that do not say who they are", async () => {
+  test("closes connections that do not identify themselves", async () => {
     const member = await alone({ helloTimeoutMs: 300, electionTimeoutMs: 500 });
     const silent = await raw(member);
     const begun = await raw(member);
@@ -225,7 +225,7 @@ describe("the peer port", () => {
     expect(member.logged("closed a connection on the peer port", "peer handshake timed out")).toBe(1);
   });
 
-  test("refuses introductions that are wrong in any field, each with its reason", async () => {
+  test("rejects a handshake with any invalid field, each with its reason", async () => {
     const member = await alone();
     const cases: readonly [Readonly<Record<string, string>>, number, string][] = [
       [{ "keelson-protocol": "7-9" }, 412, "incompatible-protocol"],
@@ -256,7 +256,7 @@ describe("the peer port", () => {
     expect(member.received).toEqual([]);
   });
 
-  test("says once and not for each of them that strangers come", async () => {
+  test("logs connections from unknown peers only once", async () => {
     const member = await alone();
     const session = connectHttp2(member.url);
     for (let from = 16; from < 80; from++) {
@@ -266,7 +266,7 @@ describe("the peer port", () => {
     expect(member.logged("request cluster ID mismatch", "wrong-cluster")).toBe(1);
   });
 
-  test("takes a later version that also speaks this one", async () => {
+  test("accepts a newer peer that also supports this protocol version", async () => {
     const member = await alone();
     const answer = await ask(member, { ...urgent, "keelson-protocol": "1-9" });
     expect(answer.status).toBe(200);
@@ -274,7 +274,7 @@ describe("the peer port", () => {
     await until("a message", () => member.rounds.length === 1);
   });
 
-  test("takes one message stream per connection, and of one member", async () => {
+  test("accepts one message stream per connection, from one member", async () => {
     const member = await alone();
     const session = connectHttp2(member.url);
     expect((await ask(member, urgent, session)).status).toBe(200);
@@ -285,7 +285,7 @@ describe("the peer port", () => {
     expect((await ask(member, { ...file, ":path": "/keelson/peer/file?name=a" }, session)).status).toBe(400);
   });
 
-  test("ends a stream at the first byte that is wrong, without effect on anything else", async () => {
+  test("closes a stream at the first invalid byte, without affecting others", async () => {
     const member = await alone();
     const damaged = messages(3);
     damaged[damaged.length - 1]! ^= 1;
@@ -313,7 +313,7 @@ describe("the peer port", () => {
     await until("it works", () => member.rounds.length === 1);
   });
 
-  test("survives any frames behind a good introduction", async () => {
+  test("survives arbitrary frames after a valid handshake", async () => {
     const member = await alone();
     await fc.assert(
       fc.asyncProperty(
@@ -358,7 +358,7 @@ describe("the peer port", () => {
     expect((await ask(member, urgent)).status).toBe(200);
   });
 
-  test("lets the process end when its member fails", async () => {
+  test("exits the process when its member fails", async () => {
     const failure = new Error("broken invariant");
     const member = await alone({
       handler: {
@@ -374,7 +374,7 @@ describe("the peer port", () => {
   });
 });
 
-describe("a member that reaches something else", () => {
+describe("a member that dials a non-member", () => {
   async function fake(talk: (socket: Socket) => void): Promise<{ url: string; accepted: () => number }> {
     let accepted = 0;
     const server = createServer((socket) => {
@@ -398,7 +398,7 @@ describe("a member that reaches something else", () => {
     return member;
   }
 
-  test("says so once, and keeps trying", async () => {
+  test("logs it once, and keeps retrying", async () => {
     const http1 = await fake((socket) => {
       socket.on("data", () => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
     });
@@ -409,7 +409,7 @@ describe("a member that reaches something else", () => {
     expect(member.transport.roundTripMs(1n)).toBeUndefined();
   });
 
-  test("gives up on silence", async () => {
+  test("times out if there is no response", async () => {
     const mute = await fake((socket) => socket.resume());
     const member = await dialing(mute.url);
     await until(
@@ -418,7 +418,7 @@ describe("a member that reaches something else", () => {
     );
   });
 
-  test("survives whatever it is answered", async () => {
+  test("survives any response", async () => {
     const frames = fc.sample(
       fc.array(
         fc.record({

@@ -23,7 +23,7 @@ class StoppedClock implements Clock {
   }
 }
 
-test("a member that is heard of right after a failed attempt is not left waiting for the long pause", async () => {
+test("a message from a member cancels the backoff after a failed connection attempt", async () => {
   const clock = new StoppedClock();
   const context: PeerContext = {
     options: {

@@ -136,7 +136,7 @@ async function muteServer(): Promise<{ readonly url: string; readonly accepted: 
 }
 
 describe("two members", () => {
-  test("hear each other, in order, each lane for itself", async () => {
+  test("receive each other's messages in order within each lane", async () => {
     const [one, two] = await pair();
     for (let round = 1; round <= 500; round++) {
       one.transport.send([one.heartbeat(two, round), one.append(two, round, 100)]);
@@ -158,14 +158,14 @@ describe("two members", () => {
     expect(one.transport.activeSinceMs(3n)).toBeUndefined();
   });
 
-  test("send messages of many megabytes, which arrive whole", async () => {
+  test("send messages of many megabytes intact", async () => {
     const [one, two] = await pair();
     for (let index = 1; index <= 20; index++) one.transport.send([one.append(two, index, 1_500_000)]);
     await until("everything", () => two.received.length === 20);
     expect(two.received.at(-1)).toEqual(one.append(two, 20, 1_500_000));
   });
 
-  test("send a message that is larger than the queue, and take it whatever their own requests may be", async () => {
+  test("exchange a message larger than the queue, regardless of their own request limit", async () => {
     const [one, two] = await pair();
     const bytes = queueBytesMax.bulk + 1024 ** 2;
     expect(one.transport.send([one.append(two, 1, bytes), one.append(two, 2, 100)])).toBeFalse();
@@ -176,7 +176,7 @@ describe("two members", () => {
     await until("the next", () => two.received.length === 2);
   });
 
-  test("take the time that a long message needs on a slow line", async () => {
+  test("allow enough time for a large message on a slow link", async () => {
     const [one, two] = [
       await open(1n, { electionTimeoutMs: 500 }),
       await open(2n, { electionTimeoutMs: 500 }),
@@ -192,7 +192,7 @@ describe("two members", () => {
     expect(one.logged("a member is unreachable")).toBe(0);
   });
 
-  test("hear a heartbeat before what was sent long before it", async () => {
+  test("deliver a heartbeat ahead of a backlog of earlier messages", async () => {
     const [one, two] = await pair();
     for (let index = 1; index <= 60; index++) one.transport.send([one.append(two, index, 1024 ** 2)]);
     one.transport.send([one.heartbeat(two, 1)]);
@@ -201,7 +201,7 @@ describe("two members", () => {
     await until("the appends", () => two.received.length === 61);
   });
 
-  test("keep what is sent while they connect", async () => {
+  test("queue messages while they connect", async () => {
     const [one, two] = [await open(1n), await open(2n)];
     two.start(one);
     one.start(two);
@@ -209,7 +209,7 @@ describe("two members", () => {
     await until("the heartbeat", () => two.rounds.length === 1);
   });
 
-  test("find each other again at once when one of them restarts", async () => {
+  test("reconnect immediately when one of them restarts", async () => {
     let dropsLongTimers = false;
     const after: Clock["after"] = (delayMs, callback) =>
       systemClock.after(delayMs, () => {
@@ -234,7 +234,7 @@ describe("two members", () => {
     expect(one.logged("a member is unreachable")).toBeLessThanOrEqual(3);
   });
 
-  test("notice within about an election timeout that nothing comes any more, and recover", async () => {
+  test("detect a dead connection within about an election timeout, and recover", async () => {
     const [one, two] = [
       await open(1n, { electionTimeoutMs: 500 }),
       await open(2n, { electionTimeoutMs: 500 }),
@@ -256,7 +256,7 @@ describe("two members", () => {
     await until("they are connected again", () => one.connected(two) && two.connected(one));
   });
 
-  test("drop what does not fit into the queue, and say so once", async () => {
+  test("drop messages that overflow the queue, and log it once", async () => {
     const metrics = createMetrics();
     const [one, two] = [await open(1n, { metrics: metrics.network }), await open(2n)];
     const relay = await Relay.before(two);
@@ -277,7 +277,7 @@ describe("two members", () => {
     expect(two.rounds.slice(0, 16_000)).toEqual(Array.from({ length: 16_000 }, (_, at) => at + 1));
   });
 
-  test("lose only what was on its way when a connection breaks", async () => {
+  test("lose only in-flight messages when a connection breaks", async () => {
     const [one, two] = [await open(1n), await open(2n)];
     const relay = await Relay.before(two);
     one.start({ id: 2n, peerUrls: [relay.url] });
@@ -302,7 +302,7 @@ describe("two members", () => {
     expect(one.logged("a member is unreachable", "the scheme must be http or https")).toBe(1);
   });
 
-  test("begin with the peer URL that led to the other until now", async () => {
+  test("try the last working peer URL first", async () => {
     const [one, two, mute] = [await open(1n), await open(2n), await muteServer()];
     const relay = await Relay.before(two);
     one.start({ id: 2n, peerUrls: [relay.url, mute.url] });
@@ -315,7 +315,7 @@ describe("two members", () => {
     expect(mute.accepted()).toBe(0);
   });
 
-  test("meet over IPv6 and by host name", async () => {
+  test("connect over IPv6 and by host name", async () => {
     const [one, two] = [
       await open(1n, { listenUrl: "http://[::1]:0" }),
       await open(2n, { listenUrl: "http://localhost:0" }),
@@ -326,7 +326,7 @@ describe("two members", () => {
     await connected(one, two);
   });
 
-  test("are reached over both families where they listen on all addresses", async () => {
+  test("are reachable over IPv4 and IPv6 when they listen on all addresses", async () => {
     const one = await open(1n, { listenUrl: "http://0.0.0.0:0" });
     const port = new URL(one.url).port;
     one.start();
@@ -335,7 +335,7 @@ describe("two members", () => {
     }
   });
 
-  test("meet over Unix sockets, by whose files they are known", async () => {
+  test("connect over Unix sockets, identified by their paths", async () => {
     const directory = mkdtempSync(join(tmpdir(), "keelson-peers-"));
     const [one, two] = [
       await open(1n, { listenUrl: `unix://${directory}/one` }),
@@ -349,7 +349,7 @@ describe("two members", () => {
     rmSync(directory, { recursive: true });
   });
 
-  test("say good-bye: what was sent before the close arrives, and nothing comes after it", async () => {
+  test("close gracefully: earlier messages are delivered, and later ones are not", async () => {
     const [one, two] = await pair();
     one.transport.send([{ kind: "timeout-now", from: 1n, to: 2n, term: 3 }]);
     const closed = one.transport.close();
@@ -362,7 +362,7 @@ describe("two members", () => {
     expect(one.received).toEqual([]);
   });
 
-  test("are counted", async () => {
+  test("report traffic and round-trip metrics", async () => {
     const metrics = createMetrics();
     const [one, two] = [await open(1n, { metrics: metrics.network }), await open(2n)];
     one.start(two);
@@ -383,8 +383,8 @@ describe("two members", () => {
   });
 });
 
-describe("an introduction", () => {
-  test("to another cluster is refused, with one line on each side", async () => {
+describe("a handshake", () => {
+  test("with another cluster is rejected, and logged once on each side", async () => {
     const [one, two] = [await open(1n, { clusterId: 5n }), await open(2n)];
     two.start(one);
     one.start(two);
@@ -412,7 +412,7 @@ describe("an introduction", () => {
     expect(two.transport.activeSinceMs(1n)).toBeUndefined();
   });
 
-  test("says no peer URL that a header cannot hold", async () => {
+  test("omits peer URLs that are invalid in a header", async () => {
     const [one, two] = [await open(1n), await open(2n)];
     two.start(one);
     one.url = "http://\u4e0a\u6d77.example:2380";
@@ -420,13 +420,13 @@ describe("an introduction", () => {
     await connected(one, two);
   });
 
-  test("to oneself is refused", async () => {
+  test("with oneself is rejected", async () => {
     const one = await open(1n);
     one.start({ id: 3n, peerUrls: [one.url] });
     await until("it is said", () => one.logged("a member is unreachable", "myself") === 1);
   });
 
-  test("of a member that is not known yet is refused until it is known", async () => {
+  test("from an unknown member is rejected until the member is known", async () => {
     const [one, two] = [await open(1n), await open(2n)];
     two.start();
     one.start(two);
@@ -439,7 +439,7 @@ describe("an introduction", () => {
     await until("they are connected", () => two.connected(one));
   });
 
-  test("before the member has started is refused, to be tried again", async () => {
+  test("before the member has started is rejected as retryable", async () => {
     const [one, two] = [await open(1n), await open(2n)];
     one.start(two);
     await until("it is said", () => one.logged("a member is unreachable", "not-ready") > 0);
@@ -447,7 +447,7 @@ describe("an introduction", () => {
     await connected(one, two);
   });
 
-  test("is what proposals wait for at their sender, which is told of each that does not leave", async () => {
+  test("must complete before proposals are sent, and each unsent one is reported", async () => {
     const [one, two] = [await open(1n), await open(2n)];
     const payloads = [Buffer.alloc(1024)];
     const send = (to: TestMember, batch: number) =>
@@ -468,7 +468,7 @@ describe("an introduction", () => {
     await until("the other lane is gone, too", () => !send(two, 4));
   });
 
-  test("of a removed member is answered with its removal", async () => {
+  test("from a removed member is answered with a removal notice", async () => {
     const [one, two] = await pair();
     two.removedIds.add(1n);
     two.knows();
@@ -477,7 +477,7 @@ describe("an introduction", () => {
     expect(two.transport.activeSinceMs(1n)).toBeUndefined();
   });
 
-  test("of a member that comes without the data it had is refused both ways, and it is told", async () => {
+  test("with a member that lost its data is rejected in both directions, and the member is notified", async () => {
     const [one, two, three] = [await open(1n), await open(2n), await open(3n)];
     one.isFresh = true;
     for (const knowing of [two, three]) knowing.livedIds.add(1n);
@@ -500,7 +500,7 @@ describe("an introduction", () => {
     await connected(one, two);
   });
 
-  test("by a later process of a member takes the place of the earlier", async () => {
+  test("from a member's newer process supersedes the older one", async () => {
     const [one, two] = await pair();
     const later = await open(1n, { incarnation: 9n });
     later.start(two);
@@ -535,7 +535,7 @@ describe("a member whose address changed", () => {
     return { one, two };
   };
 
-  test("is sent messages and files over connections of its own", async () => {
+  test("receives messages and files over reverse connections", async () => {
     const { one, two } = await moved();
     await withinDeadline(2_000, () => connected(one, two));
     for (let round = 1; round <= 100; round++) {
@@ -550,7 +550,7 @@ describe("a member whose address changed", () => {
     expect(Buffer.from(await two.transport.fetchPiece(1n, "a", 0, 100)).toString()).toBe("a piece");
   });
 
-  test("is found again when those connections break, and dialed once its address is known", async () => {
+  test("reconnects when those connections break, and is dialed once its address is known", async () => {
     const { one, two } = await moved();
     await connected(one, two);
     await two.transport.close();
@@ -566,7 +566,7 @@ describe("a member whose address changed", () => {
     await until("it is heard", () => one.rounds.includes(7));
   });
 
-  test("is found again after a firewall forgot the connection that it keeps for that", async () => {
+  test("reconnects after a firewall drops its idle reverse connection", async () => {
     const electionTimeoutMs = 500;
     const [one, two] = [await open(1n, { electionTimeoutMs }), await open(2n, { electionTimeoutMs })];
     const relay = await Relay.before(two);
@@ -578,7 +578,7 @@ describe("a member whose address changed", () => {
     await until("they are connected again", () => one.connected(two) && two.connected(one));
   });
 
-  test("is sent to by the newest of the connections that it opened", async () => {
+  test("receives messages on its newest reverse connection", async () => {
     // Long enough for connections that are never answered.
     const two = await open(2n, { electionTimeoutMs: 20_000 });
     two.start({ id: 1n, peerUrls: [await unusedUrl()] });
@@ -604,7 +604,7 @@ describe("a member whose address changed", () => {
     expect(kept.filter(isUsed)).toHaveLength(1);
   });
 
-  test("is not taken for the member that has its former address, nor is one of another cluster", async () => {
+  test("is not confused with a member at its former address, and a foreign member is not accepted", async () => {
     const three = await open(3n);
     three.start();
     const { one, two } = await moved(three.url);

@@ -33,7 +33,7 @@ async function open(id: bigint, tls: TlsSettings, more: TestMemberOptions = {}):
 const settings = (name: string, more: Partial<TlsSettings> = {}, issuer = authority): TlsSettings =>
   tlsSettings(issuer.issue(name), { trustedCaFile: authority.caFile, checksClientAddress: true, ...more });
 
-test("messages and pieces of files pass between members that know each other's authority", async () => {
+test("messages and file chunks pass between members that trust each other's CA", async () => {
   const piece = Buffer.alloc(1_000_000, 7);
   const one = await open(1n, settings("one"));
   const two = await open(2n, settings("two"), { handler: { readPiece: () => Promise.resolve(piece) } });
@@ -47,7 +47,7 @@ test("messages and pieces of files pass between members that know each other's a
   expect(await one.transport.leadsHere(one.url)).toBe(true);
 });
 
-test("a member of another authority is refused, and both sides say why", async () => {
+test("a member with another CA is rejected, and both sides log the reason", async () => {
   const other = new TestCa(directory, "other");
   const one = await open(1n, settings("mine"));
   const two = await open(2n, settings("theirs", { trustedCaFile: other.caFile }, other));
@@ -69,7 +69,7 @@ test("a machine with several addresses dials from the one in its certificate", a
   await until("they are connected", () => one.connected(two) && two.connected(one));
 });
 
-test("a member whose certificate is refused is told so", async () => {
+test("a member is notified when its certificate is rejected", async () => {
   const one = await open(1n, settings("strict", { allowedHosts: ["m2.example"] }));
   const two = await open(2n, settings("nobody"));
   one.start(two);
@@ -78,7 +78,7 @@ test("a member whose certificate is refused is told so", async () => {
   expect(two.connected(one)).toBe(false);
 });
 
-test("allowed names hold for those who are dialed too", async () => {
+test("allowed names also apply to outgoing connections", async () => {
   const one = await open(1n, settings("m1", { allowedCommonNames: ["m1", "m2"] }));
   const two = await open(2n, settings("m2"));
   const three = await open(3n, settings("m3"));
@@ -95,7 +95,7 @@ test("allowed names hold for those who are dialed too", async () => {
   expect(one.connected(three)).toBe(false);
 });
 
-test("a member that is rejected by those who dial it logs etcd's words, also if it rejects them too", async () => {
+test("a member rejected by dialing peers logs etcd's message, even if it rejects them too", async () => {
   for (const [id, allowedCommonNames] of [
     [2n, ["m2"]],
     [3n, []],

@@ -114,7 +114,7 @@ describe("one port", () => {
     expect(await ask(port, client("unchecked"))).toContain("/x true undefined");
   });
 
-  test("serves both schemes where both are listed, and one where one is", async () => {
+  test("serves exactly the schemes that are listed", async () => {
     const both = await open({}, ["http://127.0.0.1:0", "https://127.0.0.1:0"]);
     expect(both.listener.urls).toEqual([`http://127.0.0.1:${both.port}`, `https://127.0.0.1:${both.port}`]);
     expect(await ask(both.port, {})).toContain("/x true");
@@ -135,7 +135,7 @@ describe("one port", () => {
     expect(plain.log.lines.at(-1)?.fields["remote-addr"]).toStartWith("127.0.0.1:");
   });
 
-  test("offers HTTP/2 to those who have nothing else, and HTTP/1.1 to those who have both", async () => {
+  test("negotiates HTTP/2 with HTTP/2-only clients, and HTTP/1.1 with clients that offer both", async () => {
     const { port } = await open();
     const chosen = (ALPNProtocols: string[]) =>
       new Promise((resolve) => {
@@ -153,7 +153,7 @@ describe("one port", () => {
 });
 
 describe("client certificates", () => {
-  test("are needed once authorities are named, and the log tells in etcd's words who is refused why", async () => {
+  test("are required once a CA is configured, and rejections are logged with etcd's messages", async () => {
     const port = await open({ trustedCaFile: authority.caFile });
     expect(await ask(port.port, client("good"))).toContain("/x true good");
     expect(await range(port.port, client("good"))).toBe(0);
@@ -180,7 +180,7 @@ describe("client certificates", () => {
     expect(errors(port)).toHaveLength(3);
   });
 
-  test("are known by authorities in files that any editor saved", async () => {
+  test("are verified against CA files saved by any editor", async () => {
     const trustedCaFile = join(directory, "edited.crt");
     const text = `\ufeff# ours\n${authority.certificate}`.replaceAll("\n", "\r\n");
     writeFileSync(trustedCaFile, text);
@@ -188,7 +188,7 @@ describe("client certificates", () => {
     expect(await ask(port.port, client("good"))).toContain("/x true");
   });
 
-  test("have to come from an authority of the system when no other is named", async () => {
+  test("must be issued by a system CA if no other is configured", async () => {
     const port = await open({ needsClientCertificate: true });
     expect(await ask(port.port, client("local"))).toBe("");
     expect(await ask(port.port, {})).toBe("");
@@ -210,7 +210,7 @@ describe("client certificates", () => {
     expect(await ask(byHost.port, client("app.one.example", authority, { hosts: ["b.example"] }))).toBe("");
   });
 
-  test("must be for the address that the client has, if that is checked", async () => {
+  test("must match the client's address, if that check is enabled", async () => {
     const port = await open({ trustedCaFile: authority.caFile, checksClientAddress: true });
     expect(await ask(port.port, client("here"))).toContain("/x true");
     expect(await ask(port.port, client("named", authority, { hosts: ["localhost"] }))).toContain("/x true");
@@ -219,7 +219,7 @@ describe("client certificates", () => {
     expect(errors(port)).toEqual(["x509: certificate is valid for 10.0.0.1, not 127.0.0.1"]);
   });
 
-  test("that are on the revocation list are refused from the moment it is there", async () => {
+  test("are rejected as soon as they appear on the revocation list", async () => {
     const crlFile = join(directory, "revoked.crl");
     writeFileSync(crlFile, revocationList());
     const port = await open({ trustedCaFile: authority.caFile, crlFile });
@@ -255,7 +255,7 @@ test("revoking a certificate closes its open connections, and no others", async 
   expect(errors(port)).toEqual([expect.stringMatching(/^transport: certificate serial [0-9a-f]+ revoked$/)]);
 });
 
-test("every revocation list in a file counts, in PEM and in DER", async () => {
+test("every revocation list in a file is applied, in PEM and in DER", async () => {
   const [first, second, kept] = [client("first"), client("second"), client("kept")];
   const lists = [first, second].map(({ cert }) => revocationList(cert));
   const text = lists.map((list) => pem("X509 CRL", list)).join("");
@@ -270,7 +270,7 @@ test("every revocation list in a file counts, in PEM and in DER", async () => {
   await expect(open({ trustedCaFile: authority.caFile, crlFile })).rejects.toThrow(crlFile);
 });
 
-test("every name on a line of the hosts file belongs to the address", async () => {
+test("every name on a line of the hosts file maps to the address", async () => {
   const hostsFile = join(directory, "hosts");
   const lines = [
     "10.0.0.1 node.db.example.test node # other",
@@ -283,7 +283,7 @@ test("every name on a line of the hosts file belongs to the address", async () =
   expect(await namesOfAddress("fd00::1", hostsFile)).toEqual(["six"]);
 });
 
-test("a key with a passphrase is named as the cause", () => {
+test("a passphrase-protected key is reported as the cause", () => {
   const pair = authority.issue("locked");
   const key = createPrivateKey(readFileSync(pair.keyFile));
   for (const type of ["pkcs8", "sec1"] as const) {
@@ -298,7 +298,7 @@ test("a key with a passphrase is named as the cause", () => {
 });
 
 describe("changed files", () => {
-  test("count for new connections, and open ones go on", async () => {
+  test("apply to new connections, and leave open ones unaffected", async () => {
     // A volume of Kubernetes: the files are reached by a link to a folder, which is switched.
     const volume = mkdtempSync(join(directory, "volume-"));
     const fill = (name: string): TestCa => {
@@ -327,7 +327,7 @@ describe("changed files", () => {
     before.destroy();
   });
 
-  test("that do not fit together leave the earlier ones in force", async () => {
+  test("that do not match leave the previous ones in effect", async () => {
     const { certFile, keyFile } = authority.issue("half");
     const port = await open({ certFile, keyFile });
     const key = readFileSync(keyFile);
@@ -343,7 +343,7 @@ describe("changed files", () => {
     expect(port.log.lines.at(-1)?.message).toBe("reloaded TLS files");
   });
 
-  test("that cannot be examined leave the earlier ones in force", async () => {
+  test("that cannot be accessed leave the previous ones in effect", async () => {
     const { certFile, keyFile } = authority.issue("looped");
     const port = await open({ certFile, keyFile });
     rmSync(certFile);
@@ -352,7 +352,7 @@ describe("changed files", () => {
     expect(port.log.lines.at(-1)?.fields["error"]).toContain(certFile);
   });
 
-  test("that are no certificates are refused at the start, by name", () => {
+  test("that are not certificates are rejected at startup, by name", () => {
     const pair = authority.issue("fine");
     const empty = join(directory, "empty.crt");
     writeFileSync(empty, "");
@@ -371,7 +371,7 @@ describe("changed files", () => {
   });
 });
 
-test("certificates with odd names and dates are refused like others, and the port goes on", async () => {
+test("certificates with unusual names and dates are rejected normally, and the port keeps serving", async () => {
   const port = await open({ trustedCaFile: authority.caFile, checksClientAddress: true });
   const stranger = new TestCa(directory, "odd");
   const odd: Parameters<TestCa["issue"]>[1][] = [
@@ -388,7 +388,7 @@ test("certificates with odd names and dates are refused like others, and the por
   expect(await ask(port.port, client("good"))).toContain("/x true");
 });
 
-test("what a client cannot speak is logged with its address", async () => {
+test("a failed protocol negotiation is logged with the client's address", async () => {
   const port = await open({ minVersion: "TLSv1.3" });
   expect(await ask(port.port, { maxVersion: "TLSv1.2" })).toBe("");
   expect(await ask(port.port, { ALPNProtocols: ["spdy/1"] })).toBe("");
@@ -399,7 +399,7 @@ test("what a client cannot speak is logged with its address", async () => {
   expect(port.log.lines.at(-1)?.fields["remote-addr"]).toStartWith("127.0.0.1:");
 });
 
-test("handshakes that stop halfway are given up, and leave nothing open", async () => {
+test("stalled handshakes time out and leak nothing", async () => {
   const port = await open({}, ["https://127.0.0.1:0"], 200);
   const sockets = await Promise.all(Array.from({ length: 50 }, () => tcp(port.port)));
   for (const socket of sockets) socket.write(Buffer.from([0x16, 3, 1, 2, 0, 1]));
@@ -409,7 +409,7 @@ test("handshakes that stop halfway are given up, and leave nothing open", async 
   for (const socket of sockets) socket.destroy();
 });
 
-test("when many come at once, other work goes on between their handshakes", async () => {
+test("many concurrent handshakes do not block other work", async () => {
   const log = new CapturingLogger();
   const files = new TlsFiles(tlsSettings(authority.issue("busy")), log);
   let turn = 0;

@@ -20,7 +20,7 @@ test("an unknown kind shows its fields by number", () => {
   expect(decodeObject(value)).toMatchObject({ kind: "Loose", "field 1": { "field 1": "nameValue" } });
 });
 
-test("custom resources are JSON, and encrypted objects say what they are", async () => {
+test("custom resources are decoded as JSON, and encrypted objects are identified", async () => {
   const managedFields = [{ manager: "helm", fieldsV1: { "f:data": { 'k:{"port":80}': { ".": {} } } } }];
   const value = Buffer.from(
     JSON.stringify({ apiVersion: "a/v1", data: [], kind: "A", metadata: { managedFields } }),
@@ -43,7 +43,7 @@ test("a damaged object is shown or refused with a reason", async () => {
   expect(outcomes).toEqual(new Set([true, false]));
 });
 
-test("a custom resource may start with any field, but an embedded object does not count", () => {
+test("a custom resource may start with any field, but an embedded object is not mistaken for one", () => {
   const object = { apiVersion: "a/v1", kind: "A", metadata: { name: "a" } };
   const views = [
     { action: "deny", ...object },

@@ -13,7 +13,7 @@ function compressedShare(values: readonly Buffer[]): number {
   return compressed / sumOf(values, ({ length }) => length);
 }
 
-test("values are Kubernetes objects with the name that ends their key", async () => {
+test("values are Kubernetes objects named after the last segment of their key", async () => {
   for (const index of [...under("/pods/").slice(0, 5), ...under("/minions/").slice(0, 5)]) {
     const decoded = decodeObject(objects.value(index));
     expect(decoded).toMatchObject({ metadata: { name: objects.key(index).toString().split("/").at(-1) } });

@@ -214,7 +214,7 @@ describe.each([
     }
   });
 
-  test("reads its certificate and key as people save them", async () => {
+  test("reads its certificate and key in commonly saved forms", async () => {
     const files = { certFile: saved(own.pem), keyFile: saved(keyPem(own.key)) };
     const { client } = await startMember(start, [], files);
     const [ec, rsa] = [ecKey(), rsaKey()];

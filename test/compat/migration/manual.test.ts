@@ -9,7 +9,7 @@ import { freePorts, startEtcd } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
 import { hashOf, put, Stage, valuesOf } from "./support";
 
-test("the page on moving does what it says", async () => {
+test("the migration page works as documented", async () => {
   await using stage = new Stage();
   const page = "web/docs/migration.md";
   const blocks = new Map(markedBlocks(page).map(({ mark, text }) => [mark, text]));

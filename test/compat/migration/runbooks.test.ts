@@ -18,7 +18,7 @@ const ownEtcdutl = () => join(programFolder(), "etcdutl");
 const plain = etcdFixture("3.6.16/plain");
 const other = etcdFixture("3.6.16/auth");
 
-test("etcd cannot start where an earlier release took over, or where Keelson began; the takeover extends systemd's timeout", async () => {
+test("etcd cannot start on data that Keelson took over or created, and a takeover extends systemd's timeout", async () => {
   await using stage = new Stage();
   const dataDir = etcdFixture("3.6.16/plain").data;
   const earlier = await stage.own(startKeelson({ dataDir, executable: ensureReleased("0.2.0") }));
@@ -90,7 +90,7 @@ test("a member folder from either etcdutl replaces the data, also when the same 
   expect(await valuesOf(stage.client(etcd.url))).toMatchObject({ "before the rollback": "v" });
 });
 
-test("members restored from different snapshots with one token refuse each other, and a second restore is refused", async () => {
+test("members restored from different snapshots with one token reject each other, and a second restore fails", async () => {
   await using stage = new Stage();
   const cluster = await plannedCluster(stage);
   const [first, second, stranger] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];

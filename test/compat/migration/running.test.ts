@@ -85,7 +85,7 @@ test("an etcd with writers migrates to three members without a lost write, and b
   expect(await put(alice, "/aaa").catch(String)).toContain("permission denied");
 });
 
-test("an interrupted migration goes on across a compaction; the old etcd then catches up with the same revisions", async () => {
+test("an interrupted migration resumes across a compaction, and the old etcd catches up with the same revisions", async () => {
   await using stage = new Stage();
   const [etcd, keelson] = await Promise.all([
     stage.own(startEtcd({ dataDir: etcdFixture("3.6.16/bumped").data })),
@@ -133,7 +133,7 @@ test("an interrupted migration goes on across a compaction; the old etcd then ca
   expect(await hashOf(source)).toEqual(await hashOf(target));
 });
 
-test("what goes wrong is one line, leaves the source as it was, and a second run succeeds", async () => {
+test("a failure prints one line and leaves the source unchanged, and a second run succeeds", async () => {
   await using stage = new Stage();
   const [keelson, etcd] = await Promise.all([stage.own(startKeelson()), stage.own(startEtcd())]);
   const [source, target] = [stage.client(keelson.url), stage.client(etcd.url)];

@@ -13,7 +13,7 @@ import { bytes, hashOf, placeFlags, plannedCluster, put, Stage, valuesOf } from 
 const filesOf = (folder: string) =>
   runToEnd(["find", folder, "-mindepth", "1", "-printf", "%P %s %T@ %C@\n"]);
 
-test("a single member goes on where a killed etcd ended, and converts back to etcd", async () => {
+test("a single member takes over from a killed etcd, and converts back to etcd", async () => {
   await using stage = new Stage();
   const flags = ["--wal-dir", join(scratchDir("moving"), "wal")];
   const etcd = await stage.own(startEtcd({ flags: [...flags, "--backend-batch-interval=1h"] }));
@@ -55,7 +55,7 @@ test("a single member goes on where a killed etcd ended, and converts back to et
   expect(last.raftTerm).toBeGreaterThan(next.raftTerm);
 });
 
-test("members that etcdutl restored from one snapshot go on as a cluster; one from another stays out", async () => {
+test("members that etcdutl restored from one snapshot form a cluster, and one from another is rejected", async () => {
   await using stage = new Stage();
   const { snapshot, expected } = etcdFixture("3.5.36/plain");
   const cluster = await plannedCluster(stage);
@@ -80,7 +80,7 @@ test("members that etcdutl restored from one snapshot go on as a cluster; one fr
   await until("it is refused", () => /cluster ID mismatch|another cluster/.test(stranger!.log()));
 });
 
-test("a killed cluster comes over from the directories of a majority, and not from fewer", async () => {
+test("a killed cluster migrates from the directories of a majority, but not of a minority", async () => {
   await using stage = new Stage();
   const etcd = await stage.own(
     startCluster({ size: 3, kind: "etcd", flags: ["--backend-batch-interval=1h", "--snapshot-count=40"] }),
@@ -119,7 +119,7 @@ test("a killed cluster comes over from the directories of a majority, and not fr
   expect(await hashOf(stage.client(alone.url))).toEqual(hash);
 });
 
-test("what only Keelson forbids does not undo a write that etcd has acknowledged", async () => {
+test("a write that etcd acknowledged is kept even if Keelson would have rejected it", async () => {
   await using stage = new Stage();
   const keelson = await stage.own(startKeelson());
   await put(stage.client(keelson.url), "vault/a");

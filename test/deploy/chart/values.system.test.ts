@@ -149,7 +149,7 @@ test('"-", "enabled: false" and templates have their usual meaning, but not in p
   });
 });
 
-test("an init container gives the volume to the member's user, before other init containers", async () => {
+test("an init container changes the volume's owner to the member's user, before other init containers", async () => {
   const values = {
     volumePermissions: { enabled: true },
     podSecurityContext: { runAsUser: 1_000_000 },

@@ -168,7 +168,7 @@ test("the second repair of a name waits, also with another volume and another le
   });
 });
 
-test("a pause holds repairs, promotions and shrinking", () => {
+test("a pause suspends repairs, promotions and shrinking", () => {
   play({}, (story, simulation, machines) => {
     const { judge } = simulation;
     const pause = (isPaused: boolean) => {
@@ -202,7 +202,7 @@ test("an abandoned repair stops blocking others, and its learner is not removed"
   });
 });
 
-test("an unreachable member is reported, but not removed, and a surplus machine does not get its place", () => {
+test("an unreachable member is reported but not removed, and a surplus machine does not replace it", () => {
   play({}, (story, simulation) => {
     const [down, follower] = story.followers as [Machine, Machine];
     simulation.restart(down, false, never);
@@ -219,7 +219,7 @@ test("an unreachable member is reported, but not removed, and a surplus machine 
   });
 });
 
-test("requests that are late, or come from a second machine, remove nobody", () => {
+test("requests that are late, or come from a second machine, remove no member", () => {
   play({}, (story, simulation) => {
     const [machine, other] = story.followers as [Machine, Machine];
     const oldId = hexId(machine.host.id!);
@@ -330,7 +330,7 @@ test("a damaged leader reports no lost quorum while it hands over", () => {
   });
 });
 
-test("a member whose peers all run another cluster says so, and not that the quorum is lost", () => {
+test("a member whose peers all run another cluster reports that, not a lost quorum", () => {
   play({}, (story, simulation) => {
     const [machine] = story.followers as [Machine];
     const { network } = simulation;
@@ -457,7 +457,7 @@ test("a wiped member that finds only itself forms no cluster of one", () => {
   });
 });
 
-test("a flag below the number of voters removes nobody when the cluster becomes managed", () => {
+test("a size flag below the number of voters removes no member when the cluster becomes managed", () => {
   play({ converts: true, flag: 1 }, (_story, { judge }) => {
     expect([judge.record!.size, judge.voters]).toEqual([3, 3]);
   });

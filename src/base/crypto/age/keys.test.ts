@@ -35,7 +35,7 @@ test.each([
   "AGE-PLUGIN-YUBIKEY-1QQQQ",
   `AGE-SECRET-KEY-PQ-1${"Q".repeat(58)}`,
   "-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n-----END OPENSSH PRIVATE KEY-----",
-])("an unsupported key is skipped beside a supported one, and named if it is alone: %p", (other) => {
+])("an unsupported key is skipped if a supported one exists, and reported otherwise: %p", (other) => {
   for (const content of [`${other}\n${text}`, `${text}# another key\n${other}\n`])
     expect(readIdentityFile(fileWith(content))).toMatchObject([{ recipient }]);
   expect(() => readIdentityFile(fileWith(`# a key\n${other}\n`))).toThrow(

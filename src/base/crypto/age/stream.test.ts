@@ -15,7 +15,7 @@ function* inPieces(bytes: Buffer, size: number): Iterable<Uint8Array> {
 }
 
 test.each([0, 1, chunkBytes, chunkBytes + 1, 9 * chunkBytes])(
-  "%d bytes survive in any pieces",
+  "%d bytes round-trip with any chunking",
   async (length) => {
     const plaintext = randomBytes(length);
     for (const size of [length < 2 ? 1 : 7_001, chunkBytes, 1024 ** 2]) {
@@ -47,7 +47,7 @@ test("every changed byte and every truncation of a small file is refused", async
   }
 });
 
-test("dropped, swapped and appended chunks are damage", async () => {
+test("dropped, swapped and appended chunks are reported as corruption", async () => {
   const file = await encryptBytes(randomBytes(3 * chunkBytes), [own.recipient]);
   const head = file.subarray(0, -3 * storedChunkBytes);
   const chunk = (at: number) =>
@@ -63,7 +63,7 @@ test("dropped, swapped and appended chunks are damage", async () => {
   }
 });
 
-test("another identity is not reported as damage, and an endless header is", async () => {
+test("an unbounded header is reported as corruption, but a wrong identity is not", async () => {
   const file = await encryptBytes(Buffer.from("secret"), [other.recipient]);
   await expect(decryptBytes(file, identities)).rejects.toMatchObject({ kind: "no-identity" });
   function* endless() {

@@ -10,7 +10,7 @@ const shown = (form: string, ...row: Value[]) =>
     ),
   ].join("");
 
-test("CSV has no formulas, and keeps numbers", () => {
+test("CSV output escapes formulas and preserves numbers", () => {
   expect(
     shown("csv", "=1+1", "+a", "-1+1", "@b", " =c", "=a,b", "a=b", "-5", "+1.5", -7).split("\n")[1],
   ).toBe(`'=1+1,'+a,'-1+1,'@b,' =c,"'=a,b",a=b,-5,+1.5,-7`);

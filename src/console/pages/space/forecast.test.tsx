@@ -8,7 +8,7 @@ const started = { databaseBytes: 100 * mib, quotaBytes: 1_010 * mib };
 const growing = { ...started, growthBytesPerDay: 2_400 * mib, growthSpanMs: 600_000 };
 const words = ({ text }: Html) => text.replaceAll(/<[^>]*>/g, "");
 
-test("what is not measured yet is not called steady, and a forecast names its span", () => {
+test("unmeasured growth is not reported as steady, and a forecast states its time span", () => {
   expect(words(<FullIn sizes={started} />)).toBe("not measured yet");
   expect(words(<FullIn sizes={{ ...started, growthSpanMs: 60_000 }} />)).toMatch(
     /^no growth in the last (1 min|60 s)$/,
@@ -16,7 +16,7 @@ test("what is not measured yet is not called steady, and a forecast names its sp
   expect(words(<FullIn sizes={growing} />)).toBe("9 h based on the last 10 min Details");
 });
 
-test("the advice fits the cause", () => {
+test("the advice matches the cause", () => {
   const cause = { prefix: "/registry/leases/", bytes: 100, newKeyBytes: 1 };
   expect(words(<Forecast sizes={growing} cause={cause} auto={undefined} />)).toMatch(
     /^Full in 9 h, mostly due to the history of \/registry\/leases\/.*compaction is off. Compact now/,

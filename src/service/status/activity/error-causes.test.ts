@@ -13,10 +13,10 @@ test.each<[keyof typeof GrpcCode, RefusalName | undefined, number | undefined, E
   ["resourceExhausted", "noSpace", 1, "no-space"],
   ["resourceExhausted", "tooManyLogins", undefined, "bad-credentials"],
   ["failedPrecondition", "notSupportedForLearner", undefined, "learner"],
-])("%s with the refusal %p after %p ms counts as %s", (code, refusal, waitedMs, cause) => {
+])("%s with error %p after %p ms is classified as %s", (code, refusal, waitedMs, cause) => {
   expect(causeOfRpc(GrpcCode[code], refusal, waitedMs)).toBe(cause);
 });
 
-test("a cause from a newer release blames nobody", () => {
+test("an unknown cause from a newer release is attributed to the request", () => {
   expect(factsOf("constructor")).toEqual({ blame: "request", text: "constructor" });
 });

@@ -45,7 +45,7 @@ function sampling() {
   };
 }
 
-test("in a flood few requests are looked at; methods are exact, and the hot key and the costly client are found", () => {
+test("a flood is sampled, method counts are exact, and the hot key and the costly client are found", () => {
   const { request, pass, report } = sampling();
   for (let second = 0; second < 10; second++) {
     for (let at = 0; at < 20_000; at++) {
@@ -66,7 +66,7 @@ test("in a flood few requests are looked at; methods are exact, and the hot key 
   expect(slowRequests[0]!.durationMs).toBeGreaterThan(300 / 1.25);
 });
 
-test("the first request after a flood is not taken for many", () => {
+test("the first request after a flood is not overcounted", () => {
   const { request, pass, report } = sampling();
   for (let at = 0; at < 10_000; at++) request("Put", "flood");
   pass();
@@ -78,7 +78,7 @@ test("the first request after a flood is not taken for many", () => {
   ]);
 });
 
-test("each window has every request once, memory is bounded, and old requests are forgotten", () => {
+test("each window counts every request once, memory is bounded, and old requests expire", () => {
   const { sampler, request, pass, report } = sampling();
   const stepMs = 5_000;
   for (let step = 0; step < (26 * 3_600_000) / stepMs + 131; step++) {
@@ -102,12 +102,12 @@ test.each([
   ["user:1", "user:5", "user:", true, "user:"],
   ["\0", "\0", "", true, ""],
   ["x".repeat(9_000), "", "x".repeat(200), true, ""],
-])("the keys of a request are named by what they share (%#)", (from, to, key, isPrefix, group) => {
+])("the keys of a request are labelled by their common prefix (%#)", (from, to, key, isPrefix, group) => {
   expect(spanOfKeys({ key: Buffer.from(from), rangeEnd: Buffer.from(to) })).toEqual({ key, isPrefix });
   expect(groupOf(key)).toBe(group);
 });
 
-test("stages add up, and a request that failed spent its time where it was", () => {
+test("stage times add up, and a failed request's time goes to the stage where it failed", () => {
   const trace = new Trace(1_000);
   trace.proposed(1_001);
   expect(stagesOf(trace, 7_000)).toEqual({ receive: 1, consensus: 6_999, queue: 0, execute: 0, respond: 0 });

@@ -38,7 +38,9 @@ test.each([
   [[{ ...done, state: "encrypting", progress: 0.999 }], "warn: Data directory: encrypting (99 %) on m1."],
   [[done, { ...done, problem: "master key: down" }], "warn: m2: master key: down."],
   [[{ ...done, encryptionRisks: [{ risk: "A risk.", fix: "" }] }], "warn: m1: A risk."],
-])("the members' encryption is judged (%#)", (reports, text) => expect(findingsOf(reports)).toBe(text));
+])("the members' encryption settings are assessed (%#)", (reports, text) =>
+  expect(findingsOf(reports)).toBe(text),
+);
 
 test("unencrypted backups are reported only where some data is encrypted", () => {
   expect(findingsOf([off], {})).toStartWith("ok:");

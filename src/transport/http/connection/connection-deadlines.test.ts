@@ -4,7 +4,7 @@ import { Duplex } from "node:stream";
 import { runHttpServer } from "../test-support";
 import { ConnectionDeadlines, timeoutsDefault } from "./connection-deadlines";
 
-test("only a connection that asked nothing for long enough gives way, whoever came before it", () => {
+test("only a connection that has been idle long enough is evicted, regardless of its age", () => {
   const deadlines = new ConnectionDeadlines(timeoutsDefault);
   const [served, resting] = [new Duplex(), new Duplex()];
   deadlines.set(served, Infinity);
@@ -16,7 +16,7 @@ test("only a connection that asked nothing for long enough gives way, whoever ca
   deadlines.forget(served);
 });
 
-test("a server spares connections between requests, not one that waits for its answer", async () => {
+test("connections between requests can be evicted, but not one that awaits a response", async () => {
   const asked: ServerResponse[] = [];
   const httpServer = await runHttpServer(
     {},

@@ -7,7 +7,7 @@ import { createHttpServer } from "./http-server";
 import { cutBehindHeads } from "./paced-reading";
 import { WaitingAnswers } from "./waiting-answers";
 
-test("of requests sent ahead a few are begun at a time, and all are answered in order", async () => {
+test("pipelined requests start a few at a time, and are all answered in order", async () => {
   let parsed = 0;
   const asked: string[] = [];
   const server = createHttpServer(
@@ -49,7 +49,7 @@ test("of requests sent ahead a few are begun at a time, and all are answered in 
   socket.destroy();
 });
 
-test("what is cut behind heads is the same when put together, and bodies stay whole", () => {
+test("input split after request heads reassembles unchanged, and bodies are not split", () => {
   fc.assert(
     fc.property(
       fc.array(fc.oneof(fc.constant("\r\n\r\n"), fc.constant("x".repeat(300)), fc.string()), {

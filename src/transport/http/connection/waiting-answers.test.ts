@@ -18,7 +18,7 @@ class StuckSocket extends Duplex {
   }
 }
 
-test("what waits is counted until it is taken or its client is gone, and the oldest gives way", async () => {
+test("buffered responses are counted until read or disconnected, and the oldest is evicted", async () => {
   let nowMs = 0;
   const waiting = new WaitingAnswers(250, () => nowMs);
   const sockets = [new StuckSocket(), new StuckSocket(), new StuckSocket()] as const;
@@ -40,7 +40,7 @@ test("what waits is counted until it is taken or its client is gone, and the old
   expect(waiting.bytes).toBe(0);
 });
 
-test("the small end of a long answer is not counted: nobody tells when it was taken", async () => {
+test("the small tail of a long response is not counted, since its delivery cannot be observed", async () => {
   const waiting = new WaitingAnswers(250);
   const socket = new StuckSocket();
   socket.write(Buffer.alloc(99));
@@ -50,7 +50,7 @@ test("the small end of a long answer is not counted: nobody tells when it was ta
   expect([socket.writableLength, waiting.bytes]).toEqual([0, 0]);
 });
 
-test("with too many of them reads are refused at once, probes are not, and all is well when they have gone", async () => {
+test("with too many unread responses, reads are rejected until they drain, but probes are not", async () => {
   const value = Buffer.alloc(12 * 1024 ** 2);
   const waiting = new WaitingAnswers(8 * 1024 ** 2);
   const httpServer = await runHttpServer(
