@@ -1,7 +1,7 @@
 /** Checks free disk space. A backup must not fill a disk that a member uses, or the member would refuse writes. */
 import type { StatsFs } from "node:fs";
 import { diskReserveBytes } from "../base/limits";
-import { freeBytesOf, sizeBytesOf } from "../storage/disk";
+import { freeBytesOf, sizeBytesOf } from "../base/files/file-system-size";
 import { BackupError } from "./backup-error";
 
 /** Throws unless `extraBytes` plus a safety margin are free. A file system that reports no size always passes. */

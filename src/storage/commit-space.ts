@@ -5,7 +5,7 @@
 import { closeSync, openSync, statSync, statfsSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
-import { freeBytesOf } from "./disk";
+import { freeBytesOf } from "../base/files/file-system-size";
 import { errorNumber, libc, openLibrary } from "./libc";
 
 /**

@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { SimulatedDisk } from "../../test/sim/disk";
 import type { Disk } from "../base/ports";
 import { SeededRng } from "../base/rng";
-import { freeBytesOf, reserve, sizeBytesOf, systemDisk } from "./disk";
+import { reserve, systemDisk } from "./disk";
+import { freeBytesOf, sizeBytesOf } from "../base/files/file-system-size";
 import type { Libc } from "./libc";
 
 const root = mkdtempSync(join(tmpdir(), "keelson-disk-"));

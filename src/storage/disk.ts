@@ -11,7 +11,6 @@ import {
   readSync,
   renameSync,
   rmdirSync,
-  type StatsFs,
   statfsSync,
   unlinkSync,
   writeSync,
@@ -19,6 +18,7 @@ import {
 import { copyFile, link, open, rm, unlink } from "node:fs/promises";
 import { constants } from "node:os";
 import { dirname, resolve } from "node:path";
+import { freeBytesOf, sizeBytesOf } from "../base/files/file-system-size";
 import type { Disk, DiskFile } from "../base/ports";
 import { type Libc, libc, systemError } from "./libc";
 
@@ -130,27 +130,6 @@ function syncNameIn(directory: string): void {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EACCES") throw error;
   }
-}
-
-type Blocks = Pick<StatsFs, "blocks" | "bavail" | "bsize" | "frsize">;
-
-/**
- * Converts a number of blocks to bytes. Blocks are counted in units of `frsize`; `bsize` is only the best
- * size for reads.
- */
-function bytesIn(count: number, { blocks, bsize, frsize }: Blocks): number {
-  // A file system that reports no blocks has no limit.
-  return blocks === 0 ? Number.POSITIVE_INFINITY : count * (frsize || bsize);
-}
-
-/** Bytes that this process may still write to a file system. */
-export function freeBytesOf(system: Blocks): number {
-  return bytesIn(system.bavail, system);
-}
-
-/** Size of a file system in bytes. */
-export function sizeBytesOf(system: Blocks): number {
-  return bytesIn(system.blocks, system);
 }
 
 /** The real disk. Its errors are those of node:fs, with a `code` such as "ENOSPC" or "EIO". */

@@ -1,8 +1,7 @@
 /** The Worker of `outside-files.ts`. It uses only blocking calls, because the others would run in the shared thread pool. */
 import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
+import { serveJobs } from "../worker-thread";
 import { type FileJob, fingerprintOf } from "./outside-files";
-
-declare const self: Worker;
 
 const watchIntervalMs = 250;
 /** Larger than any certificate or revocation list in practice. */
@@ -24,19 +23,15 @@ function tailOf(path: string, bytesMax: number): Uint8Array {
   }
 }
 
-function answer(message: Uint8Array | "changed"): void {
-  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
-  self.postMessage(message);
-}
-
-self.addEventListener("message", ({ data: job }: MessageEvent<FileJob>) => {
-  if (job.kind === "tail") return answer(tailOf(job.path, job.bytesMax));
+serveJobs<FileJob>((job, tell) => {
+  if (job.kind === "tail") return tailOf(job.path, job.bytesMax);
   let known = job.fingerprint;
   setInterval(() => {
     const current = fingerprintOf(job.paths);
     if (current === known) return;
     known = current;
     for (const path of job.paths) tailOf(path, watchedBytesMax);
-    answer("changed");
+    tell(1, 1);
   }, watchIntervalMs);
+  return new Promise(() => {});
 });

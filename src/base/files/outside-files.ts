@@ -4,6 +4,7 @@
  */
 import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { WorkerThread } from "../worker-thread";
 
 export type FileJob =
   | { readonly kind: "watch"; readonly paths: readonly string[]; readonly fingerprint: string }
@@ -43,33 +44,27 @@ export function fingerprintOf(paths: readonly string[]): string {
     .join();
 }
 
-function start<Message>(job: FileJob, received: (message: Message) => void): Worker {
-  const worker = new Worker(new URL("./outside-files-worker.ts", import.meta.url), { smol: true });
-  worker.addEventListener("message", ({ data }: MessageEvent<Message>) => received(data));
-  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
-  worker.postMessage(job);
-  return worker;
-}
+const newWorker = (): Worker =>
+  new Worker(new URL("./outside-files-worker.ts", import.meta.url), { smol: true });
 
 /**
  * Calls `changed` when the files differ from `fingerprint`, and after each further change. The Worker has just read them
  * then, so their file system responds. The returned function stops watching.
  */
 export function watchFiles(paths: readonly string[], fingerprint: string, changed: () => void): () => void {
-  const worker = start({ kind: "watch", paths, fingerprint }, changed);
-  worker.unref();
-  return () => worker.terminate();
+  const thread = new WorkerThread<FileJob>(newWorker()).unref();
+  // The job reports each change as progress, and ends only with its Worker.
+  thread.run({ kind: "watch", paths, fingerprint }, () => changed()).catch(() => {});
+  return () => thread.terminate();
 }
 
 /** Resolves with the last `bytesMax` bytes of a file, or with none if it is unreadable. Never resolves if it hangs. */
-export function readTail(path: string, bytesMax: number): Promise<Uint8Array> {
-  return new Promise((resolve, reject) => {
-    const worker = start({ kind: "tail", path, bytesMax }, (bytes: Uint8Array) => {
-      worker.terminate();
-      resolve(bytes);
-    });
-    worker.addEventListener("error", ({ message }) => reject(new Error(`cannot read ${path}: ${message}`)));
-  });
+export async function readTail(path: string, bytesMax: number): Promise<Uint8Array> {
+  const thread = new WorkerThread<FileJob>(
+    newWorker(),
+    (message) => new Error(`cannot read ${path}: ${message}`),
+  );
+  return thread.run<Uint8Array>({ kind: "tail", path, bytesMax }).finally(() => thread.terminate());
 }
 
 /** Reads a file at most once per `maxAgeMs`. While its file system hangs, the last content is used. */

@@ -1,4 +1,3 @@
-// oxlint-disable unicorn/require-post-message-target-origin -- the other side is a thread, not a window
 /**
  * A latency probe. Every few milliseconds it sends a small serializable range request, with at most one in flight.
  * The longest response time shows how long the server was blocked. The probe has its own Worker and connection, so
@@ -11,9 +10,7 @@ import type { Target } from "../../client/connect";
 import { Connection } from "../../client/grpc-connection";
 import type { ProbeReport } from "./probe";
 import { methodPaths } from "./requests";
-import { messageOf } from "../../base/errors";
-
-declare const self: Worker;
+import { serveJobs } from "../../base/worker-thread";
 
 const intervalMs = 5;
 const request = toBinary(
@@ -21,7 +18,8 @@ const request = toBinary(
   create(RangeRequestSchema, { key: Buffer.from("\0keelson-bench"), serializable: true, countOnly: true }),
 );
 
-async function probe(target: Target): Promise<void> {
+/** Returns the function that stops the probe. */
+async function probe(target: Target): Promise<() => ProbeReport> {
   const report: ProbeReport = { longestStallMs: 0, stalledAtMs: 0, probes: 0, failed: 0 };
   const connection = await Connection.open(target);
   const startMs = performance.now();
@@ -45,21 +43,16 @@ async function probe(target: Target): Promise<void> {
     sentAtMs = performance.now();
     connection.call(methodPaths.range, request, handler);
   }, intervalMs);
-  self.addEventListener("message", () => {
+  return () => {
     clearInterval(timer);
     observe(performance.now());
-    self.postMessage({ kind: "report", report });
+    // Closing fails the read in flight, which must not count.
+    const result = { ...report };
     connection.close();
-  });
-  self.postMessage({ kind: "ready" });
+    return result;
+  };
 }
 
-self.addEventListener(
-  "message",
-  (event: MessageEvent<Target>) => {
-    probe(event.data).catch((error: unknown) => {
-      self.postMessage({ kind: "failed", reason: messageOf(error) });
-    });
-  },
-  { once: true },
-);
+let stop: () => ProbeReport;
+
+serveJobs<Target | "stop">(async (job) => (job === "stop" ? stop() : void (stop = await probe(job))));

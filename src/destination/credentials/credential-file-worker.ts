@@ -1,6 +1,6 @@
 /** Reads files of credentials and CAs in a thread of its own. */
 import { readPem } from "../../client/x509/pem";
-import { answerJobs } from "../../storage/jobs/job-thread";
+import { serveJobs } from "../../base/worker-thread";
 import { type FileRead, readCredentialFileSync } from "./files";
 
-answerJobs<FileRead>(({ kind, path }) => (kind === "pem" ? readPem(path) : readCredentialFileSync(path)));
+serveJobs<FileRead>(({ kind, path }) => (kind === "pem" ? readPem(path) : readCredentialFileSync(path)));

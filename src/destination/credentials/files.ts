@@ -7,7 +7,7 @@ import { isSecure } from "../../client/server-address";
 import type { ClientTls } from "../../client/tls";
 import { messageOf } from "../../base/errors";
 import { readSavedText } from "../../base/files/saved-text";
-import { JobThread } from "../../storage/jobs/job-thread";
+import { OnDemandThread } from "../../base/worker-thread";
 import { BackupError } from "../backup-error";
 
 const readTimeoutMs = 20_000;
@@ -27,30 +27,13 @@ export interface FileRead {
   readonly path: string;
 }
 
-let thread: JobThread<FileRead> | undefined;
-let idleTimer: Timer | undefined;
+const thread = new OnDemandThread<FileRead>(
+  () => new Worker(new URL("./credential-file-worker.ts", import.meta.url)),
+  idleMs,
+  (message) => new BackupError("invalid", message),
+);
 /** The reads in progress. Callers join them, so nothing piles up behind a read that hangs. */
 const reads = new Map<string, Promise<string>>();
-
-async function readInWorker(job: FileRead): Promise<string> {
-  clearTimeout(idleTimer);
-  if (thread === undefined) {
-    const worker = new Worker(new URL("./credential-file-worker.ts", import.meta.url));
-    const started = (thread = new JobThread(worker));
-    worker.addEventListener("close", () => (thread = thread === started ? undefined : thread));
-    (worker as Bun.Worker).unref();
-  }
-  try {
-    return await thread.run<string>(job);
-  } catch (error) {
-    throw new BackupError("invalid", messageOf(error));
-  }
-}
-
-function closeThread(): void {
-  thread?.close("it is idle");
-  thread = undefined;
-}
 
 export function readCredentialFile(path: string): Promise<string> {
   return readInTime({ kind: "credentials", path }, "the S3 credentials");
@@ -68,12 +51,7 @@ export async function tlsFor(origin: string, caFile: string | undefined): Promis
 
 async function readInTime(job: FileRead, what: string): Promise<string> {
   const name = `${job.kind} ${job.path}`;
-  const read =
-    reads.get(name) ??
-    readInWorker(job).finally(() => {
-      reads.delete(name);
-      if (reads.size === 0) idleTimer = setTimeout(closeThread, idleMs).unref();
-    });
+  const read = reads.get(name) ?? thread.run<string>(job).finally(() => reads.delete(name));
   reads.set(name, read);
   const timeout = Promise.withResolvers<never>();
   const timer = setTimeout(() => {

@@ -4,7 +4,8 @@ import { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../base/ports";
 import { keysOf, withKeys } from "../../state/database/sealer";
 import { SnapshotWriter } from "../etcd-files/snapshot-writer";
-import { answerJobs, Moved } from "./job-thread";
+import { answerJobs } from "./job-thread";
+import { Moved } from "../../base/worker-thread";
 import { lowerPriority, Pace } from "./pace";
 
 /** The jobs of this Worker. The first is "open", the last "close". */

@@ -1,0 +1,171 @@
+/** Runs jobs in a Worker. This file has both sides: the caller's and the Worker's. */
+import { messageOf } from "./errors";
+import type { ReportProgress } from "./ports";
+
+interface JobRequest<Job> {
+  readonly sequence: number;
+  readonly job: Job;
+  /** `unwanted[0]` is 1 once the job is cancelled. Long jobs check this regularly. */
+  readonly unwanted: Int32Array;
+}
+
+type JobAnswer<Details> =
+  /** The job is not finished. Reports how much of it is done. */
+  | { readonly sequence: number; readonly progress: { readonly done: number; readonly total: number } }
+  | { readonly sequence: number; readonly ok: true; readonly outcome: unknown }
+  | { readonly sequence: number; readonly ok: false; readonly message: string; readonly details?: Details };
+
+interface Waiting {
+  resolve(outcome: unknown): void;
+  reject(error: Error): void;
+  readonly progress: ReportProgress | undefined;
+}
+
+/**
+ * Makes the error that the caller gets, since an error loses its class between threads. `details` come from
+ * {@link serveJobs}. There are none if the Worker itself has ended.
+ */
+type ErrorOf<Details> = (message: string, details?: Details) => Error;
+
+/** The main thread's handle on a Worker: sends it jobs and resolves their results. It owns the Worker. */
+export class WorkerThread<Job, Details = never> {
+  readonly #waiting = new Map<number, Waiting>();
+  readonly #unwanted = new Int32Array(new SharedArrayBuffer(4));
+  /** Jobs are numbered. `#sequence` is the last job sent to the Worker. `#answeredTo` is the last job answered. */
+  #sequence = 0;
+  #answeredTo = 0;
+  #closed: Error | undefined;
+
+  constructor(
+    private readonly worker: Worker,
+    private readonly errorOf: ErrorOf<Details> = (message) => new Error(message),
+  ) {
+    worker.addEventListener("message", ({ data }: MessageEvent<JobAnswer<Details>>) => this.#answered(data));
+    worker.addEventListener("error", ({ message }) => this.terminate(errorOf(message)));
+    // A Worker may also end without an error message.
+    worker.addEventListener("close", () => this.#rejectAll(errorOf("the worker thread has exited")));
+  }
+
+  get isClosed(): boolean {
+    return this.#closed !== undefined;
+  }
+
+  /** Lets the process exit while the Worker runs. */
+  unref(): this {
+    (this.worker as Bun.Worker).unref();
+    return this;
+  }
+
+  run<Outcome>(job: Job, progress?: ReportProgress): Promise<Outcome> {
+    if (this.#closed !== undefined) return Promise.reject(this.#closed);
+    const sequence = ++this.#sequence;
+    const request: JobRequest<Job> = { sequence, job, unwanted: this.#unwanted };
+    return new Promise<Outcome>((resolve, reject) => {
+      this.#waiting.set(sequence, { resolve: resolve as Waiting["resolve"], reject, progress });
+      this.worker.postMessage(request, []);
+    });
+  }
+
+  /**
+   * Rejects all waiting jobs immediately. The Worker is terminated only after its current job has cleaned up. Otherwise
+   * the job's files would stay open and keep their disk space.
+   */
+  close(reason: string): void {
+    if (this.isClosed) return;
+    Atomics.store(this.#unwanted, 0, 1);
+    this.#rejectAll(this.errorOf(reason));
+    this.#endWhenIdle();
+  }
+
+  /** Rejects all waiting jobs, and terminates the Worker even in the middle of one. */
+  terminate(error = this.errorOf("the worker thread was terminated")): void {
+    this.#rejectAll(error);
+    this.worker.terminate();
+  }
+
+  #endWhenIdle(): void {
+    if (this.isClosed && this.#answeredTo === this.#sequence) this.worker.terminate();
+  }
+
+  #answered(answer: JobAnswer<Details>): void {
+    const waiting = this.#waiting.get(answer.sequence);
+    if ("progress" in answer) return waiting?.progress?.(answer.progress.done, answer.progress.total);
+    this.#waiting.delete(answer.sequence);
+    this.#answeredTo = answer.sequence;
+    this.#endWhenIdle();
+    if (answer.ok) waiting?.resolve(answer.outcome);
+    else waiting?.reject(this.errorOf(answer.message, answer.details));
+  }
+
+  /** Later jobs are rejected too, with the first such error. */
+  #rejectAll(error: Error): void {
+    this.#closed ??= error;
+    for (const { reject } of this.#waiting.values()) reject(this.#closed);
+    this.#waiting.clear();
+  }
+}
+
+/** Starts a Worker when there is a job, replaces it if it has ended, and frees its memory after `idleMs` without jobs. */
+export class OnDemandThread<Job, Details = never> {
+  #thread: WorkerThread<Job, Details> | undefined;
+  #running = 0;
+  #idleTimer: Timer | undefined;
+
+  constructor(
+    private readonly start: () => Worker,
+    private readonly idleMs: number,
+    private readonly errorOf?: ErrorOf<Details>,
+  ) {}
+
+  async run<Outcome>(job: Job): Promise<Outcome> {
+    clearTimeout(this.#idleTimer);
+    if (this.#thread?.isClosed !== false) this.#thread = new WorkerThread(this.start(), this.errorOf).unref();
+    this.#running++;
+    try {
+      return await this.#thread.run<Outcome>(job);
+    } finally {
+      if (--this.#running === 0) this.#idleTimer = setTimeout(() => this.terminate(), this.idleMs).unref();
+    }
+  }
+
+  terminate(error?: Error): void {
+    this.#thread?.terminate(error);
+    this.#thread = undefined;
+  }
+}
+
+declare const self: Worker;
+
+/** Wraps a job's result so that its buffer is transferred, not copied. The Worker then loses access to the buffer. */
+export class Moved {
+  constructor(readonly bytes: Uint8Array<ArrayBuffer>) {}
+}
+
+export type Perform<Job> = (job: Job, tell: ReportProgress, unwanted: Int32Array) => unknown;
+
+/** The Worker's side: performs each job as it arrives. Jobs that return a promise may overlap. */
+export function serveJobs<Job>(perform: Perform<Job>, detailsOf?: (error: unknown) => unknown): void {
+  const answer = (message: JobAnswer<unknown>, transfer: ArrayBuffer[] = []): void =>
+    self.postMessage(message, transfer);
+  self.addEventListener("message", async (event: MessageEvent<JobRequest<Job>>) => {
+    const { sequence, job, unwanted } = event.data;
+    let told = "";
+    const tell: ReportProgress = (done, total) => {
+      // Limits progress messages to one per percent, plus the final one.
+      const step = (done / Math.max(1, total)).toFixed(2);
+      if (step === told && done < total) return;
+      told = step;
+      answer({ sequence, progress: { done, total } });
+    };
+    try {
+      const result = perform(job, tell, unwanted);
+      // Post a synchronous result without yielding: it may be a view of a buffer that the next job overwrites.
+      const outcome: unknown = result instanceof Promise ? await result : result;
+      if (outcome instanceof Moved)
+        answer({ sequence, ok: true, outcome: outcome.bytes }, [outcome.bytes.buffer]);
+      else answer({ sequence, ok: true, outcome });
+    } catch (error) {
+      answer({ sequence, ok: false, message: messageOf(error), details: detailsOf?.(error) });
+    }
+  });
+}
