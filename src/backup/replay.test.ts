@@ -25,7 +25,7 @@ function contentOf(state: StateMachine) {
   const all = create(RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
   return {
     revision: state.revision,
-    keys: state.range(all).records.map((record) => Bun.hash(record)),
+    keys: state.keys.range(all).records.map((record) => Bun.hash(record)),
     leases: state.leases
       .list()
       .map(({ id }) => String(id))

@@ -19,7 +19,7 @@ export interface HashSource {
   readonly state: {
     readonly revision: Revision;
     readonly compactedRevision: Revision;
-    hashKV(revision: Revision): SlicedHash;
+    readonly keys: { hashKV(revision: Revision): SlicedHash };
   };
   monotonicMs(): number;
   yield(): Promise<void>;
@@ -43,7 +43,7 @@ export async function hashState(
 ): Promise<StateHash | undefined> {
   let run: SlicedHash | undefined;
   try {
-    for (run = source.state.hashKV(revision); source.isCurrent(); await source.yield()) {
+    for (run = source.state.keys.hashKV(revision); source.isCurrent(); await source.yield()) {
       const startedAtMs = source.monotonicMs();
       const answer: HashAnswer | undefined = run.next(sliceRows);
       sliced(source.monotonicMs() - startedAtMs);

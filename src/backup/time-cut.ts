@@ -70,13 +70,14 @@ export class TimeCut {
 
   /** Call this at the end, with the state at the cut. Returns undefined if that state is certain. */
   uncertainty(
-    state: Pick<StateMachine, "namedRecords" | "revision" | "timeMs" | "revisionAt">,
+    state: Pick<StateMachine, "namedRecords" | "revision" | "timeMs" | "times">,
   ): UncertainRevisions | undefined {
     const { timeMs } = this;
     const { revision } = state;
     if (this.#misdatedUntil !== undefined) return { from: revision, until: this.#misdatedUntil };
     // The backup was taken by a clock that was behind, and has later writes than its time says.
-    if (state.timeMs > timeMs + disorderMs) return { from: state.revisionAt(timeMs) ?? 1, until: revision };
+    if (state.timeMs > timeMs + disorderMs)
+      return { from: state.times.revisionAt(timeMs) ?? 1, until: revision };
     const jumps = this.#laterJumps ?? storedClockJumps(state.namedRecords);
     const uncertain = uncertainRevisions(jumps, timeMs, revision, this.#newestRevision);
     // While log time may be ahead of the wall clock, the archive may not reach as far as its times say.

@@ -72,7 +72,11 @@ test("a slow hash does not block archiving, and delays the next hash by 100 time
   let [nowMs, slices, hashes] = [0, 0, 0];
   const answer = { hash: 7, compactRevision: -1, hashRevision: 2, revision: 2 };
   const next = () => ((nowMs += 10), ++slices % 50 === 0 ? answer : undefined);
-  const state = { revision: 2, compactedRevision: -1, hashKV: () => (hashes++, { next, close() {} }) };
+  const state = {
+    revision: 2,
+    compactedRevision: -1,
+    keys: { hashKV: () => (hashes++, { next, close() {} }) },
+  };
   const hasher = new ArchiveHasher({
     state,
     monotonicMs: () => nowMs,

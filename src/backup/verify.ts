@@ -169,7 +169,7 @@ export async function trialRestore(
 }
 
 function hashOf(state: StateMachine, sliced: () => void): number {
-  for (const run = state.hashKV(0); ; sliced()) {
+  for (const run = state.keys.hashKV(0); ; sliced()) {
     const answer = run.next(sliceRows);
     if (answer !== undefined) return answer.hash;
   }

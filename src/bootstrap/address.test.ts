@@ -33,7 +33,11 @@ async function settled(place: Place) {
     id: 10n,
     stopping: false,
     isRemoved: false,
-    state: { members: () => [member(10n, known), ...others.map((url, at) => member(BigInt(at + 1), [url]))] },
+    state: {
+      cluster: {
+        members: () => [member(10n, known), ...others.map((url, at) => member(BigInt(at + 1), [url]))],
+      },
+    },
     pause: async () => {},
     async updateMember(_id: bigint, urls: readonly string[]) {
       const refusal = refusals[attempts++];

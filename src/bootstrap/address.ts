@@ -50,7 +50,7 @@ async function isSettled(
   given: readonly string[] | undefined,
   io: AddressIo,
 ): Promise<boolean> {
-  const members = member.state.members();
+  const members = member.state.cluster.members();
   const known = members.find(({ ID }) => ID === member.id)?.peerURLs;
   // A joining member is not in its own member list until it has applied the entry that added it.
   if (known === undefined) return false;

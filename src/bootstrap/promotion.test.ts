@@ -13,7 +13,7 @@ async function linesOf(refusal: RefusalName, minutes: number): Promise<string[]>
   await becomeVoter(
     {
       id: 7n,
-      state: { members: () => [own as Member] } as never,
+      state: { cluster: { members: () => [own as Member] } } as never,
       stopping: false,
       isRemoved: false,
       monotonicMs: () => nowMs,

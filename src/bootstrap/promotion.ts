@@ -30,7 +30,7 @@ export async function becomeVoter(
   let reported = "";
   for (;;) {
     if (member.stopping || member.isRemoved) return;
-    const own = member.state.members().find(({ ID }) => ID === member.id);
+    const own = member.state.cluster.members().find(({ ID }) => ID === member.id);
     if (own !== undefined && !own.isLearner) {
       await io.promoted();
       io.report("info", "this member is a voting member of the cluster", { memberId: hexId(member.id) });

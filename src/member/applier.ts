@@ -300,7 +300,7 @@ function commandOf(entry: Entry): Command | undefined {
 function leaseSourceOf(state: StateMachine): LeaseSource {
   return {
     get(id) {
-      const lease = state.lease(id);
+      const lease = state.leases.info(id);
       return lease === undefined ? undefined : timingOf(lease);
     },
     all: () => state.leases.each().map(timingOf),

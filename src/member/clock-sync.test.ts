@@ -43,7 +43,7 @@ function started(size: number, skewsMs: readonly number[] = []) {
     },
     revisionAt(timeMs: number) {
       const { state } = cluster.leader();
-      const found = state.revisionAt(timeMs) ?? 1;
+      const found = state.times.revisionAt(timeMs) ?? 1;
       return uncertainRevisions(storedClockJumps(state.namedRecords), timeMs, found, state.revision) ?? found;
     },
   };

@@ -229,7 +229,7 @@ export class ClockSync {
 
   #hasLiveResults(): boolean {
     const { member, logClock } = this.#parts;
-    return member.state.newestKeptMs + idempotencyRetentionMs >= logClock.nowMs();
+    return member.state.storedResults.lastMs + idempotencyRetentionMs >= logClock.nowMs();
   }
 
   #jumpBy(offsetMs: number): ClockJump {
@@ -238,7 +238,7 @@ export class ClockSync {
     const isNewLeader = this.#recordedTerm !== term;
     const agreedAtMs = Math.min(this.#agreedAtMs, isNewLeader ? this.#led.sinceMs : Infinity);
     const sinceMs = agreedAtMs - setAtMs < correctionWindowMs ? setAtMs : agreedAtMs;
-    const fromRevision = state.revisionAt(sinceMs) ?? Math.max(1, state.compactedRevision);
+    const fromRevision = state.times.revisionAt(sinceMs) ?? Math.max(1, state.compactedRevision);
     // Without another clock to compare it with, this member's clock may be ahead by any amount.
     const earliestMs = offsetMs === 0 && !this.confirmed ? this.#led.loggedMs : Infinity;
     return { fromMs: Math.min(earliestMs, sinceMs + Math.min(0, offsetMs)), fromRevision, offsetMs };

@@ -18,7 +18,7 @@ function put(key: string, value = "value", lease = 0n) {
 }
 
 function keys(member: Member): number {
-  return member.state.range(
+  return member.state.keys.range(
     create(RangeRequestSchema, { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) }),
   ).count;
 }
@@ -326,7 +326,7 @@ describe("a founding member that lost its data", () => {
     cluster.clock.run(3_000);
     expect(slow.member!.leader).not.toBe(0n);
     for (const { state } of others) {
-      expect(state.members().find(({ ID }) => ID === id)?.clientURLs).toEqual([]);
+      expect(state.cluster.members().find(({ ID }) => ID === id)?.clientURLs).toEqual([]);
     }
     cluster.crash(slow);
     cluster.clock.settle(cluster.open(slow).ready());

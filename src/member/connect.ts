@@ -18,7 +18,7 @@ export interface ConnectedMember {
   readonly clusterId: ClusterId;
   readonly id: MemberId;
   readonly options: Pick<MemberOptions, "newestLevel">;
-  readonly state: Pick<StateMachine, "featureLevel" | "isRemovedMember" | "members">;
+  readonly state: Pick<StateMachine, "featureLevel" | "cluster">;
   readonly transfers: { readonly sender: Pick<PeerHandler, "readPiece"> };
   readonly encryption: { readonly keys: DataKeys };
   readonly restore: { readonly files: Pick<StagedFiles, "readPiece"> };
@@ -61,7 +61,7 @@ export function connect(
       clusterId,
       memberId,
       incarnation,
-      peerUrls: () => state.members().find(({ ID }) => ID === memberId)?.peerURLs ?? [],
+      peerUrls: () => state.cluster.members().find(({ ID }) => ID === memberId)?.peerURLs ?? [],
       isFresh,
       levels: () => ({ oldest: state.featureLevel, newest: member.options.newestLevel ?? newestLevel }),
     },
@@ -74,14 +74,15 @@ export function connect(
           : (readKeyPiece(member.encryption.keys, name, offset) ??
             restore.files.readPiece(name, offset, bytesMax) ??
             transfers.sender.readPiece(from, name, offset, bytesMax)),
-      isRemoved: (id) => state.isRemovedMember(id),
+      isRemoved: (id) => state.cluster.isRemoved(id),
       removed(by) {
         // A peer that was forced into a cluster of its own says the same, while this cluster still works.
         if (by === member.leader) removed();
         else if (managed.isEnabled) managed.isReportedRemoved = true;
         else if (member.leader === noMember) removed();
       },
-      hasLived: (id) => state.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0),
+      hasLived: (id) =>
+        state.cluster.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0),
       lostData(by) {
         // A peer reports that this member has lost its data, because the member had no entries from a leader at the
         // handshake. Ignore the report if such entries have arrived since.

@@ -14,7 +14,7 @@ import type { Rng } from "../base/rng";
 export function consensusOf(options: MemberOptions, opened: OpenedData, rng: Rng): Raft {
   const { recovered, state, memberId } = opened;
   const { bounds = {} } = options;
-  const members = state.members();
+  const members = state.cluster.members();
   return new Raft(
     {
       id: memberId,

@@ -70,7 +70,7 @@ function falsify(member: Member): void {
 }
 
 const corruptAlarms = (member: Member) =>
-  member.state
+  member.state.cluster
     .alarms()
     .filter(({ alarm }) => alarm === AlarmType.CORRUPT)
     .map(({ memberID }) => memberID);
@@ -195,8 +195,8 @@ describe("the comparison before serving", () => {
     cluster.until(() => again.every(({ revision }) => revision === again[0]!.revision && revision > 20));
     let runs = 0;
     for (const { state } of again) {
-      const hashKV = state.hashKV.bind(state);
-      state.hashKV = (revision) => {
+      const hashKV = state.keys.hashKV.bind(state);
+      state.keys.hashKV = (revision) => {
         runs++;
         const run = hashKV(revision);
         // The hash takes until the other members have asked for it.

@@ -38,10 +38,7 @@ const hashSliceRows = 1_000;
 /** What the check needs from its member. */
 interface ConsistencyHost {
   readonly id: MemberId;
-  readonly state: Pick<
-    StateMachine,
-    "alarms" | "appliedIndex" | "compactedRevision" | "hashKV" | "isRaised" | "members" | "revision"
-  >;
+  readonly state: Pick<StateMachine, "cluster" | "appliedIndex" | "compactedRevision" | "keys" | "revision">;
   readonly calls: PeerCalls;
   readonly revision: Revision;
   readonly isLeader: boolean;
@@ -170,8 +167,8 @@ export class Consistency {
   get damaged(): boolean {
     const { member } = this.#parts;
     return (
-      member.state.isRaised(AlarmType.CORRUPT) &&
-      member.state
+      member.state.cluster.isRaised(AlarmType.CORRUPT) &&
+      member.state.cluster
         .alarms()
         .some(({ memberID, alarm }) => alarm === AlarmType.CORRUPT && memberID === member.id)
     );
@@ -201,7 +198,7 @@ export class Consistency {
 
   async #compare(revision: Revision | undefined): Promise<boolean> {
     const { member, report } = this.#parts;
-    const members = member.state.members().length;
+    const members = member.state.cluster.members().length;
     if (members < 2) return true;
     await member.linearizable();
     const first = await this.#hashes(revision ?? member.revision);
@@ -220,7 +217,7 @@ export class Consistency {
       members: verdict.ids.map(hexId),
       majority: verdict.kind === "deviants",
     });
-    const raised = member.state.alarms().filter(({ alarm }) => alarm === AlarmType.CORRUPT);
+    const raised = member.state.cluster.alarms().filter(({ alarm }) => alarm === AlarmType.CORRUPT);
     for (const id of wrong) {
       if (!raised.some(({ memberID }) => memberID === id)) {
         await member.propose(raiseAlarm(id, AlarmType.CORRUPT));
@@ -238,7 +235,7 @@ export class Consistency {
   async checkBeforeServing(): Promise<void> {
     const { member, clock, report } = this.#parts;
     const { revision } = member.state;
-    const members = member.state.members();
+    const members = member.state.cluster.members();
     const others = members.filter(({ ID }) => ID !== member.id);
     if (others.length === 0 || member.state.appliedIndex === 0) return;
     const deadlineMs = clock.monotonicMs() + startTimeoutMs;
@@ -291,7 +288,7 @@ export class Consistency {
       if (outcome !== undefined) return outcome.hash;
       if (member.stopping) throw refuse("stopped");
       // The peer may be removed meanwhile, for example when the entries of --force-new-cluster are applied.
-      const isMember = member.state.members().some(({ ID }) => ID === id);
+      const isMember = member.state.cluster.members().some(({ ID }) => ID === id);
       if (isOver() || !isMember || peers.isAbsent?.(id) === true) return undefined;
       const nowMs = clock.monotonicMs();
       if (nowMs >= askAgainAtMs || (peers.activeSinceMs(id) ?? -Infinity) > askedAtMs) {
@@ -306,7 +303,7 @@ export class Consistency {
 
   async #hashes(revision: Revision): Promise<MemberHash[]> {
     const { member, report } = this.#parts;
-    const others = member.state.members().filter(({ ID }) => ID !== member.id);
+    const others = member.state.cluster.members().filter(({ ID }) => ID !== member.id);
     const askOther = ({ ID }: { ID: MemberId }): Promise<MemberHash | undefined> =>
       this.#ask(ID, revision, answerTimeoutMs).catch((error: unknown) => {
         if (isRefusal(error, "compacted")) return undefined;
@@ -351,7 +348,7 @@ export class Consistency {
 
   async #hashAnew(revision: Revision): Promise<HashAnswer> {
     const { member } = this.#parts;
-    const sliced = member.state.hashKV(revision);
+    const sliced = member.state.keys.hashKV(revision);
     try {
       for (;;) {
         const answer = sliced.next(hashSliceRows);

@@ -7,7 +7,7 @@ import { newestLevel, UnknownLevelError } from "../base/feature-level";
 import { settingChecksum } from "../base/row-sum";
 import { DamagedStateError } from "../state/database/damage";
 import { lineageKind } from "../state/lineage";
-import { StateMachine } from "../state/state-machine";
+import { ClusterTable } from "../state/cluster-table";
 import { RemovedMemberError } from "./data-directory";
 
 afterEach(() => mock.restore());
@@ -40,7 +40,7 @@ test.each([
 test("the start of a removed member leaves no file open", () => {
   const world = new World();
   world.clock.settle(world.start().stop());
-  spyOn(StateMachine.prototype, "isRemovedMember").mockReturnValue(true);
+  spyOn(ClusterTable.prototype, "isRemoved").mockReturnValue(true);
   const databases = spyOn(SimulatedDatabases.prototype, "openDatabase");
   const open = world.disk.open.bind(world.disk);
   const openPaths: string[] = [];

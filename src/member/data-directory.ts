@@ -190,7 +190,7 @@ async function completeOpening(
   }
   // The join plan (`join.json`) is needed only until the state lists this member. After that it is not read, so
   // a damaged file cannot prevent a start.
-  const isKnown = state.members().some(({ ID }) => ID === recovered.identity.memberId);
+  const isKnown = state.cluster.members().some(({ ID }) => ID === recovered.identity.memberId);
   const joining = isKnown ? undefined : readJoinPlan(options.dataDirectory, disk);
   // Earlier releases created the log first and wrote its initial entries afterwards. A crash between these steps left
   // an empty log. Write the missing entries now.
@@ -214,7 +214,7 @@ async function completeOpening(
     };
     reportFounded(identity, options);
   }
-  if (state.isRemovedMember(recovered.identity.memberId)) {
+  if (state.cluster.isRemoved(recovered.identity.memberId)) {
     throw removedMemberError(recovered.identity.memberId, options);
   }
   if (options.forceNewCluster === true)
@@ -374,7 +374,7 @@ async function forceNewCluster(
   const self = recovered.identity.memberId;
   const done = disk.list(options.dataDirectory).includes(forcedFileName);
   const marker = join(options.dataDirectory, forcedFileName);
-  const rewritten = standAlone(self, state.configuration(), {
+  const rewritten = standAlone(self, state.cluster.configuration(), {
     hardState: recovered.hardState,
     lastIndex: recovered.lastIndex,
     unapplied: entriesBetween(log, state.appliedIndex + 1, recovered.lastIndex + 1),

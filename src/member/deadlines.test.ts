@@ -23,7 +23,7 @@ test("a new leader runs rollbacks and expires moments on time, not earlier", () 
     cluster
       .running()
       .map(({ state }) => [
-        Buffer.from(recordValue(state.range(rangeOf("k")).records[0]!)).toString(),
+        Buffer.from(recordValue(state.keys.range(rangeOf("k")).records[0]!)).toString(),
         state.moments.list().length,
         bulkBytes(state, "~moment") > 0,
       ]);
@@ -37,7 +37,7 @@ test("a new leader runs rollbacks and expires moments on time, not earlier", () 
     ["good", 0, false],
     ["good", 0, false],
   ]);
-  expect([cluster.leader().revision, cluster.leader().state.writerOf(4)?.by, cluster.fatal()]).toEqual([
+  expect([cluster.leader().revision, cluster.leader().state.keys.writerOf(4)?.by, cluster.fatal()]).toEqual([
     4,
     "rollback",
     [],

@@ -78,7 +78,7 @@ export class Deadlines {
     };
     for (const rollback of rollbacks.list()) {
       const { revision, untilMs } = rollback;
-      const lifetimeMs = () => untilMs - (state.timeOf(revision) ?? 0);
+      const lifetimeMs = () => untilMs - (state.times.timeOf(revision) ?? 0);
       if (!hasRunOut(idOf(rollback), untilMs - logMs, lifetimeMs) && rollbacks.applies(rollback)) continue;
       yield {
         case: "endRollback",

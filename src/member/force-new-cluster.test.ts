@@ -12,7 +12,7 @@ function put(key: string) {
 
 function keys(member: Member): number {
   const all = { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) };
-  return member.state.range(create(RangeRequestSchema, all)).count;
+  return member.state.keys.range(create(RangeRequestSchema, all)).count;
 }
 
 /** Creates a cluster of three with ten acknowledged writes, and stops all members. One of them survives. */
@@ -51,7 +51,7 @@ function stopAtSync({ world: { disk } }: Node, limit: number, effective: boolean
   };
 }
 
-const alone = (member: Member) => member.state.members().map(({ ID }) => ID);
+const alone = (member: Member) => member.state.cluster.members().map(({ ID }) => ID);
 
 for (const seed of [1, 2, 3, 4, 5, 6]) {
   test(`a survivor continues alone with all data, also after a restart without the flag (seed ${seed})`, () => {

@@ -32,7 +32,7 @@ function put(key: string) {
 
 /** Returns how often each key was written, according to this member's state. */
 function versions(member: Member): Map<string, { version: number; revision: number }> {
-  const { records } = member.state.range(
+  const { records } = member.state.keys.range(
     create(RangeRequestSchema, { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) }),
   );
   return new Map(

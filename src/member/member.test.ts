@@ -30,7 +30,7 @@ function deletion(key: string) {
 }
 
 function keys(member: Member): number {
-  return member.state.range(
+  return member.state.keys.range(
     create(RangeRequestSchema, { key: new Uint8Array(1), rangeEnd: new Uint8Array(1) }),
   ).count;
 }
@@ -87,7 +87,7 @@ describe("a member performs I/O only through its ports", () => {
     expect(result.revision).toBe(2);
     world.clock.settle(member.linearizable());
     expect(keys(member)).toBe(1);
-    expect(member.state.members().map(({ name, clientURLs }) => [name, clientURLs])).toEqual([
+    expect(member.state.cluster.members().map(({ name, clientURLs }) => [name, clientURLs])).toEqual([
       ["default", ["http://127.0.0.1:2379"]],
     ]);
     world.clock.settle(member.stop());
@@ -192,7 +192,7 @@ describe("a member performs I/O only through its ports", () => {
     world.clock.run(1_500);
     expect(keys(member)).toBe(0);
     expect(member.revision).toBe(before + 1);
-    expect(member.state.lease(7n)).toBeUndefined();
+    expect(member.state.leases.info(7n)).toBeUndefined();
   });
 
   test("after a restart, a lease gets its full TTL again and still expires", () => {
@@ -228,7 +228,7 @@ describe("a member performs I/O only through its ports", () => {
     }
     expect(String(refused)).toContain(refuse("noSpace").message);
     world.clock.run(1_000);
-    expect(member.state.alarms().map(({ alarm }) => alarm)).toEqual([AlarmType.NOSPACE]);
+    expect(member.state.cluster.alarms().map(({ alarm }) => alarm)).toEqual([AlarmType.NOSPACE]);
     expect(() => world.clock.settle(member.write(put("tiny", "")))).toThrow(refuse("noSpace").message);
     world.clock.settle(
       member.write({
@@ -293,7 +293,7 @@ describe("a member performs I/O only through its ports", () => {
     expect(member.alarms().map(({ memberID, alarm }) => [memberID, alarm])).toEqual([
       [member.id, AlarmType.NOSPACE],
     ]);
-    expect(member.state.alarms()).toEqual([]);
+    expect(member.state.cluster.alarms()).toEqual([]);
 
     world.disk.budgetBytes *= 2;
     world.clock.run(3_000);
@@ -313,8 +313,8 @@ describe("a member performs I/O only through its ports", () => {
       world.clock.run(100);
     }
     world.clock.run(2_000);
-    expect(member.state.commitRefused).toBe(true);
-    const { flushedIndex } = member.state;
+    expect(member.state.journal.commitRefused).toBe(true);
+    const { flushedIndex } = member.state.journal;
     expect(() => world.clock.settle(member.write(put("more")))).toThrow(refuse("noSpace").message);
     expect(member.alarms().map(({ alarm }) => alarm)).toEqual([AlarmType.NOSPACE]);
     for (let i = 0; i < 20; i++) {
@@ -323,7 +323,7 @@ describe("a member performs I/O only through its ports", () => {
     }
     world.clock.settle(member.linearizable());
     expect(keys(member)).toBe(25);
-    expect(member.state.flushedIndex).toBe(flushedIndex);
+    expect(member.state.journal.flushedIndex).toBe(flushedIndex);
     // The log has all of it, so nothing is lost after several crashes.
     let last = member;
     for (let life = 0; life < 3; life++) {
@@ -336,7 +336,7 @@ describe("a member performs I/O only through its ports", () => {
     world.fillDataDisk(false);
     world.clock.run(2_000);
     world.clock.settle(last.write(put("more")));
-    expect(last.state.flushedIndex).toBeGreaterThan(flushedIndex);
+    expect(last.state.journal.flushedIndex).toBeGreaterThan(flushedIndex);
     expect(last.alarms()).toEqual([]);
     expect(world.fatal).toEqual([]);
     const texts = world.logged.map(({ message }) => message);
@@ -352,7 +352,7 @@ describe("a member performs I/O only through its ports", () => {
     world.fillDataDisk(true);
     for (let i = 0; i < 40; i++) member.write(put(`key-${i}`, "x".repeat(1_000_000))).catch(() => {});
     world.clock.run(5_000);
-    expect(member.state.unflushedBytes).toBeLessThan(waitingCommitBytesMax + 1_100_000);
+    expect(member.state.journal.unflushedBytes).toBeLessThan(waitingCommitBytesMax + 1_100_000);
     expect(keys(member)).toBeLessThan(30);
     world.fillDataDisk(false);
     world.clock.run(5_000);
@@ -444,7 +444,7 @@ describe("a member performs I/O only through its ports", () => {
     expect(world.logged.map(({ message }) => message)).toContain("an internal proposal failed");
     release();
     world.clock.run(5_000);
-    expect(member.state.lease(7n)).toBeUndefined();
+    expect(member.state.leases.info(7n)).toBeUndefined();
     expect(keys(member)).toBe(1);
     expect(world.fatal).toEqual([]);
   });
@@ -494,7 +494,7 @@ describe("a member performs I/O only through its ports", () => {
     const refused = (value: string) =>
       expect(() => world.clock.settle(member.write(put("a", value)))).toThrow(refuse("noSpace").message);
     const { ACTIVATE, DEACTIVATE } = AlarmRequest_AlarmAction;
-    const raised = () => member.state.alarms().map(({ alarm: type }) => type);
+    const raised = () => member.state.cluster.alarms().map(({ alarm: type }) => type);
     refused("x".repeat(200_000));
     world.clock.run(100);
     expect(raised()).toEqual([AlarmType.NOSPACE]);
@@ -511,7 +511,7 @@ describe("a member performs I/O only through its ports", () => {
     const member = world.start();
     const unknown = 99 as AlarmType;
     world.clock.settle(member.write(alarm(AlarmRequest_AlarmAction.ACTIVATE, 5n, unknown)));
-    expect(member.state.alarms().map(({ alarm: type }) => type)).toEqual([unknown]);
+    expect(member.state.cluster.alarms().map(({ alarm: type }) => type)).toEqual([unknown]);
     expect(member.activeAlarm()).toBeUndefined();
     world.clock.settle(member.write(put("a")));
   });
@@ -521,7 +521,7 @@ describe("a member performs I/O only through its ports", () => {
     const member = world.start();
     for (let i = 0; i < 3_000; i++) member.write(put(`key-${i}`)).catch(() => {});
     world.clock.run(100);
-    member.state.pin(1);
+    member.state.keys.pin(1);
     const revision = BigInt(member.revision);
     const value = { $typeName: "etcdserverpb.CompactionRequest", revision, physical: true } as const;
     world.clock.settle(member.write({ case: "compaction", value }));

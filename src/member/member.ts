@@ -291,7 +291,7 @@ export class Member {
       case: "updateMember",
       value: { $typeName: "keelson.UpdateMember", memberId, peerUrls: [...peerUrls] },
     });
-    return this.state.members();
+    return this.state.cluster.members();
   }
 
   /**
@@ -410,7 +410,7 @@ export class Member {
    * member that lacks space.
    */
   alarms(): AlarmMember[] {
-    return this.#parts.shortage.alarmsWith(this.state.alarms());
+    return this.#parts.shortage.alarmsWith(this.state.cluster.alarms());
   }
 
   /** The error with which an active alarm blocks puts and lease grants. Undefined if no alarm is active. */

@@ -140,8 +140,8 @@ export function sampleMember(metrics: Metrics, member: Member): void {
     sampleSnapshots(metrics, member);
     for (const [, gauge] of server.clusterVersion.entries()) gauge.set(0);
     // As in etcd, the label has no patch version.
-    if (state.clusterVersion !== undefined)
-      server.clusterVersion.of(state.clusterVersion.replace(/^(\d+\.\d+)\.\d+$/, "$1")).set(1);
+    if (state.cluster.version !== undefined)
+      server.clusterVersion.of(state.cluster.version.replace(/^(\d+\.\d+)\.\d+$/, "$1")).set(1);
     for (const [, gauge] of server.alarms.entries()) gauge.set(0);
     for (const { memberID, alarm } of member.alarms()) {
       server.alarms.of(hexId(memberID), AlarmType[alarm] ?? String(alarm)).set(1);
@@ -156,7 +156,7 @@ function sampleWritability({ catalogue }: Metrics, member: Member): void {
     return Object.entries({
       corrupt: corrupt.some(({ memberID }) => memberID !== freezeMemberId),
       frozen: corrupt.some(({ memberID }) => memberID === freezeMemberId),
-      migration: member.state.isMigrating,
+      migration: member.state.migration.isRunning,
       nospace: alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE),
     }).map(([reason, holds]) => ({ labels: { reason }, value: Number(holds) }));
   });
@@ -170,7 +170,7 @@ function sampleWritability({ catalogue }: Metrics, member: Member): void {
 }
 
 function sampleVoters({ catalogue }: Metrics, member: Member): void {
-  const voters = () => member.state.members().filter(({ isLearner }) => !isLearner);
+  const voters = () => member.state.cluster.members().filter(({ isLearner }) => !isLearner);
   exportValue(catalogue, "keelson_cluster_voters", () => voters().length);
   exportValue(catalogue, "keelson_cluster_reachable_voters", () => {
     // A peer's level is known only while its messages arrive.

@@ -115,7 +115,7 @@ test("a stale member authorizes changes on the current users, and maintains its 
   const stale = await start(2, true);
   const client = clientOf(stale);
   const { id, state } = stale.server.member;
-  const before = state.members().map(({ peerURLs }) => peerURLs.join());
+  const before = state.cluster.members().map(({ peerURLs }) => peerURLs.join());
   const visitor = new Visitor(stale.url);
   const { fields } = (await visitor.get("/ui/snapshots")).form("/ui/snapshots/take");
 
@@ -145,5 +145,5 @@ test("a stale member authorizes changes on the current users, and maintains its 
   expect(await (await overGateway).text()).toMatch(refusal);
   for (const { status } of await Promise.all(overHttp)) expect([401, 503, 504]).toContain(status);
   await stale.server.member.linearizable();
-  expect(state.members().map(({ peerURLs }) => peerURLs.join())).toEqual(before);
+  expect(state.cluster.members().map(({ peerURLs }) => peerURLs.join())).toEqual(before);
 });

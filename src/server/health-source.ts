@@ -18,7 +18,7 @@ export function healthSource(member: Member): HealthSource {
         type: AlarmType[alarm] ?? String(alarm),
         memberId: memberID,
       })),
-    isMigrationTarget: () => member.state.isMigrating,
+    isMigrationTarget: () => member.state.migration.isRunning,
     writeStall() {
       // The other stalls fail the linearizable read, or raise NOSPACE.
       const cause = member.stalls.current?.cause;
@@ -45,7 +45,7 @@ export function healthSource(member: Member): HealthSource {
 export function versionsOf(member: Member, undecided?: string): Versions {
   return {
     etcdserver: etcdLevel,
-    etcdcluster: member.state.clusterVersion ?? undecided ?? "not_decided",
-    storage: member.state.clusterVersion ?? undecided ?? "unknown",
+    etcdcluster: member.state.cluster.version ?? undecided ?? "not_decided",
+    storage: member.state.cluster.version ?? undecided ?? "unknown",
   };
 }

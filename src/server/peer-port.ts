@@ -123,13 +123,13 @@ function peerPages(member: Member): PeerPages {
   return {
     clusterId: member.clusterId,
     versions: () => versionsOf(member),
-    clientUrls: () => member.state.members().find(({ ID }) => ID === member.id)?.clientURLs ?? [],
+    clientUrls: () => member.state.cluster.members().find(({ ID }) => ID === member.id)?.clientURLs ?? [],
     // Each initial member is added by its own log entry in `foundingTerm`. So the list may be incomplete
     // until an entry of a later term is applied.
     members: () =>
       member.state.appliedTerm <= foundingTerm || !member.hasData
         ? undefined
-        : member.state.members().map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
+        : member.state.cluster.members().map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
             id: ID,
             name,
             peerUrls: peerURLs,

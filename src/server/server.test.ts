@@ -206,12 +206,12 @@ test("a member joins over Unix sockets, and is a voter once it serves", async ()
   const joining = `--join=${socketAt("m1-clients")}`;
   const mistyped = startAt("m2", joining, `--listen-client-urls=${socketAt("m1-clients")}`);
   expect(await mistyped.catch(String)).toContain("cannot listen on");
-  expect(first.member.state.members()).toHaveLength(1);
+  expect(first.member.state.cluster.members()).toHaveLength(1);
   const second = await startAt("m2", joining);
   expect(second.member.isLearner).toBeTrue();
-  while (second.member.isLearner || first.member.state.members().some(({ isLearner }) => isLearner))
+  while (second.member.isLearner || first.member.state.cluster.members().some(({ isLearner }) => isLearner))
     await Bun.sleep(20);
-  expect(first.member.state.members()).toHaveLength(2);
+  expect(first.member.state.cluster.members()).toHaveLength(2);
   await Promise.all([first.stop(), second.stop()]);
 });
 
@@ -265,10 +265,10 @@ test("founding members discover each other through DNS", async () => {
     );
     const { state } = servers[0]!.member;
     await until("both have published", () =>
-      state.members().every(({ clientURLs }) => clientURLs.length > 0),
+      state.cluster.members().every(({ clientURLs }) => clientURLs.length > 0),
     );
     expect(
-      state
+      state.cluster
         .members()
         .map(({ name, peerURLs }) => [name, ...peerURLs])
         .sort(),

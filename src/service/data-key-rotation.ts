@@ -43,7 +43,7 @@ export class DataKeyRotation {
     const { state } = this.#member;
     if (!(await this.#member.reachesLevel(accountingLevel)))
       throw refusal("rotating data keys on request requires feature level 6; upgrade all members first");
-    const members = state
+    const members = state.cluster
       .members()
       .filter(({ ID, name }) => name !== "" && ID === (only ?? ID))
       .map(({ ID, name }) => ({ id: ID, name }));
@@ -69,7 +69,7 @@ export class DataKeyRotation {
       await this.#member.pause(pollMs);
       if (job.canceled || this.#member.stopping) throw refuse("canceled");
       for (const [at, member] of members.entries()) {
-        if (!this.#member.state.members().some(({ ID }) => ID === member.id))
+        if (!this.#member.state.cluster.members().some(({ ID }) => ID === member.id))
           throw refusal(`member ${member.name} was removed, and may still have its old data keys`);
         const keys = await this.#ask(member, keysMethod, KeysShape).catch(() => undefined);
         if (keys === undefined) continue;

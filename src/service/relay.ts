@@ -41,7 +41,7 @@ export class Relay {
   others(): OtherMember[] {
     const { state, id } = this.#member;
     if (state.featureLevel < hardeningLevel) return [];
-    const others = state.members().filter(({ ID, name }) => ID !== id && name !== "");
+    const others = state.cluster.members().filter(({ ID, name }) => ID !== id && name !== "");
     return others.map(({ ID, name }) => ({ id: ID, name }));
   }
 

@@ -41,7 +41,7 @@ interface StoreView {
   /** Reads at older revisions are refused. -1 before the first compaction. */
   readonly compactedRevision: number;
   /** Reads the local state. The caller must check permissions. */
-  readonly range: StateMachine["range"];
+  readonly keys: Pick<StateMachine["keys"], "range">;
 }
 
 export interface ApiServices {

@@ -80,6 +80,10 @@ interface MemberRow {
   readonly removed: boolean;
 }
 
+export type ClusterReader = Readonly<
+  Pick<ClusterTable, "members" | "configuration" | "isRemoved" | "alarms" | "isRaised" | "version">
+>;
+
 export class ClusterTable {
   readonly #members = new Map<MemberId, MemberRow>();
   #alarms: AlarmMember[] = [];
@@ -130,6 +134,7 @@ export class ClusterTable {
     };
   }
 
+  /** True if the member with this id was removed from the cluster. Such an id can never be added again. */
   isRemoved(id: MemberId): boolean {
     return this.#members.get(id)?.removed ?? false;
   }

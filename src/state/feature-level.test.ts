@@ -67,7 +67,7 @@ test.each([
   apply(level, put, startMs + 10_000, "once");
   apply(level, put, startMs + 10_000);
   const revisions = [2, 3, 4, 5].slice(0, state.revision - 1);
-  expect(revisions.map((revision) => state.timeOf(revision)! - startMs)).toEqual(
+  expect(revisions.map((revision) => state.times.timeOf(revision)! - startMs)).toEqual(
     times.slice(0, revisions.length),
   );
   expect(apply(level, put, startMs + 10_000, "once").revision).toBe(repeatedAt);
@@ -84,7 +84,7 @@ test("the level is raised by a log entry, persists across restarts and never dec
   expect(state.featureLevel).toBe(newestLevel);
   state.flush();
   state = StateMachine.open(database);
-  expect([state.featureLevel, state.clusterVersion]).toEqual([newestLevel, "3.6.0"]);
+  expect([state.featureLevel, state.cluster.version]).toEqual([newestLevel, "3.6.0"]);
 });
 
 test("a restored snapshot starts at the first level, so that an older release can run it", () => {
@@ -99,7 +99,7 @@ test("a restored snapshot starts at the first level, so that an older release ca
     markCompacted: false,
   });
   state = StateMachine.open(database);
-  expect([state.featureLevel, state.clusterVersion]).toEqual([firstLevel, "3.6.0"]);
+  expect([state.featureLevel, state.cluster.version]).toEqual([firstLevel, "3.6.0"]);
   apply(newestLevel, raise(newestLevel));
   state.flush();
   expect(StateMachine.open(database).featureLevel).toBe(newestLevel);

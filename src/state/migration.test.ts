@@ -28,7 +28,7 @@ function send(
 ): string {
   const { result } = apply(state, {
     case: "moveIn",
-    value: { source: 7n, step: BigInt(state.migration.step), data, ...more },
+    value: { source: 7n, step: BigInt(state.migration.status().step), data, ...more },
   });
   return result.kind === "refused" ? result.name : "taken";
 }
@@ -67,7 +67,7 @@ test("the last step may be repeated; other steps and those from another source a
     expect(send(state, empty, wrong)).toBe("moveOutOfStep");
   send(state, empty);
   send(state, encoded({ fromRevision: 4n, revision: 4n, isLast: true }));
-  expect([send(state, empty, { step: 1n }), state.isMigrating]).toEqual(["moveOutOfStep", false]);
+  expect([send(state, empty, { step: 1n }), state.migration.isRunning]).toEqual(["moveOutOfStep", false]);
 });
 
 test("a batch becomes visible to readers atomically", () => {
@@ -81,9 +81,9 @@ test("a batch becomes visible to readers atomically", () => {
     create(CommandSchema, { version: 4, operation: { case: "moveIn", value: { source: 7n, data } } }),
   );
   for (; applied.pending; applied = state.resume(), slices++)
-    expect(state.range(rangeOf("k", "l"))).toMatchObject({ revision: 1, count: 0, records: [] });
+    expect(state.keys.range(rangeOf("k", "l"))).toMatchObject({ revision: 1, count: 0, records: [] });
   expect(slices).toBeGreaterThan(3);
-  expect(state.range(rangeOf("k", "l"))).toMatchObject({ revision: 101, count: 100 });
+  expect(state.keys.range(rangeOf("k", "l"))).toMatchObject({ revision: 101, count: 100 });
 });
 
 test("a lease keeps its keys if its TTL arrives later, and is not removed while it has keys", () => {
@@ -95,7 +95,7 @@ test("a lease keeps its keys if its TTL arrives later, and is not removed while 
   for (const ttlSeconds of [30n, 0n])
     send(state, encoded({ fromRevision: 2n, revision: 2n, leases: [{ id: 5n, ttlSeconds }] }));
   for (const one of [state, restarted(state)])
-    expect([one.lease(5n)?.grantedTtlSeconds, one.leases.keysOf(5n)]).toEqual([30, ["a"]]);
+    expect([one.leases.info(5n)?.grantedTtlSeconds, one.leases.keysOf(5n)]).toEqual([30, ["a"]]);
 });
 
 test("a modified batch is rejected, or leaves a store that can be reopened", () => {
@@ -105,7 +105,7 @@ test("a modified batch is rejected, or leaves a store that can be reopened", () 
     const state = open();
     const outcome = send(state, whole.with(at, byte));
     outcomes.add(outcome);
-    if (outcome !== "taken") expect([state.revision, state.isMigrating]).toEqual([1, false]);
+    if (outcome !== "taken") expect([state.revision, state.migration.isRunning]).toEqual([1, false]);
     while (!state.compactionStep(100).done);
     expect(hashOf(state)).toEqual(hashOf(restarted(state)));
     state.database.close(true);

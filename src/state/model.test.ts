@@ -263,7 +263,7 @@ class Twins {
     while (applied.pending) {
       // Readers see nothing of an entry that is applied in part.
       const whole = create(RangeRequestSchema, { key: bytes("\0"), rangeEnd: bytes("\0") });
-      const seen = this.state.range(whole);
+      const seen = this.state.keys.range(whole);
       expect(seen.revision).toBe(this.model.revision);
       expect(seen.records.map(latin1)).toEqual(
         this.model.live("\0", "\0", this.model.revision).map((version) => modelRecord(version)),
@@ -310,14 +310,14 @@ class Twins {
 
   read(request: RangeRequest, sliceKeys: number): void {
     const expected = this.model.range(request);
-    const answer = refusalOf(() => this.state.range(request));
+    const answer = refusalOf(() => this.state.keys.range(request));
     if (typeof expected === "string") {
       expect(answer).toEqual(refuse(expected));
       return;
     }
     if (answer instanceof StoreError) throw answer;
     expect({ ...answer, records: answer.records.map(latin1) }).toEqual(expected);
-    const sliced = this.state.rangeSliced(request);
+    const sliced = this.state.keys.rangeSliced(request);
     const records: string[] = [];
     for (;;) {
       const slice = sliced.next(sliceKeys, 300);
@@ -352,7 +352,7 @@ class Twins {
     expect(state.compactedRevision).toBe(model.compacted);
     for (let revision = Math.max(1, model.compacted); revision <= model.revision; revision++) {
       const request = { key: bytes("\0"), rangeEnd: bytes("\0"), revision: BigInt(revision) };
-      expect(state.range(create(RangeRequestSchema, request)).records.map(latin1)).toEqual(
+      expect(state.keys.range(create(RangeRequestSchema, request)).records.map(latin1)).toEqual(
         model.live("\0", "\0", revision).map((version) => modelRecord(version)),
       );
       for (const name of names) {
@@ -362,7 +362,7 @@ class Twins {
           expected === undefined ? undefined : modelRecord(expected),
         );
       }
-      const hash = state.hashKV(revision);
+      const hash = state.keys.hashKV(revision);
       for (let answer = hash.next(3); ; answer = hash.next(3)) {
         if (answer === undefined) continue;
         expect(answer).toEqual({
@@ -375,7 +375,7 @@ class Twins {
       }
     }
     for (const id of model.leases.keys()) {
-      expect(state.lease(id)?.keys).toEqual(model.leased(id).map(({ key }) => key));
+      expect(state.leases.info(id)?.keys).toEqual(model.leased(id).map(({ key }) => key));
     }
     expect(
       state.leases

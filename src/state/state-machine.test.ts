@@ -31,13 +31,13 @@ function crash(): void {
 }
 
 function get(key: string, revision = 0) {
-  const [record] = state.range(rangeOf(key, "", { revision: BigInt(revision) })).records;
+  const [record] = state.keys.range(rangeOf(key, "", { revision: BigInt(revision) })).records;
   return record === undefined ? undefined : fromBinary(KeyValueSchema, record);
 }
 
 describe("[E7–E10] [E12] conformance probes", () => {
   test("1: a new store is at revision 1 and has no keys", () => {
-    expect(state.range(rangeOf("a"))).toEqual({ revision: 1, count: 0, more: false, records: [] });
+    expect(state.keys.range(rangeOf("a"))).toEqual({ revision: 1, count: 0, more: false, records: [] });
   });
 
   test("2, 3: the first put is revision 2, and putting the same value creates a new version", () => {
@@ -97,19 +97,19 @@ describe("[E7–E10] [E12] conformance probes", () => {
 
   test("15, 16, 17: count ignores limit and filters, and count_only never sets more", () => {
     for (const key of ["k1", "k2", "k3", "k4", "k5"]) put(state, key);
-    expect(state.range(rangeOf("k", "l", { limit: 2n }))).toMatchObject({ count: 5, more: true });
-    const filtered = state.range(rangeOf("k", "l", { minModRevision: 6n }));
+    expect(state.keys.range(rangeOf("k", "l", { limit: 2n }))).toMatchObject({ count: 5, more: true });
+    const filtered = state.keys.range(rangeOf("k", "l", { minModRevision: 6n }));
     expect([filtered.records.length, filtered.count, filtered.more]).toEqual([1, 5, false]);
-    const counted = state.range(rangeOf("k", "l", { countOnly: true, limit: 2n }));
+    const counted = state.keys.range(rangeOf("k", "l", { countOnly: true, limit: 2n }));
     expect(counted).toEqual({ revision: 6, count: 5, more: false, records: [] });
   });
 
   test("18: a non-key sort target without an order sorts ascending", () => {
     for (const key of ["a", "a", "a", "b", "b", "c"]) put(state, key);
-    const sorted = state.range(rangeOf("a", "z", { sortTarget: 1 }));
+    const sorted = state.keys.range(rangeOf("a", "z", { sortTarget: 1 }));
     expect(sorted.records.map((record) => fromBinary(KeyValueSchema, record).version)).toEqual([1n, 2n, 3n]);
     // The limit applies before the sort, to one key more than asked for: of a and b, b has the lower version.
-    const cut = state.range(rangeOf("a", "z", { sortTarget: 1, limit: 1n }));
+    const cut = state.keys.range(rangeOf("a", "z", { sortTarget: 1, limit: 1n }));
     expect(cut).toMatchObject({ count: 3, more: true });
     expect(fromBinary(KeyValueSchema, cut.records[0]!).key).toEqual(Buffer.from("b"));
   });
@@ -137,7 +137,7 @@ describe("[E7–E10] [E12] conformance probes", () => {
       "delete c",
     ]);
     expect(get("free")?.lease).toBe(0n);
-    expect(state.lease(7n)).toBeUndefined();
+    expect(state.leases.info(7n)).toBeUndefined();
   });
 
   test("25: the keys of a large lease are deleted in slices, still in key order and in one revision", () => {
@@ -232,7 +232,7 @@ describe("transactions", () => {
       steps++;
     }
     expect(steps).toBeGreaterThan(1);
-    expect(state.range(rangeOf("k", "l"))).toMatchObject({ revision: 302, count: 0 });
+    expect(state.keys.range(rangeOf("k", "l"))).toMatchObject({ revision: 302, count: 0 });
   });
 });
 
@@ -267,7 +267,7 @@ describe("alarms", () => {
     for (const result of [put(state, "a"), remove(state, "a"), compact(state, 1), txn(state, {})]) {
       expect(result).toMatchObject({ kind: "refused", name: "corrupt" });
     }
-    expect(state.range(rangeOf("a"))).toMatchObject({ count: 0 });
+    expect(state.keys.range(rangeOf("a"))).toMatchObject({ count: 0 });
     expect(raise(AlarmType.NONE, Action.GET)).toMatchObject({ alarms: [{ alarm: 1 }, { alarm: 2 }] });
   });
 });
@@ -300,12 +300,17 @@ describe("leases", () => {
     apply(state, { case: "leaseCheckpoint", value });
     state.flush();
     crash();
-    expect(state.lease(id)).toEqual({ id, grantedTtlSeconds: 60, remainingTtlSeconds: 17, keys: ["a"] });
-    expect(state.lease(-5n)?.keys).toEqual(["b"]);
+    expect(state.leases.info(id)).toEqual({
+      id,
+      grantedTtlSeconds: 60,
+      remainingTtlSeconds: 17,
+      keys: ["a"],
+    });
+    expect(state.leases.info(-5n)?.keys).toEqual(["b"]);
     expect(get("a")?.lease).toBe(id);
     expect(get("b")?.lease).toBe(-5n);
     apply(state, { case: "leaseCheckpoint", value: { checkpoints: [{ ID: id, remainingTTL: 0n }] } });
-    expect(state.lease(id)?.remainingTtlSeconds).toBe(60);
+    expect(state.leases.info(id)?.remainingTtlSeconds).toBe(60);
   });
 
   test("an id in use and a TTL beyond the limit are refused", () => {
@@ -340,11 +345,11 @@ describe("members", () => {
     });
     // Changing addresses keeps the learner a learner (etcd #21736).
     apply(state, { case: "updateMember", value: { memberId: two, peerUrls: ["http://moved"] } });
-    expect(state.configuration()).toEqual({ voters: [one], learners: [two] });
+    expect(state.cluster.configuration()).toEqual({ voters: [one], learners: [two] });
     change("add-voter", two);
     state.flush();
     crash();
-    expect(state.members()).toMatchObject([
+    expect(state.cluster.members()).toMatchObject([
       { ID: two, name: "second", peerURLs: ["http://moved"], clientURLs: ["http://c"], isLearner: false },
       { ID: one, peerURLs: ["http://one"] },
     ]);
@@ -359,14 +364,14 @@ describe("members", () => {
     expect(change("remove", 1n)).toMatchObject({ kind: "refused", name: "memberNotFound" });
     state.flush();
     crash();
-    expect(state.members()).toMatchObject([{ ID: 2n }]);
-    expect(state.isRemovedMember(1n)).toBe(true);
+    expect(state.cluster.members()).toMatchObject([{ ID: 2n }]);
+    expect(state.cluster.isRemoved(1n)).toBe(true);
   });
 
   test("a change that Raft would ignore, or a duplicate peer URL, is rejected and changes nothing", () => {
     expect(change("add-voter", 1n, ["http://one"])).toMatchObject({ kind: "configuration" });
     change("add-learner", 2n, ["http://two"]);
-    const before = state.members();
+    const before = state.cluster.members();
     const index = state.appliedIndex;
     const refused = [
       [change("add-voter", 3n, ["http://new", "http://two"]), "peerURLExist"],
@@ -379,20 +384,20 @@ describe("members", () => {
     ] as const;
     for (const [result, name] of refused) expect(result).toMatchObject({ kind: "refused", name });
     expect(state.appliedIndex).toBe(index + refused.length);
-    expect(state.members()).toEqual(before);
-    expect(state.isRemovedMember(4n)).toBe(false);
+    expect(state.cluster.members()).toEqual(before);
+    expect(state.cluster.isRemoved(4n)).toBe(false);
     // A member may be added with a URL that another no longer has.
     apply(state, { case: "updateMember", value: { memberId: 2n, peerUrls: ["http://moved"] } });
     expect(change("add-learner", 3n, ["http://two"])).toMatchObject({ kind: "configuration" });
   });
 
   test("the cluster version is persisted", () => {
-    expect(state.clusterVersion).toBeUndefined();
+    expect(state.cluster.version).toBeUndefined();
     apply(state, { case: "clusterVersion", value: { version: "3.6.0" } });
     apply(state, { case: "clusterVersion", value: { version: "3.7.0" } });
     state.flush();
     crash();
-    expect(state.clusterVersion).toBe("3.7.0");
+    expect(state.cluster.version).toBe("3.7.0");
   });
 });
 
@@ -400,9 +405,9 @@ describe("commits", () => {
   test("every commit goes through the timing hook, including one triggered by row size", () => {
     let commits = 0;
     state.timeCommits((commit) => {
-      const before = state.flushedIndex;
+      const before = state.journal.flushedIndex;
       commit();
-      expect(state.flushedIndex).toBeGreaterThan(before);
+      expect(state.journal.flushedIndex).toBeGreaterThan(before);
       commits++;
     });
     put(state, "a", "1");
@@ -410,13 +415,13 @@ describe("commits", () => {
     expect(commits).toBe(1);
     // Neither an empty commit nor the end of a transaction that has only read is measured.
     state.flush();
-    state.range(create(RangeRequestSchema, { key: bytes("a") }));
+    state.keys.range(create(RangeRequestSchema, { key: bytes("a") }));
     state.flush();
     expect(commits).toBe(1);
     for (let i = 0; i < 5; i++) put(state, `large${i}`, "x".repeat(250_000));
     expect(commits).toBe(2);
     crash();
-    expect(state.range(create(RangeRequestSchema, { key: bytes("a") })).count).toBe(1);
+    expect(state.keys.range(create(RangeRequestSchema, { key: bytes("a") })).count).toBe(1);
   });
 });
 
@@ -469,7 +474,7 @@ describe("[E13] HashKV", () => {
 describe("compaction", () => {
   test("rows that a pinned reader needs are retained until it releases them", () => {
     for (let i = 0; i < 20; i++) put(state, "a", `${i}`);
-    const reader = state.rangeSliced(rangeOf("a", "b", { revision: 5n }));
+    const reader = state.keys.rangeSliced(rangeOf("a", "b", { revision: 5n }));
     compact(state, 15);
     const steps = () => {
       for (;;) {
@@ -497,7 +502,7 @@ describe("compaction", () => {
     for (let crashes = 0; ; crashes++) {
       crash();
       expect([state.revision, state.compactedRevision]).toEqual([revision, revision]);
-      expect(state.range(rangeOf("k", "l"))).toMatchObject({ count: 0, revision });
+      expect(state.keys.range(rangeOf("k", "l"))).toMatchObject({ count: 0, revision });
       const { done } = state.compactionStep(4);
       // Every other crash loses the compaction step too, because it is not flushed.
       if (crashes % 2 === 0) state.flush();
@@ -568,7 +573,7 @@ describe("restart", () => {
         if (i % 4 === 1) state.flush();
       }
       crash();
-      expect(state.appliedIndex).toBe(state.flushedIndex);
+      expect(state.appliedIndex).toBe(state.journal.flushedIndex);
       for (let i = state.appliedIndex; i < operations.length; i++) operations[i]!();
       expect(hashOf(state).hash).toBe(expected.at(-1)!);
     }

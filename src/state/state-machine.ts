@@ -1,12 +1,14 @@
 /**
  * The replicated state. Applies committed entries in order, returns their results, and serves reads.
  * Deterministic: no clock, no randomness. Only this class writes to the database.
+ *
+ * The getters for subjects (`keys`, `leases`, `auth`, `cluster`, …) return parts of the current generation, which a
+ * snapshot or a restore replaces. Do not store them, or keep them across an `await`. Keep the state machine instead.
  */
 import type { Database } from "bun:sqlite";
 import { assert } from "../base/assert";
-import { toBinaryString } from "../base/bytes";
-import type { Configuration, ConfigurationChange } from "../consensus/types";
-import { type RefusalName, refuse } from "../base/errors";
+import type { ConfigurationChange } from "../consensus/types";
+import type { RefusalName } from "../base/errors";
 import {
   firstLevel,
   hardeningFormat,
@@ -17,10 +19,8 @@ import {
   UnknownLevelError,
   usersLevel,
 } from "../base/feature-level";
-import type { Idempotency } from "../base/domain/idempotency";
-import type { LeaseId, LogIndex, MemberId, Revision, Term } from "../base/ids";
+import type { LeaseId, LogIndex, Revision, Term } from "../base/ids";
 import { applyCommitBytes } from "../base/limits";
-import type { AlarmMember, AlarmType, Member, RangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { AuthTable, Identity } from "./auth/auth-table";
 import { refusalOfLease, refusalOfOperation } from "./auth/authorize";
@@ -30,25 +30,16 @@ import type { Moments } from "./safeguards/moments";
 import type { Rollbacks } from "./safeguards/rollbacks";
 import type { LeaseOwners } from "./quotas/lease-owners";
 import type { QuotaReader } from "./quotas/quota-table";
-import type { Writer } from "./history/writers";
 import { type Conversion, type ConversionStep, type ConversionTarget, waitingStep } from "./mvcc/conversion";
-import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
-import { keyRange } from "./mvcc/key-range";
-import { type ListingQuery, ListingRun, type SlicedListing } from "./mvcc/listing";
-import { type RangeAnswer, RangeRun, readRevision, type SlicedRange } from "./mvcc/range";
 import type { SweepStep } from "./mvcc/sweep";
-import { type KeyVersions, versionsOf } from "./mvcc/versions";
-import { Journal, type IsDiskFullError } from "./database/position";
-import type { Sealer } from "./database/sealer";
+import { Journal, type JournalReader, type IsDiskFullError } from "./database/position";
+import type { ClusterReader } from "./cluster-table";
+import { KeyReader } from "./key-reader";
 import type { RecordReader } from "./database/named-records";
 import type { Applied, ApplyResult } from "./results";
-import { txnLimits } from "./txn/response-limits";
-import { ResponseRecords } from "./txn/response-records";
 import type { Steps } from "./slices";
-import { oldestRevisionOf, type SlicedTxn, TxnRun } from "./txn/txn";
-import type { LeaseInfo, LeaseTable } from "./lease/lease-table";
+import type { LeaseTable } from "./lease/lease-table";
 import type { Lineage } from "./lineage";
-import type { Pin } from "./mvcc/pins";
 import type { History } from "./mvcc/history";
 
 export interface StateMachineOptions {
@@ -82,6 +73,7 @@ const stillPending: Applied = { pending: true };
 export class StateMachine {
   #now: Generation;
   #context: ApplyContext;
+  #keys: KeyReader;
   readonly #sliceKeys: number;
   readonly #newestLevel: number;
   #aroundCommit: ((commit: () => void) => void) | undefined;
@@ -101,6 +93,7 @@ export class StateMachine {
     this.#now = generation;
     this.#recordsVersion = generation.namedRecords.version;
     this.#context = contextOf(generation, this.#sliceKeys);
+    this.#keys = new KeyReader(generation, this.#sliceKeys, () => this.pending);
   }
 
   /**
@@ -142,6 +135,7 @@ export class StateMachine {
     this.#pending = undefined;
     this.#now = loaded.generation;
     this.#context = contextOf(loaded.generation, this.#sliceKeys);
+    this.#keys = new KeyReader(loaded.generation, this.#sliceKeys, () => this.pending);
     this.#recordsChanged();
     return retired;
   }
@@ -150,14 +144,18 @@ export class StateMachine {
   get database(): Database {
     return this.#now.database;
   }
-  /** Old revisions for watchers. Do not cache the result: a snapshot may replace the state. */
+  /** What is committed to the database, and what is not yet. */
+  get journal(): JournalReader {
+    return this.#now.journal;
+  }
+  get keys(): KeyReader {
+    return this.#keys;
+  }
+  /** Old revisions for watchers. */
   get history(): History {
     return this.#now.history;
   }
-  /**
-   * The MVCC store, for reading only. Its key index may reflect a partly applied entry.
-   * Do not keep it across an `await`: a snapshot may replace it.
-   */
+  /** The MVCC store, for reading only. Its key index may reflect a partly applied entry. */
   get store(): Generation["store"] {
     return this.#now.store;
   }
@@ -188,18 +186,6 @@ export class StateMachine {
    */
   get timeMs(): number {
     return this.#now.timeMs;
-  }
-  /** The log time ({@link timeMs}) at which the response of an idempotent write was last stored. */
-  get newestKeptMs(): number {
-    return this.#now.kept.lastMs;
-  }
-  /** About how many bytes the open SQLite transaction has written, including pages that it has rewritten. */
-  get unflushedBytes(): number {
-    return this.#now.journal.bytes;
-  }
-  /** Index of the last entry committed to the database. */
-  get flushedIndex(): LogIndex {
-    return this.#now.journal.committedIndex;
   }
   /** What the last command stored besides its revision: an idempotent result, and a version for a rollback. */
   get copiedBytes(): number {
@@ -276,7 +262,7 @@ export class StateMachine {
     this.#command = undefined;
     position.appliedIndex = index;
     position.appliedTerm = term;
-    if (this.#now.journal.bytes >= applyCommitBytes) this.flush();
+    if (this.#now.journal.unflushedBytes >= applyCommitBytes) this.flush();
     if (this.#now.namedRecords.version !== this.#recordsVersion) this.#recordsChanged();
     return { pending: false, result, changes };
   }
@@ -290,14 +276,14 @@ export class StateMachine {
   /**
    * Commits the open SQLite transaction, which saves the data and the applied index atomically.
    *
-   * If the disk is full, the changes stay uncommitted: {@link commitRefused} becomes true and `flushedIndex` does not
+   * If the disk is full, the changes stay uncommitted: `commitRefused` becomes true and `flushedIndex` does not
    * advance. Reads still work. Further entries can be applied once {@link redoWrites} has returned true.
    */
   flush(): void {
     assert(this.#pending === undefined, "cannot commit while an entry is being applied");
     const { journal } = this.#now;
     const guard = this.#guard;
-    if (this.isRedoingWrites || (journal.refused && !guard.mayTry())) return;
+    if (journal.isRedoingWrites || (journal.commitRefused && !guard.mayTry())) return;
     this.#now.writers.save();
     this.#now.moments.save();
     if (this.featureLevel >= hardeningLevel) journal.raiseFormat(hardeningFormat);
@@ -307,17 +293,10 @@ export class StateMachine {
     else this.#aroundCommit(() => journal.commit(guard.isRefusal));
     // If the disk was full, SQLite has rolled the transaction back. Start to redo the lost writes now. One call of
     // `redoWrites` usually redoes them all.
-    if (journal.refused) this.redoWrites();
+    if (journal.commitRefused) this.redoWrites();
     else guard.committed();
   }
 
-  /**
-   * True while the writes of a failed SQLite commit are being redone. Applying entries and physical compaction must
-   * pause meanwhile.
-   */
-  get isRedoingWrites(): boolean {
-    return this.#now.journal.lost !== undefined;
-  }
   /**
    * Redoes the next slice of the writes that a failed SQLite commit lost. Returns true when all are redone. Reads can
    * run between calls.
@@ -330,14 +309,6 @@ export class StateMachine {
   guardCommits(guard: CommitGuard): void {
     this.#guard = guard;
     this.#now.journal.careful = true;
-  }
-
-  /**
-   * True if the last SQLite commit failed because the disk was full. The changes since the last successful commit are
-   * kept in an open transaction.
-   */
-  get commitRefused(): boolean {
-    return this.#now.journal.refused;
   }
 
   /** Wraps each database commit in `around`, to measure its duration. `around` must call `commit` exactly once. */
@@ -353,117 +324,6 @@ export class StateMachine {
   holdTransactions(on: boolean): void {
     this.#now.journal.endsTransactionAfterRead = on;
   }
-  /** True if `flush` has changes to commit or a read transaction to end. */
-  get flushable(): boolean {
-    return this.#now.journal.open || this.#now.journal.committedIndex !== this.appliedIndex;
-  }
-
-  /** Answers a range request in one synchronous call. Throws the refusals `compacted` and `futureRev`. */
-  range(request: RangeRequest): RangeAnswer {
-    const { revision } = this;
-    const at = readRevision(this.#now.store, request.revision, revision);
-    if (isPlainGet(request)) {
-      const record = this.#now.store.record(toBinaryString(request.key), at);
-      return record === undefined
-        ? { revision, count: 0, more: false, records: [] }
-        : { revision, count: 1, more: false, records: [record] };
-    }
-    const { count, more, records } = new RangeRun(this.#now.store, request, revision, at).all();
-    return { revision, count, more, records };
-  }
-
-  /** Estimates quickly how many keys a range visits. Above about a thousand, use {@link rangeSliced}. */
-  rangeCost(request: RangeRequest): number {
-    const { low, high, single } = keyRange(request.key, request.rangeEnd);
-    if (single) return 1;
-    const keys = this.#now.store.index.countEntries(low, high);
-    const limited =
-      request.limit > 0n &&
-      request.sortOrder === 0 &&
-      request.sortTarget === 0 &&
-      request.revision <= 0n &&
-      !this.pending &&
-      request.minModRevision === 0n &&
-      request.maxModRevision === 0n &&
-      request.minCreateRevision === 0n &&
-      request.maxCreateRevision === 0n;
-    if (request.countOnly && limited) return 1;
-    return limited ? Math.min(keys, Number(request.limit)) : keys;
-  }
-
-  /** Answers a range in slices, at a pinned revision. Throws the refusals `compacted` and `futureRev`. */
-  rangeSliced(request: RangeRequest): SlicedRange {
-    const at = readRevision(this.#now.store, request.revision, this.revision);
-    const pin = this.pin(at);
-    return new RangeRun(this.#now.store, request, this.revision, at, pin.release);
-  }
-
-  /**
-   * Lists keys without their values. The work is done in slices. `revision` 0 means the newest revision. Throws the
-   * refusals `compacted` and `futureRev`.
-   */
-  listing(query: ListingQuery, revision: Revision): SlicedListing {
-    const at = readRevision(this.#now.store, BigInt(revision), this.revision);
-    const pin = this.pin(at);
-    const run = new ListingRun(this.#now.store, query, at);
-    return {
-      revision: this.revision,
-      at,
-      next: (visitsMax) => run.next(visitsMax),
-      close: pin.release,
-    };
-  }
-
-  /** Runs a read-only Txn in slices, at a pinned revision. `next` throws if the Txn is refused. */
-  readTxnSliced(request: TxnRequest): SlicedTxn {
-    const { keys } = this.#context.slice;
-    const run = new TxnRun(this.#now.store, request, this.revision, { keys, left: keys }, "read");
-    const steps = run.run(new ResponseRecords(Infinity), txnLimits);
-    const pin = this.pin(Math.max(this.compactedRevision, oldestRevisionOf(request, this.revision)));
-    return {
-      next() {
-        const step = steps.next();
-        if (!step.done) return undefined;
-        pin.release();
-        if (step.value.refused !== undefined) throw refuse(step.value.refused);
-        return step.value.response;
-      },
-      close: pin.release,
-    };
-  }
-
-  /** etcd's HashKV up to `revision` (0 = newest). Throws the refusals `compacted` and `futureRev`. */
-  hashKV(revision: Revision): SlicedHash {
-    if (revision > 0 && revision < this.compactedRevision) throw refuse("compacted");
-    if (revision > this.revision) throw refuse("futureRev");
-    const pin = this.pin(this.compactedRevision);
-    return new HashRun(this.#now.store, revision === 0 ? this.revision : revision, this.#bumps, pin.release);
-  }
-
-  get #bumps(): readonly Revision[] {
-    return this.#now.bumps.get() ?? [];
-  }
-
-  /**
-   * Computes the HashKV at `revision` as it was just before the compaction at `revision`. etcd caches this hash when it
-   * compacts. Here the hash is available only for the latest compaction, and only if the database has not been reopened
-   * since. Otherwise the result is undefined.
-   */
-  hashBeforeCompaction(revision: Revision): SlicedHash | undefined {
-    const { store } = this.#now;
-    const { trail } = store;
-    if (revision <= 0 || trail?.revision !== revision) return undefined;
-    // etcd's hash includes the marker records that --bump-revision writes (`state/mvcc/bumps.ts`), but the trail
-    // does not. If such a marker lies in the compacted range, return no hash rather than a wrong one.
-    if (this.#bumps.some((bump) => bump > trail.before && bump <= revision)) return undefined;
-    // The pin stops physical compaction until the hash is done.
-    return new HashRun(store, revision, this.#bumps, this.pin(trail.before).release, trail);
-  }
-
-  /** Keeps physical compaction from removing what a reader at `revision` needs. */
-  pin(revision: Revision): Pin {
-    return this.#now.store.pins.hold(revision);
-  }
 
   /** True if physical compaction has work left. */
   get compactionPending(): boolean {
@@ -472,7 +332,7 @@ export class StateMachine {
 
   /** Runs one step of physical compaction. It removes at most `rowsMax` key versions. */
   compactionStep(rowsMax: number): SweepStep {
-    if (this.#pending !== undefined || this.isRedoingWrites)
+    if (this.#pending !== undefined || this.journal.isRedoingWrites)
       return { done: false, waiting: true, removed: 0 };
     const { sweep, moments, writers } = this.#now;
     // Compaction keeps copies of the key versions that named moments need (`state/safeguards/moments.ts`). First delete the copies
@@ -485,7 +345,6 @@ export class StateMachine {
     return { ...step, done: step.done && writers.thin(Math.ceil(rowsMax / 32)) && !moments.hasLeftovers };
   }
 
-  /** Do not cache the result: a snapshot may replace the state. */
   get conversion(): Pick<
     Conversion,
     "isPending" | "isResizing" | "isResealed" | "progress" | "resealedShare"
@@ -493,16 +352,11 @@ export class StateMachine {
     return this.#now.conversion;
   }
 
-  /** Do not cache the result: a snapshot may replace the state. */
-  get sealer(): Sealer {
-    return this.#now.journal.sealer;
-  }
-
   /**
    * Runs one step of row conversion. If `rowsMax` is 0, `target` takes effect for new rows, but no row is rewritten.
    */
   conversionStep(target: ConversionTarget, rowsMax: number, bytesMax: number): ConversionStep {
-    if (this.#pending !== undefined || this.isRedoingWrites) return waitingStep;
+    if (this.#pending !== undefined || this.journal.isRedoingWrites) return waitingStep;
     const { conversion, journal, store } = this.#now;
     conversion.want(target);
     if (conversion.hasRowsLeft) return rowsMax === 0 ? waitingStep : conversion.step(rowsMax, bytesMax);
@@ -510,7 +364,7 @@ export class StateMachine {
     if (unused !== undefined) {
       // Commit first. Otherwise a full disk could roll back the transaction and restore rows that need the dictionary.
       this.flush();
-      if (journal.refused) return waitingStep;
+      if (journal.commitRefused) return waitingStep;
       store.rows.dictionaries.remove(unused);
     }
     return { ...waitingStep, waiting: false };
@@ -518,101 +372,51 @@ export class StateMachine {
 
   /** Releases up to `pagesMax` free SQLite pages to the file system. Returns true if no free pages remain. */
   vacuumStep(pagesMax: number): boolean {
-    if (this.#pending !== undefined || this.isRedoingWrites) return false;
+    if (this.#pending !== undefined || this.journal.isRedoingWrites) return false;
     const pages = Math.max(1, Math.floor(pagesMax));
     this.#now.journal.write(pages * this.#now.pageBytes);
     this.#now.database.run(`PRAGMA incremental_vacuum(${pages})`);
     return this.#now.pragma("freelist_count") === 0;
   }
 
-  /**
-   * When a revision was written, in milliseconds since 1970, to within a second. Undefined when that is no
-   * longer known.
-   */
-  timeOf(revision: Revision): number | undefined {
-    return this.#now.times.timeOf(revision);
-  }
-  /**
-   * The revision that was current at `timeMs`, accurate to one second. Undefined if the recorded write times do not go
-   * back that far.
-   */
-  revisionAt(timeMs: number): Revision | undefined {
-    return this.#now.times.revisionAt(timeMs, this.revision);
-  }
-  /**
-   * Returns the stored versions of a key that are older than revision `before`, newest first, including tombstones.
-   * `versionsMax` and `bytesMax` limit the result.
-   */
-  versions(key: string, before: Revision, versionsMax: number, bytesMax: number): KeyVersions {
-    return versionsOf(this.#now.store, key, before, versionsMax, bytesMax);
-  }
-
-  /** Who wrote a revision. Undefined when that is not known. */
-  writerOf(revision: Revision): Writer | undefined {
-    return this.#now.writers.of(revision);
-  }
-  /** Named moments. Do not cache the result: a snapshot may replace the state. */
+  /** Named moments. */
   get moments(): Pick<Moments, "list" | "usageOf" | "read" | "bytesMax"> {
     return this.#now.moments;
   }
-  /**
-   * Puts that will be rolled back unless they are confirmed in time. Do not cache the result: a snapshot may replace
-   * the state.
-   */
+  /** Puts that will be rolled back unless they are confirmed in time. */
   get rollbacks(): Pick<Rollbacks, "get" | "list" | "applies" | "leaseOf"> {
     return this.#now.rollbacks;
   }
 
-  /** Do not cache the result: a snapshot may replace the state. */
   get quotas(): QuotaReader {
     return this.#now.quotas;
   }
   get leaseOwners(): Pick<LeaseOwners, "of"> {
     return this.#now.leaseOwners;
   }
-  /** Whether a user's request would get a stored result at the log time `nowMs`. */
-  hasStoredResult(user: string, idempotency: Idempotency, nowMs: number): boolean {
-    return this.#now.kept.has(user, idempotency, nowMs);
-  }
 
-  lease(id: LeaseId): LeaseInfo | undefined {
-    const lease = this.#now.leases.get(id);
-    return lease === undefined ? undefined : this.#now.leases.info(lease);
-  }
-  /** Do not cache the result: a snapshot may replace the state. */
-  get leases(): Pick<LeaseTable, "size" | "list" | "each" | "keysOf"> {
+  get leases(): Pick<LeaseTable, "size" | "info" | "list" | "each" | "keysOf"> {
     return this.#now.leases;
   }
-  /** All members that were not removed, sorted by id. */
-  members(): Member[] {
-    return this.#now.cluster.members();
+  get cluster(): ClusterReader {
+    return this.#now.cluster;
   }
-  /** True if the member with this id was removed from the cluster. Such an id can never be added again. */
-  isRemovedMember(id: MemberId): boolean {
-    return this.#now.cluster.isRemoved(id);
+  /** The import of another cluster's history. */
+  get migration(): Pick<Generation["migration"], "isRunning" | "status"> {
+    return this.#now.migration;
   }
-  /** The voters and learners after the membership changes applied so far. */
-  configuration(): Configuration {
-    return this.#now.cluster.configuration();
+  /** The responses of idempotent writes. */
+  get storedResults(): Pick<Generation["kept"], "has" | "lastMs"> {
+    return this.#now.kept;
   }
-  alarms(): AlarmMember[] {
-    return this.#now.cluster.alarms();
+  /** When revisions were written. */
+  get times(): Pick<Generation["times"], "timeOf" | "revisionAt"> {
+    return this.#now.times;
   }
-  isRaised(alarm: AlarmType): boolean {
-    return this.#now.cluster.isRaised(alarm);
-  }
-  /** True while a migration is importing another cluster's history; see `state/migration.ts`. */
-  get isMigrating(): boolean {
-    return this.#now.migration.isRunning;
-  }
-  get migration(): { readonly source: bigint; readonly step: number } {
-    return this.#now.migration.status();
-  }
-  /** Users, roles and permissions. Do not cache the result: a snapshot may replace the state. */
+  /** Users, roles and permissions. */
   get auth(): AuthTable {
     return this.#now.auth;
   }
-  /** Do not cache the result: a snapshot may replace the state. */
   get namedRecords(): RecordReader {
     return this.#now.namedRecords;
   }
@@ -631,20 +435,16 @@ export class StateMachine {
   }
   /** The highest version of commands and formats that all members support; see `base/feature-level.ts`. */
   get featureLevel(): number {
-    const { cluster, auth, namedRecords, bumps } = this.#now;
+    const { cluster, auth, namedRecords, bumps, migration } = this.#now;
     // A restore resets the stored feature level, so the data may use features above that level. In that case, return
     // the level that the data needs. This locks out older releases, which would ignore users or named records.
-    if (this.isMigrating || bumps.exists() || namedRecords.version > 0)
+    if (migration.isRunning || bumps.exists() || namedRecords.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
   }
   /** Undefined unless the cluster was restored from one that had backups. */
   get lineage(): Lineage | undefined {
     return this.#now.lineage.get();
-  }
-  /** The cluster version that members agreed on; undefined until it was decided. */
-  get clusterVersion(): string | undefined {
-    return this.#now.cluster.version;
   }
 
   sizes(): StateSizes {
@@ -673,18 +473,4 @@ function contextOf(generation: Generation, keys: number): ApplyContext {
 
 function nothing(revision: Revision): ApplyResult {
   return { kind: "nothing", revision };
-}
-
-/** The most common read: one key, no options. */
-function isPlainGet(request: RangeRequest): boolean {
-  return request.rangeEnd.length === 0 && !request.keysOnly && !request.countOnly && !isFiltered(request);
-}
-
-function isFiltered(request: RangeRequest): boolean {
-  return (
-    request.minModRevision !== 0n ||
-    request.maxModRevision !== 0n ||
-    request.minCreateRevision !== 0n ||
-    request.maxCreateRevision !== 0n
-  );
 }

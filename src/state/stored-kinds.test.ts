@@ -270,7 +270,7 @@ test.each([
 test("an invalid bulk row is reported as corrupt when read, and its snapshot is rejected", () => {
   const database = databaseWithRow("~writers:0000000000", '[[["","","nobody"]],[1,512]]');
   expect(() => imported(exported(database))).toThrow(BadSnapshot);
-  expect(() => StateMachine.open(database).writerOf(1)).toThrow(DamagedStateError);
+  expect(() => StateMachine.open(database).keys.writerOf(1)).toThrow(DamagedStateError);
 });
 
 test("an invalid named record is not proposed; from the log it is stored, never returned, and can be deleted", () => {

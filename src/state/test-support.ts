@@ -60,7 +60,7 @@ export function txn(state: StateMachine, value: MessageInitShape<typeof TxnReque
 }
 
 export function readTxn(state: StateMachine, request: TxnRequest): TxnResponse {
-  const run = state.readTxnSliced(request);
+  const run = state.keys.readTxnSliced(request);
   for (;;) {
     const response = run.next();
     if (response !== undefined) return response;
@@ -80,7 +80,7 @@ export function rangeOf(
 }
 
 export function hashOf(state: StateMachine, revision = 0): HashAnswer {
-  const run = state.hashKV(revision);
+  const run = state.keys.hashKV(revision);
   for (;;) {
     const answer = run.next(100);
     if (answer !== undefined) return answer;

@@ -180,11 +180,11 @@ export function contentsOf(state: StateMachine): Contents {
     appliedIndex: state.appliedIndex,
     keys: state.sizes().keys,
     leases: state.leases.size,
-    members: state.members().map(({ name }) => name),
+    members: state.cluster.members().map(({ name }) => name),
     users: state.auth.userNames().length,
     roles: state.auth.roleNames().length,
     authEnabled: state.auth.enabled,
-    alarms: state.alarms().length,
+    alarms: state.cluster.alarms().length,
   };
 }
 

@@ -354,7 +354,10 @@ test("a restored member folder that replaces unencrypted data is encrypted as it
   await restart([`--encryption-key-file=${firstKey}`], directory);
   expect(await api.values("archived")).toEqual({ archived: mark("value") });
   // The epoch counts how often the rows have changed their form.
-  expect([store!.server.member.state.sealer.epoch, status().masterKeyId]).toEqual([0, expect.any(String)]);
+  expect([store!.server.member.state.journal.sealer.epoch, status().masterKeyId]).toEqual([
+    0,
+    expect.any(String),
+  ]);
   expect(Object.keys(found(directory)).filter((name) => !name.startsWith("member.etcd-"))).toEqual([]);
 });
 

@@ -171,7 +171,7 @@ describe("three members", () => {
 
   test("are polled before an error page or a live update shows the status bar, also one that was down", async () => {
     const { id, state } = first.server.member;
-    const { ID, peerURLs } = state.members().find(({ name }) => name === "m2")!;
+    const { ID, peerURLs } = state.cluster.members().find(({ name }) => name === "m2")!;
     const flags = [
       "--name=m2",
       `--listen-peer-urls=${peerURLs[0]}`,

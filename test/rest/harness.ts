@@ -88,7 +88,9 @@ export function untilFormed(harnesses: readonly RestHarness[]): Promise<void> {
     harnesses.every(
       ({ server: { member } }) =>
         member.state.featureLevel === newestLevel &&
-        member.state.members().every(({ ID, name }) => name !== "" && member.newestLevelOf(ID) !== undefined),
+        member.state.cluster
+          .members()
+          .every(({ ID, name }) => name !== "" && member.newestLevelOf(ID) !== undefined),
     ),
   );
 }
@@ -124,7 +126,7 @@ export class RestHarness {
       ? startServer(options, log, { fatal, removed() {} })
       : startManaged(options, options.managed, log, fatal));
     // Until the feature level is raised, newer features are disabled. For example, writes do not record their writer.
-    if (server.member.state.members().length === 1) await server.member.reachesLevel(newestLevel);
+    if (server.member.state.cluster.members().length === 1) await server.member.reachesLevel(newestLevel);
     return new RestHarness(server, directory, log);
   }
 

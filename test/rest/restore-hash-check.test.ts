@@ -18,8 +18,8 @@ test("a hash check that an online restore overtakes raises no alarm and stops no
     // Each member starts its hash before the restore, and continues it afterwards.
     let isHeld = true;
     const hashes = members.map(({ state }) => {
-      const hashKV = state.hashKV.bind(state);
-      return spyOn(state, "hashKV").mockImplementationOnce((at) => {
+      const hashKV = state.keys.hashKV.bind(state.keys);
+      return spyOn(state.keys, "hashKV").mockImplementationOnce((at) => {
         const run = hashKV(at);
         const next = run.next.bind(run);
         return Object.assign(run, { next: (rows: number) => (isHeld ? undefined : next(rows)) });
@@ -35,7 +35,7 @@ test("a hash check that an online restore overtakes raises no alarm and stops no
     // This check has chosen its revision before the restore, but starts to hash afterwards.
     expect(await consistency.compare(revision)).toBe(false);
     expect(await consistency.compare()).toBe(true);
-    expect([consistency.mismatches, members.flatMap(({ state }) => state.alarms())]).toEqual([0, []]);
+    expect([consistency.mismatches, members.flatMap(({ state }) => state.cluster.alarms())]).toEqual([0, []]);
     expect(await api.values("key")).toEqual({ key: "old" });
   } finally {
     await Promise.all(stores.map((store) => store.stop()));

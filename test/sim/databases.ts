@@ -157,7 +157,7 @@ export class SimulatedDatabases {
       const { database } = this.#entries.get(path) ?? {};
       check(database === undefined ? "the member is shutting down" : closedBecause);
       // Some rows wait for disk space, and the stored position does not belong to them yet.
-      if (state.flushable) throw new DatabaseFullError("the last commit is waiting for disk space");
+      if (state.journal.flushable) throw new DatabaseFullError("the last commit is waiting for disk space");
       return database!.serialize();
     };
     const flush = (): void => {
@@ -176,7 +176,7 @@ export class SimulatedDatabases {
       const checkpoint = await wholeContent();
       if (this.full) throw new DatabaseFullError("the simulated disk has no room for a checkpoint");
       this.#entries.get(path)!.checkpoint = checkpoint;
-      coveredIndex = Math.max(coveredIndex, state.flushedIndex);
+      coveredIndex = Math.max(coveredIndex, state.journal.flushedIndex);
     };
     return {
       get coveredIndex() {
@@ -191,8 +191,8 @@ export class SimulatedDatabases {
         if (closedBecause !== undefined || entry === undefined) return coveredIndex;
         if (this.full) throw new DatabaseFullError("the simulated disk has no room for a checkpoint");
         flush();
-        if (state.flushable) return coveredIndex;
-        const [flushed, checkpoint] = [state.flushedIndex, content()];
+        if (state.journal.flushable) return coveredIndex;
+        const [flushed, checkpoint] = [state.journal.flushedIndex, content()];
         if (hold !== undefined) {
           holding = true;
           state.holdTransactions(true);
@@ -226,7 +226,8 @@ export class SimulatedDatabases {
             check();
           } while (state.pending);
           flush();
-          if (state.commitRefused) throw new DatabaseFullError("the last commit is waiting for disk space");
+          if (state.journal.commitRefused)
+            throw new DatabaseFullError("the last commit is waiting for disk space");
           const result = query(state.database);
           await pause();
           check();

@@ -186,7 +186,7 @@ export class SimulatedEncryption {
     const form = state === "encrypted" || state === "off" ? `${state} ${dataKey?.fingerprint}` : undefined;
     const isNew = form !== flags.verified;
     flags.verified = form;
-    if (form === undefined || !isNew || member.state.isRedoingWrites) return;
+    if (form === undefined || !isNew || member.state.journal.isRedoingWrites) return;
     this.#count(`found ${state}`);
     const wrong = (what: string) => () =>
       `${host.name} says that it is ${state}, but has ${what} in another form`;
@@ -285,7 +285,7 @@ export function convertedCopy(bytes: Uint8Array, materials: readonly Uint8Array[
   if (all.length === 0) return database;
   const state = StateMachine.open(database);
   while (!state.conversion.isResealed) state.conversionStep({ compression: true, nowMs: 0 }, 1_000, Infinity);
-  state.sealer.forgetOtherForms();
+  state.journal.sealer.forgetOtherForms();
   state.flush();
   return database;
 }

@@ -10,7 +10,7 @@ import { claim } from "./violation";
 
 /** Returns HashKV of one member at a revision. */
 function hashOf(host: SimulatedHost, revision: number): HashAnswer {
-  const sliced = host.member!.state.hashKV(revision);
+  const sliced = host.member!.state.keys.hashKV(revision);
   try {
     for (;;) {
       const answer = sliced.next(10_000);
@@ -51,7 +51,7 @@ export function finalChecks(truth: Truth, hosts: readonly SimulatedHost[]): void
   const everything = create(RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
   for (const host of hosts) {
     const { state } = host.member!;
-    const { records, revision } = state.range(everything);
+    const { records, revision } = state.keys.range(everything);
     claim(
       revision === model.revision,
       () => `${host.name} ends at revision ${revision}, not ${model.revision}`,

@@ -46,9 +46,9 @@ export const installed = "installed the leader's snapshot";
 export function sameState(a: Member, b: Member): void {
   expect(a.state.revision).toBe(b.state.revision);
   expect(a.state.appliedIndex).toBe(b.state.appliedIndex);
-  expect(a.state.range(everything)).toEqual(b.state.range(everything));
+  expect(a.state.keys.range(everything)).toEqual(b.state.keys.range(everything));
   expect(a.state.leases.list()).toEqual(b.state.leases.list());
-  expect(a.state.members()).toEqual(b.state.members());
+  expect(a.state.cluster.members()).toEqual(b.state.cluster.members());
 }
 
 /**

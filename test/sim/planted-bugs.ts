@@ -240,9 +240,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     patches: [
       {
         file: "src/state/database/position.ts",
-        find: 'not match its checksum");\n    this.committedIndex = at.appliedIndex;\n',
+        find: 'not match its checksum");\n    this.flushedIndex = at.appliedIndex;\n',
         replace:
-          'not match its checksum");\n    this.committedIndex = at.appliedIndex;\n    at.revision = Math.max(1, at.revision - 1);\n',
+          'not match its checksum");\n    this.flushedIndex = at.appliedIndex;\n    at.revision = Math.max(1, at.revision - 1);\n',
       },
     ],
   },
@@ -690,7 +690,11 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 18,
     needs: ({ migration }) => migration,
     patches: [
-      { file: "src/member/assembly/leases.ts", find: "() => state.isMigrating", replace: "() => false" },
+      {
+        file: "src/member/assembly/leases.ts",
+        find: "() => state.migration.isRunning",
+        replace: "() => false",
+      },
     ],
   },
   {

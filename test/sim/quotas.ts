@@ -86,7 +86,7 @@ export class SimulatedQuotas {
 
   /** Counts the member's own stored keys. It must have applied every entry. */
   recount({ state, options }: Member): void {
-    const keys = state.range(rangeOf("\0", "\0")).records.map((record) => {
+    const keys = state.keys.range(rangeOf("\0", "\0")).records.map((record) => {
       const { key, value, lease } = fromBinary(KeyValueSchema, record);
       return { key: latin1(key), value: latin1(value), lease };
     });

@@ -139,7 +139,7 @@ export class RestoreJudge {
       using database = adoptStateDatabase(Database.deserialize(file), plan.backup.name);
       const state = await replayOnto(database, store, plan, () => {});
       const everything = create(RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
-      const { records, revision } = state.range(everything);
+      const { records, revision } = state.keys.range(everything);
       const expected = this.truth.model.live("\0", "\0", revision).map((version) => modelRecord(version));
       claim(
         Bun.deepEquals(records.map(latin1), expected),

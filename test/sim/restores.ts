@@ -147,7 +147,7 @@ export class SimulatedRestores {
       const { state, housekeeping } = host.member!;
       if (state.pending || housekeeping.holding || host.member!.stopping) return;
       state.flush();
-      if (state.flushable) return;
+      if (state.journal.flushable) return;
       const { model, users } = truth;
       // The snapshot of another cluster may be ahead of this one.
       const bump = rng.below(4) === 0 ? rng.below(20_000) : 0;
@@ -415,7 +415,7 @@ function checkState(name: string, state: StateMachine, { source, snapshot, done 
   const expected = snapshot.keys.map((version) => modelRecord(version));
   const leases = state.leases.list().map(({ id }) => id);
   const differs = (what: string) => () => `P2: after the restore of ${source}, ${name} has ${what}`;
-  claim(sameRecords(state.range(everything).records, expected), differs("other keys"));
+  claim(sameRecords(state.keys.range(everything).records, expected), differs("other keys"));
   claim(Bun.deepEquals(new Set(leases), new Set(snapshot.leases.keys())), differs("other leases"));
   claim(state.revision === done!.revision, differs(`revision ${state.revision}`));
   claim(state.compactedRevision === done!.revision, differs("revisions that are not compacted"));

@@ -128,7 +128,7 @@ export class Safeguards {
       if (revision < state.compactedRevision) this.#writers.delete(revision);
       else if (revision <= state.revision) {
         claim(
-          state.writerOf(revision)?.address === address,
+          state.keys.writerOf(revision)?.address === address,
           () => `${name} does not know who wrote ${revision}`,
         );
         this.counts["writers read"]++;

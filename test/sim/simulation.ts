@@ -521,7 +521,7 @@ export class Simulation {
 
   /** A leader may only raise the feature level when every member has run the newer release. */
   #levelMayRise({ state }: Member): void {
-    const members = new Set(state.members().map(({ ID }) => ID));
+    const members = new Set(state.cluster.members().map(({ ID }) => ID));
     const behind = this.hosts.filter(
       ({ id, wasUpgraded }) => !wasUpgraded && id !== undefined && members.has(id),
     );

@@ -204,12 +204,12 @@ export class ManagedNode {
     const cluster = {
       id: hexId(member.clusterId),
       isLeader: member.isLeader,
-      voterUrls: member.state
+      voterUrls: member.state.cluster
         .members()
         .flatMap(({ isLearner, peerURLs }) => (isLearner ? [] : peerURLs.slice(0, 1))),
       logEnd: { index, term },
       forkId: fork?.id ?? "",
-      isRemoved: about !== undefined && member.state.isRemovedMember(idOf(about)),
+      isRemoved: about !== undefined && member.state.cluster.isRemoved(idOf(about)),
       ...(acknowledged && { acknowledged }),
     };
     return { ...hello, cluster };

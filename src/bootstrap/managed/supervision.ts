@@ -114,7 +114,7 @@ export async function supervise(
   /** A member that was removed or rolled back may have no connection over which it could learn that. */
   async function lookForCluster(): Promise<void> {
     // After scaling down, discovery may no longer list the members that this one waits for.
-    const urls = member.state.members().flatMap(({ peerURLs }) => peerURLs.slice(0, 1));
+    const urls = member.state.cluster.members().flatMap(({ peerURLs }) => peerURLs.slice(0, 1));
     const { answers } = await survey(io, { timeoutMs: intervalMs, urls, memberId: hexId(member.id) });
     const clusters = [...answers].flatMap(([url, { volumeId, cluster }]) =>
       cluster ? [{ url, volumeId, ...cluster }] : [],
@@ -148,7 +148,7 @@ export async function supervise(
    */
   const announcing = new Set<MemberId>();
   function announceCluster(): void {
-    for (const { ID, name: absent, peerURLs } of member.state.members()) {
+    for (const { ID, name: absent, peerURLs } of member.state.cluster.members()) {
       if (absent === "" || member.newestLevelOf(ID) !== undefined || announcing.has(ID)) continue;
       announcing.add(ID);
       const request = { kind: "cluster-exists", name: absent } as const;
@@ -160,7 +160,7 @@ export async function supervise(
 
   async function deleteSetAside(): Promise<void> {
     const folders = volume.setAside().filter((path) => !isKept(path));
-    const isVoter = member.state.configuration().voters.includes(member.id);
+    const isVoter = member.state.cluster.configuration().voters.includes(member.id);
     if (folders.length === 0 || !isVoter || member.damage.current !== undefined) return;
     if (member.scrub.verifiedAtMs === undefined) return;
     if (!(await member.managed.mayDeleteSetAside()) || isOver) return;

@@ -76,14 +76,14 @@ function apply(state: StateMachine, { index, term, kind, data }: Entry): void {
 }
 
 function votersOf(state: StateMachine, self: MemberId): EtcdMember[] {
-  const voters = state.members().filter(({ isLearner }) => !isLearner);
+  const voters = state.cluster.members().filter(({ isLearner }) => !isLearner);
   if (!voters.some(({ ID }) => ID === self))
     throw new Error(`member ${hexId(self)} is a learner or was removed; convert the voting members only`);
-  if (state.alarms().some(({ memberID, alarm }) => memberID === self && alarm === AlarmType.CORRUPT))
+  if (state.cluster.alarms().some(({ memberID, alarm }) => memberID === self && alarm === AlarmType.CORRUPT))
     throw new Error(
       `member ${hexId(self)} has a CORRUPT alarm; convert the other members, or restore a snapshot`,
     );
-  if (state.isMigrating)
+  if (state.migration.isRunning)
     throw new Error("the member is the target of an unfinished migration; finish that migration first");
   return voters
     .map(({ ID, name, peerURLs }) => ({ id: ID, name, peerUrls: peerURLs }))

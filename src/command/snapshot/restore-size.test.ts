@@ -111,7 +111,7 @@ test("a live migration", () => {
   const revision = BigInt(source.state.revision);
   const batch = create(MoveBatchSchema, { fromRevision: 1n, revision, records, subs: records.map(() => 0) });
   const data = toBinary(MoveBatchSchema, batch);
-  apply(state, { case: "moveIn", value: { source: 7n, step: BigInt(state.migration.step), data } });
+  apply(state, { case: "moveIn", value: { source: 7n, step: BigInt(state.migration.status().step), data } });
   expectLikeSource(state);
 });
 

@@ -45,7 +45,7 @@ export function workFolderIn(workDirectory: string): Disposable & { readonly pat
 }
 
 export function newestHashOf(state: StateMachine): HashAnswer {
-  for (const run = state.hashKV(0); ;) {
+  for (const run = state.keys.hashKV(0); ;) {
     const answer = run.next(Infinity);
     if (answer !== undefined) return answer;
   }

@@ -78,7 +78,7 @@ export function showStatus(printer: Printer, json: ReturnType<typeof statusOf>):
 function hashOf(databasePath: string, revision: number) {
   using database = openStateDatabase(databasePath);
   try {
-    const hashing = StateMachine.open(database).hashKV(revision);
+    const hashing = StateMachine.open(database).keys.hashKV(revision);
     for (;;) {
       const answer = hashing.next(hashSliceRows);
       if (answer !== undefined) return answer;

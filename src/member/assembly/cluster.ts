@@ -24,7 +24,7 @@ export interface ClusterParts {
 export function assembleCluster(core: Core, requests: RequestParts): ClusterParts {
   const { self, options, state, raft, peers, view, report } = core;
   const directory = new PeerDirectory(self, state, core.opened.joining);
-  const changes = new ClusterChanges(self, state.members(), report);
+  const changes = new ClusterChanges(self, state.cluster.members(), report);
   const leaderTransfer = new LeaderTransfer(core);
   const featureLevel = new FeatureLevel({
     ...core,
@@ -51,9 +51,9 @@ export function assembleCluster(core: Core, requests: RequestParts): ClusterPart
   function configurationChanged(): void {
     view.setConfiguration(raft.briefStatus().configuration);
     peers.setMembers(directory.addresses());
-    changes.members(state.members());
+    changes.members(state.cluster.members());
     membership.applied();
-    if (state.isRemovedMember(self)) removed();
+    if (state.cluster.isRemoved(self)) removed();
   }
 
   function removed(): void {

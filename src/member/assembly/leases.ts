@@ -23,7 +23,7 @@ export function assembleLeases(member: Host, core: Core, requests: RequestParts)
   const lessor = lessorOf(
     core.options,
     core.clock,
-    () => state.isMigrating,
+    () => state.migration.isRunning,
     (operation, term) => void requests.proposeQuietly(operation, term),
   );
   const renewals = new LeaseRenewals({

@@ -27,7 +27,7 @@ export async function refuseUnusableData({ self, options, raft, opened, state }:
   const loss = acknowledged && lossOf(raft, acknowledged);
   // A forced member has removed the others, but may not have applied that yet.
   const conflict =
-    options.forceNewCluster === true ? undefined : nameConflict(self, options, state.members());
+    options.forceNewCluster === true ? undefined : nameConflict(self, options, state.cluster.members());
   const error = conflict ?? (loss === undefined ? undefined : new RolledBackError(loss));
   if (error === undefined) return;
   await opened.log.close();

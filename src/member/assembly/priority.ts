@@ -23,7 +23,7 @@ export function assemblePriority(
 
   function isDiskHealthy(): boolean {
     const syncMs = clock.monotonicMs() - (loop.unpersistedSinceMs ?? Infinity);
-    const isCorrupt = state
+    const isCorrupt = state.cluster
       .alarms()
       .some(({ memberID, alarm }) => memberID === self && alarm === AlarmType.CORRUPT);
     if (syncMs >= core.electionTimeoutMs / 2 || isCorrupt || damage.current !== undefined) return false;
@@ -45,7 +45,7 @@ export function assemblePriority(
     isPaused: () =>
       managed.isEnabled && (managed.record?.isPaused === true || managed.record?.isShrinking === true),
     linearizable: () => member.linearizable(),
-    nameOf: (id) => state.members().find(({ ID }) => ID === id)?.name || hexId(id),
+    nameOf: (id) => state.cluster.members().find(({ ID }) => ID === id)?.name || hexId(id),
   });
   return { priority };
 }

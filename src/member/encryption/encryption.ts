@@ -96,7 +96,7 @@ export class Encryption {
     const { clock } = ports;
     const { masterKeyIntervalMs = 60_000 } = options;
     this.#run("exposed keys", () => this.#exposed.report());
-    const isInUse = ring.hasMasterKey || ring.isStored || state.sealer.hasOtherForms;
+    const isInUse = ring.hasMasterKey || ring.isStored || state.journal.sealer.hasOtherForms;
     if (!isInUse && (this.#reportedState ?? "off") === "off") return;
     if (clock.monotonicMs() >= this.#ringAtMs + ringIntervalMs)
       this.#run("key ring", () => this.#repairRing());
@@ -135,7 +135,7 @@ export class Encryption {
     const { state, log, loop, housekeeping, isSending } = this.#parts;
     const pending = this.#pending();
     if (pending.length === 0 || pending.includes("rows")) return undefined;
-    if (loop.logIsFull || state.commitRefused) return diskIsFull;
+    if (loop.logIsFull || state.journal.commitRefused) return diskIsFull;
     if (pending.includes("unused-space") && isSending()) return "a snapshot is being sent to another member";
     const index =
       pending.includes("log") && this.#rolled ? log.cutIndexFor(this.#rolled.sequence) : undefined;
@@ -184,7 +184,7 @@ export class Encryption {
    */
   async #eraseDatabase(): Promise<void> {
     const { state, housekeeping } = this.#parts;
-    const { sealer } = state;
+    const { sealer } = state.journal;
     const { epoch } = sealer;
     this.#erasedShare = 0;
     if (!sealer.hasOtherForms || !state.conversion.isResealed) return;
@@ -195,7 +195,7 @@ export class Encryption {
   }
 
   #isUnchanged(sealer: Sealer, epoch: number): boolean {
-    return this.#parts.state.sealer === sealer && sealer.epoch === epoch && sealer.followsActiveKey;
+    return this.#parts.state.journal.sealer === sealer && sealer.epoch === epoch && sealer.followsActiveKey;
   }
 
   /**
@@ -266,7 +266,7 @@ export class Encryption {
   async #retireKeys(): Promise<void> {
     const { keyRing: ring, state, housekeeping } = this.#parts;
     if (this.#pending().join() !== "keys" || (!ring.hasMasterKey && ring.keys.active !== undefined)) return;
-    const { sealer } = state;
+    const { sealer } = state.journal;
     const { epoch } = sealer;
     // Make the database's key table durable first. Otherwise a power failure could bring back an earlier version of the
     // table, which still lists the retired keys.
@@ -279,7 +279,7 @@ export class Encryption {
     const { keyRing: ring, state, log, isInstalling } = this.#parts;
     const pending = new Set<Pending>();
     if (!state.conversion.isResealed) pending.add("rows");
-    if (state.sealer.hasOtherForms) pending.add("unused-space");
+    if (state.journal.sealer.hasOtherForms) pending.add("unused-space");
     if (!ring.isLogCurrent) {
       const isCut =
         this.#rolled?.key === ring.keys.active && log.oldestSequence >= (this.#rolled?.sequence ?? Infinity);

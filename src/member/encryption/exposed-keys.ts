@@ -12,7 +12,7 @@ import { decodeJson, encodeJson } from "../requests/peer-json";
 
 interface ExposedKeysParts {
   readonly keyRing: KeyRing;
-  readonly state: Pick<StateMachine, "members">;
+  readonly state: Pick<StateMachine, "cluster">;
   readonly calls: Pick<PeerCalls, "answer" | "call">;
 }
 
@@ -46,7 +46,7 @@ export class ExposedKeys {
     }
     if (this.#fingerprints.size === 0) return;
     const body = encodeJson([...this.#fingerprints]);
-    const untold = state.members().filter(({ ID }) => !this.#told.has(ID));
+    const untold = state.cluster.members().filter(({ ID }) => !this.#told.has(ID));
     await Promise.allSettled(
       untold.map(({ ID }) => calls.call(ID, method, body, timeoutMs).then(() => this.#told.add(ID))),
     );

@@ -6,7 +6,7 @@ const mebibyte = 1024 ** 2;
 
 function stage(isFlooded = false) {
   const clock = new VirtualClock();
-  const state = { flushedIndex: 0, commitRefused: false };
+  const state = { journal: { flushedIndex: 0, commitRefused: false } };
   const seen = { checkpoints: 0, cuts: [] as number[] };
   const checkpoints = new Checkpoints({
     state,
@@ -15,12 +15,12 @@ function stage(isFlooded = false) {
     jobs: () => ({
       async checkpoint() {
         seen.checkpoints++;
-        return state.flushedIndex;
+        return state.journal.flushedIndex;
       },
     }),
     isDiskShort: () => false,
     scheduler: { isFlooded },
-    loggedBytes: () => state.flushedIndex * mebibyte,
+    loggedBytes: () => state.journal.flushedIndex * mebibyte,
     truncateLog: async (index) => void seen.cuts.push(index),
     wake() {},
     warn() {},
@@ -28,7 +28,7 @@ function stage(isFlooded = false) {
   });
   /** Commits entries of 1 MiB each. */
   const commit = (entries: number) => {
-    state.flushedIndex += entries;
+    state.journal.flushedIndex += entries;
     checkpoints.committed();
     return checkpoints.running;
   };

@@ -2,12 +2,12 @@
 import type { LogIndex } from "../../base/ids";
 import type { DatabaseJobs } from "../../storage/ports";
 import type { Clock } from "../../base/ports";
-import type { StateMachine } from "../../state/state-machine";
+import type { JournalReader } from "../../state/database/position";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import type { MemberOptions } from "../options";
 
 interface CheckpointsParts {
-  readonly state: Pick<StateMachine, "flushedIndex" | "commitRefused">;
+  readonly state: { readonly journal: Pick<JournalReader, "flushedIndex" | "commitRefused"> };
   readonly options: Pick<MemberOptions, "bounds" | "checkpointEntries" | "observer">;
   readonly clock: Clock;
   readonly jobs: () => Pick<DatabaseJobs, "checkpoint">;
@@ -92,12 +92,12 @@ export class Checkpoints {
   tick(): void {
     const { state, options, clock, isDiskShort } = this.#parts;
     const ageMs = clock.monotonicMs() - this.#truncatedAtMs;
-    const entries = state.flushedIndex - this.#coveredIndexAtTruncation;
+    const entries = state.journal.flushedIndex - this.#coveredIndexAtTruncation;
     const pauseMs = options.bounds?.checkpointPauseMs ?? truncatePauseMs;
     const intervalMs = isDiskShort() ? shortDiskTruncateIntervalMs : truncateIntervalMs;
     // If SQLite could not commit because the disk is full, a checkpoint helps: afterwards SQLite can overwrite its WAL
     // instead of growing it.
-    const isWanted = entries > 0 || state.commitRefused;
+    const isWanted = entries > 0 || state.journal.commitRefused;
     this.#isTruncationDue ||=
       (entries >= options.checkpointEntries && ageMs >= pauseMs) || (isWanted && ageMs >= intervalMs);
     if (this.#isTruncationDue) this.#start();

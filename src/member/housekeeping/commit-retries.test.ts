@@ -60,7 +60,7 @@ test("on a full disk, each turn writes at most one slice, and retries back off",
   const deleted = member.write(deletion);
   deleted.catch(() => {});
   expect(run(world, member, 1_000).most).toBeLessThanOrEqual(sliceRows);
-  expect(member.state.commitRefused).toBe(true);
+  expect(member.state.journal.commitRefused).toBe(true);
   expect(world.clock.settle(deleted)).toMatchObject({ deleted: keys });
 
   const { most, all } = run(world, member, 10 * 60_000);
@@ -68,8 +68,8 @@ test("on a full disk, each turn writes at most one slice, and retries back off",
   expect(all).toBeLessThan(16 * keys);
   world.fillDataDisk(false);
   expect(run(world, member, 2_000).most).toBeLessThanOrEqual(sliceRows);
-  expect(member.state.flushedIndex).toBe(member.state.appliedIndex);
-  expect(member.state.range(everything).count).toBe(0);
+  expect(member.state.journal.flushedIndex).toBe(member.state.appliedIndex);
+  expect(member.state.keys.range(everything).count).toBe(0);
   world.clock.settle(member.write(put("after")));
   expect(world.fatal).toEqual([]);
 });
@@ -77,9 +77,9 @@ test("on a full disk, each turn writes at most one slice, and retries back off",
 test("a crash during the retry of a failed commit loses no data", () => {
   const { world, member } = fullDisk();
   world.clock.settle(member.write(deletion));
-  while (!member.state.isRedoingWrites) expect(world.clock.step(Number.POSITIVE_INFINITY)).toBe(true);
+  while (!member.state.journal.isRedoingWrites) expect(world.clock.step(Number.POSITIVE_INFINITY)).toBe(true);
   world.crash();
   const next = world.start();
-  expect(next.state.range(everything).count).toBe(0);
+  expect(next.state.keys.range(everything).count).toBe(0);
   expect(world.fatal).toEqual([]);
 });

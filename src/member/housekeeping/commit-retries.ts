@@ -103,7 +103,7 @@ export class CommitRetries {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#spaceCheckedAtMs < retryMs) return false;
     this.#spaceCheckedAtMs = nowMs;
-    const waitingBytes = Math.max(1, state.unflushedBytes);
+    const waitingBytes = Math.max(1, state.journal.unflushedBytes);
     this.#reportedSpace = !this.#ignoresReportedSpace && ports.hasCommitSpace(state.database, waitingBytes);
     return (
       this.#reportedSpace ||
@@ -126,11 +126,11 @@ export class CommitRetries {
   /** True if a commit has failed and the uncommitted rows have reached their memory limit. Applying must then pause. */
   get areFull(): boolean {
     const { state } = this.#parts;
-    return state.commitRefused && state.unflushedBytes >= waitingCommitBytesMax;
+    return state.journal.commitRefused && state.journal.unflushedBytes >= waitingCommitBytesMax;
   }
 
   /** True while no entry may be applied. */
   get holding(): boolean {
-    return this.#parts.state.isRedoingWrites || this.areFull;
+    return this.#parts.state.journal.isRedoingWrites || this.areFull;
   }
 }

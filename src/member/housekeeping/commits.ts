@@ -68,7 +68,7 @@ export class Commits {
 
   /** Call this once a second. Reads also open a SQLite transaction, and only a commit ends it. */
   tick(): void {
-    if (this.#parts.state.flushable) this.#parts.run(() => this.#commit());
+    if (this.#parts.state.journal.flushable) this.#parts.run(() => this.#commit());
   }
 
   /**
@@ -79,7 +79,7 @@ export class Commits {
     const { state, clock, run } = this.#parts;
     clock.after(pauseMs, () =>
       run(() => {
-        if (state.commitRefused) this.whenWritable(noSpacePauseMs, retryMs, step);
+        if (state.journal.commitRefused) this.whenWritable(noSpacePauseMs, retryMs, step);
         else if (this.#isBusy) this.whenWritable(retryMs, retryMs, step);
         else step();
       }),

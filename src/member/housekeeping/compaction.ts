@@ -78,7 +78,7 @@ export class Compaction {
 
   /** Why the compaction is not advancing. Undefined if it is, or has nothing to do. */
   get pauseReason(): string | undefined {
-    return this.#isRunning && this.#parts.state.commitRefused ? diskIsFull : this.#pause.reason;
+    return this.#isRunning && this.#parts.state.journal.commitRefused ? diskIsFull : this.#pause.reason;
   }
 
   get #isBehind(): boolean {

@@ -53,7 +53,7 @@ test("a database that exceeds its quota only uncompressed accepts writes and kee
       world.clock.run(250);
     }
     expect(member.state.conversion.progress < 1).toBe(runMs === 1_500);
-    expect([member.state.alarms(), member.healer.done.compactions]).toEqual([[], 0]);
+    expect([member.state.cluster.alarms(), member.healer.done.compactions]).toEqual([[], 0]);
     world.crash(false);
   }
 });

@@ -11,10 +11,7 @@ import type { Commits } from "./commits";
 import { diskIsFull, Pause } from "./pause";
 
 interface ConversionParts {
-  readonly state: Pick<
-    StateMachine,
-    "conversion" | "conversionStep" | "commitRefused" | "database" | "sizes"
-  >;
+  readonly state: Pick<StateMachine, "conversion" | "conversionStep" | "journal" | "database" | "sizes">;
   readonly options: Pick<MemberOptions, "compression" | "quotaBytes" | "bounds">;
   readonly clock: Clock;
   readonly commits: Pick<Commits, "schedule" | "whenWritable">;
@@ -73,7 +70,7 @@ export class RowConversion {
   get pauseReason(): string | undefined {
     const { state } = this.#parts;
     if (this.#damaged === state.database) return "the database is damaged";
-    return this.#isRunning && state.commitRefused ? diskIsFull : this.#pause.reason;
+    return this.#isRunning && state.journal.commitRefused ? diskIsFull : this.#pause.reason;
   }
 
   get #target(): ConversionTarget {

@@ -7,7 +7,7 @@ import { Waiters, type WorkContext } from "./waiters";
 import type { WritePace } from "./write-pace";
 
 interface DefragmentationParts {
-  readonly state: Pick<StateMachine, "commitRefused" | "sizes" | "vacuumStep">;
+  readonly state: Pick<StateMachine, "journal" | "sizes" | "vacuumStep">;
   readonly options: Pick<MemberOptions, "observer">;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly pace: Pick<WritePace, "reset" | "schedule">;
@@ -56,7 +56,7 @@ export class Defragmentation {
 
   /** Why the defragmentation is not advancing. Undefined if it is, or has nothing to do. */
   get pauseReason(): string | undefined {
-    return this.#isRunning && this.#parts.state.commitRefused ? diskIsFull : undefined;
+    return this.#isRunning && this.#parts.state.journal.commitRefused ? diskIsFull : undefined;
   }
 
   #start(): void {

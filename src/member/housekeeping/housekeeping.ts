@@ -115,7 +115,7 @@ export class Housekeeping {
       return {
         ...shared,
         pace,
-        isSpaceShort: () => member.space.isShort || state.isRaised(AlarmType.NOSPACE),
+        isSpaceShort: () => member.space.isShort || state.cluster.isRaised(AlarmType.NOSPACE),
       };
     };
     this.defragmentation = new Defragmentation(paced());
@@ -163,7 +163,7 @@ export class Housekeeping {
 
   /** How much the database file may grow when the next checkpoint copies SQLite's WAL into it. */
   get checkpointBytes(): number {
-    return this.#jobs.coveredIndex < this.#parts.member.state.flushedIndex ? this.#jobs.walBytes : 0;
+    return this.#jobs.coveredIndex < this.#parts.member.state.journal.flushedIndex ? this.#jobs.walBytes : 0;
   }
 
   /** Called when entries were applied. */
@@ -227,7 +227,7 @@ export class Housekeeping {
   /** Why the log cannot be truncated up to `index`. Undefined if that is only a matter of the next checkpoint. */
   whyLogIsKept(index: LogIndex): string | undefined {
     const { member, keepFrom } = this.#parts;
-    if (member.state.commitRefused) return diskIsFull;
+    if (member.state.journal.commitRefused) return diskIsFull;
     if ((this.keepForArchive ?? Infinity) < index)
       return "the log has entries that are not archived yet; run keelson backup status";
     if ((keepFrom() ?? Infinity) < index) return "a member that is catching up still needs the log";

@@ -4,7 +4,7 @@ import { WritePace } from "./write-pace";
 
 function stage() {
   const clock = new VirtualClock();
-  const state = { unflushedBytes: 0 };
+  const state = { journal: { unflushedBytes: 0 } };
   const checkpoints = { running: undefined as Promise<void> | undefined, rewrote() {} };
   const seen = { steps: 0, delayMs: 2, isUrgent: false, committedBytesMax: 0 };
   const delay = { isWriting: false, sampleMs: () => seen.delayMs, reset() {} };
@@ -16,15 +16,15 @@ function stage() {
     commits: {
       schedule() {},
       commitSoon() {
-        seen.committedBytesMax = Math.max(seen.committedBytesMax, state.unflushedBytes);
-        state.unflushedBytes = 0;
+        seen.committedBytesMax = Math.max(seen.committedBytesMax, state.journal.unflushedBytes);
+        state.journal.unflushedBytes = 0;
       },
       whenWritable: (pauseMs, _, step) => void clock.after(pauseMs, step),
     },
   });
   const step = (): void => {
     seen.steps++;
-    state.unflushedBytes += 100_000;
+    state.journal.unflushedBytes += 100_000;
     pace.schedule(1, seen.isUrgent, step);
   };
   pace.reset();

@@ -4,13 +4,13 @@
  * all three are kept small and do not overlap, and the pauses between steps grow while writes are delayed.
  */
 import type { Clock } from "../../base/ports";
-import type { StateMachine } from "../../state/state-machine";
+import type { JournalReader } from "../../state/database/position";
 import type { WriteDelay } from "../write-delay";
 import type { Checkpoints } from "./checkpoints";
 import type { Commits } from "./commits";
 
 interface WritePaceParts {
-  readonly state: Pick<StateMachine, "unflushedBytes">;
+  readonly state: { readonly journal: Pick<JournalReader, "unflushedBytes"> };
   readonly clock: Clock;
   readonly commits: Pick<Commits, "schedule" | "commitSoon" | "whenWritable">;
   readonly checkpoints: Pick<Checkpoints, "rewrote" | "running">;
@@ -78,11 +78,11 @@ export class WritePace {
 
   #run(step: () => void): void {
     const { state, commits, checkpoints } = this.#parts;
-    const bytesBefore = state.unflushedBytes;
+    const bytesBefore = state.journal.unflushedBytes;
     step();
-    const rewrittenBytes = Math.max(0, state.unflushedBytes - bytesBefore);
+    const rewrittenBytes = Math.max(0, state.journal.unflushedBytes - bytesBefore);
     checkpoints.rewrote(rewrittenBytes);
-    if (rewrittenBytes > 0 && state.unflushedBytes >= commitBytes) commits.commitSoon();
+    if (rewrittenBytes > 0 && state.journal.unflushedBytes >= commitBytes) commits.commitSoon();
     else commits.schedule();
   }
 

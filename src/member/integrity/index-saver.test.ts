@@ -108,7 +108,7 @@ test("a commit that failed on a full disk is not in the index after a restart", 
   saving.write(2);
   saving.world.fillDataDisk(true);
   saving.world.clock.run(500);
-  expect(saving.member.state.commitRefused).toBe(true);
+  expect(saving.member.state.journal.commitRefused).toBe(true);
   saving.world.crash(false);
   saving.world.fillDataDisk(false);
   expect(restart(saving)).toBe(true);

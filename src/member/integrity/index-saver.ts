@@ -202,7 +202,8 @@ export class IndexSaver {
     if (copy.isComplete) {
       rewrite.marksAtEnd = recorder.marks;
       // The new file is usable only after a commit mark. An idle member does not commit, so write the mark now.
-      if (!state.pending && !state.store.journal.writes && !state.commitRefused) recorder.committing();
+      if (!state.pending && !state.store.journal.writes && !state.journal.commitRefused)
+        recorder.committing();
       return this.#finishRewrite(rewrite);
     }
     if (file.unsyncedBytes >= syncBytes) this.#sync(file);
@@ -212,8 +213,8 @@ export class IndexSaver {
 
   #finishRewrite(rewrite: Rewrite): void {
     const { state, ports, report } = this.#parts;
-    if (this.#rewrite !== rewrite || this.#recorder!.marks <= rewrite.marksAtEnd || state.commitRefused)
-      return;
+    if (this.#rewrite !== rewrite || state.journal.commitRefused) return;
+    if (this.#recorder!.marks <= rewrite.marksAtEnd) return;
     const { file } = rewrite;
     const former = this.#current;
     this.#current = file;

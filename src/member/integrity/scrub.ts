@@ -133,7 +133,7 @@ export class Scrub {
           if (audit.reached >= audit.last) break;
           audit.take(await reader.rows(audit.reached, audit.last));
           pauseMs = (clock.monotonicMs() - readAtMs) * (pass.isAwaited ? awaitedPauseFactor : pauseFactor);
-        } else if (store.journal.refused)
+        } else if (store.journal.commitRefused)
           throw new DatabaseJobError("the last commit is waiting for disk space");
         await new Promise<void>((resolve) => clock.after(Math.min(pauseMs, pauseMsMax), resolve));
       }

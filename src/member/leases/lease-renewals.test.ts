@@ -135,14 +135,14 @@ test("L14 a single voter does not renew a lease that a learner has seen revoked"
   });
   cluster.clock.settle(learner!.ready());
   cluster.clock.settle(voter!.write(grant(60)));
-  cluster.until(() => learner!.state.lease(id));
+  cluster.until(() => learner!.state.leases.info(id));
   // The voter commits entries and tells the learner, but does not apply them itself, as during a checkpoint.
   const release = cluster.node(voter!.id).world.holdApply();
   const revoked = voter!.write({
     case: "leaseRevoke",
     value: { $typeName: "keelson.LeaseRevoke", id, expiredInTerm: 0n, ifUnused: false },
   });
-  cluster.until(() => learner!.state.lease(id) === undefined);
+  cluster.until(() => learner!.state.leases.info(id) === undefined);
   const answers = [renewed(voter!), renewed(learner!)];
   cluster.clock.run(100);
   release();
@@ -162,7 +162,7 @@ test("L14 an acknowledged renewal is honoured by the next leader", () => {
     const askedAtMs = cluster.clock.monotonicMs();
     expect(cluster.clock.settle(renewed(follower!))).toBe(ttlSeconds);
     cluster.crash(cluster.node(first.id));
-    cluster.until(() => follower!.state.lease(id) === undefined);
+    cluster.until(() => follower!.state.leases.info(id) === undefined);
     const livedMs = cluster.clock.monotonicMs() - askedAtMs;
     expect(livedMs).toBeGreaterThanOrEqual(ttlSeconds * 1_000);
     expect(livedMs).toBeLessThan(15_000);
@@ -175,7 +175,7 @@ test("L15 a follower reports a lease as gone once its revoke is applied, and an 
   expect(cluster.clock.settle(renewed(follower!, 12_345n))).toBe(0);
   cluster.clock.run(2_000);
   expect(cluster.clock.settle(renewed(follower!))).toBe(0);
-  expect(cluster.leader().state.lease(id)).toBeUndefined();
+  expect(cluster.leader().state.leases.info(id)).toBeUndefined();
 });
 
 test("[#12528] L8 a deposed leader revokes nothing that the next one keeps", () => {
@@ -195,14 +195,14 @@ test("[#12528] L8 a deposed leader revokes nothing that the next one keeps", () 
   expect(cluster.clock.settle(renewed(next))).toBe(3);
   cluster.network.heal();
   cluster.clock.run(1_500);
-  expect(next.state.lease(id)).toBeDefined();
-  expect(old.state.lease(id)).toBeDefined();
+  expect(next.state.leases.info(id)).toBeDefined();
+  expect(old.state.leases.info(id)).toBeDefined();
   expect(cluster.fatal()).toEqual([]);
 });
 
 test("L14 a renewal that races with a revoke is reported as failed", () => {
   const { cluster, leader, follower, release } = revokedUnseen();
-  expect(leader.state.lease(id)).toBeDefined();
+  expect(leader.state.leases.info(id)).toBeDefined();
   const answer = renewed(follower);
   cluster.clock.run(100);
   release();
@@ -257,7 +257,7 @@ test("L10 a checkpoint that a deposed leader proposed does not shorten a renewal
 test("L10 no checkpoint is written between clearing one and the renewal that required it", () => {
   const { cluster, leader } = aboutToRecord();
   cluster.clock.run(1_000);
-  expect(leader.state.lease(id)!.remainingTtlSeconds).toBe(900);
+  expect(leader.state.leases.info(id)!.remainingTtlSeconds).toBe(900);
   // The proposal to clear the checkpoint waits for the disks, while the next checkpoint becomes due.
   cluster.until(() => leader.leases.remainingMs(id)! <= 600_100, 400_000);
   const release = cluster.running().map((member) => cluster.node(member.id).world.holdSyncs());
@@ -290,9 +290,9 @@ test("L16 during a migration, every stored lease is renewed and has its full TTL
   expect(clock.settle(renewed(follower, 79n))).toBe(0);
   migrate({ fromRevision: 2n, revision: 2n, isLast: true });
   clock.run(2_900);
-  expect(follower.state.lease(id)).toBeDefined();
+  expect(follower.state.leases.info(id)).toBeDefined();
   clock.run(3_000);
-  expect(follower.state.lease(id)).toBeUndefined();
+  expect(follower.state.leases.info(id)).toBeUndefined();
 });
 
 test.each([

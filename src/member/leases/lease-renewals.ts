@@ -273,7 +273,7 @@ export class LeaseRenewals {
     const { term } = lessor;
     if (term === undefined) throw refuse("notLeader");
     return this.#asConfirmedLeader(term, () => {
-      const lease = state.lease(id);
+      const lease = state.leases.info(id);
       const remainingMs = lessor.remainingMs(id);
       if (lease === undefined || remainingMs === undefined) return encodeIds([]);
       return encodeIds([BigInt(lease.grantedTtlSeconds), BigInt(Math.floor(remainingMs / 1_000))]);

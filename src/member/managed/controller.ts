@@ -104,7 +104,7 @@ export class Controller {
   waiting(): Waiting[] {
     const applicants = this.#recentApplicants().map(([member, { waiting }]) => ({ ...waiting, member }));
     const { self, state } = this.#parts;
-    const notices = state
+    const notices = state.cluster
       .members()
       .flatMap(({ ID }) => (ID === self ? [] : (this.#probes.answerOf(ID)?.notices ?? [])));
     const own = this.#waiting ?? (this.#record.read() && unreachableVoters(this.#facts()));
@@ -117,7 +117,7 @@ export class Controller {
   /** Warns about members whose `--cluster-size` would let them form a second cluster after losing their data. */
   staleFlags(): Waiting[] {
     const size = this.#record.read()?.size ?? 0;
-    const stale = this.#parts.state
+    const stale = this.#parts.state.cluster
       .members()
       .filter(({ ID }) => (this.#probes.answerOf(ID)?.size ?? size) < size);
     if (stale.length === 0) return [];
@@ -240,7 +240,7 @@ export class Controller {
       const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel: hardeningLevel };
       await this.#propose({ case: "clusterVersion", value });
     }
-    const size = formed?.size ?? Math.max(flag, state.configuration().voters.length);
+    const size = formed?.size ?? Math.max(flag, state.cluster.configuration().voters.length);
     const restored = state.lineage?.restored;
     const step: NewStep =
       formed === undefined
@@ -257,7 +257,7 @@ export class Controller {
   }
 
   #adoptionObstacle(): Waiting | undefined {
-    const members = this.#parts.state.members();
+    const members = this.#parts.state.cluster.members();
     const sizeOf = (id: MemberId) => this.#probes.answerOf(id)?.size;
     const names = (wanted: (size: number | undefined) => boolean) =>
       members.flatMap(({ ID, name }) => (wanted(sizeOf(ID)) ? [name || hexId(ID)] : [])).join(", ");
@@ -291,7 +291,7 @@ export class Controller {
 
   /** The conversion waits for the applicant's old id, which will never answer. */
   #lostDuringConversion({ name }: JoinRequest): Waiting | undefined {
-    const old = this.#parts.state.members().find((member) => member.name === name);
+    const old = this.#parts.state.cluster.members().find((member) => member.name === name);
     if (old === undefined || this.#parts.peers.activeSinceMs(old.ID) !== undefined) return undefined;
     const message =
       `the cluster is not managed yet, so ${name} is not repaired automatically; run ` +
@@ -323,7 +323,9 @@ export class Controller {
       };
       return { kind: "wait", waiting };
     }
-    const members = state.members().map(({ ID, peerURLs }) => ({ id: hexId(ID), peerUrls: peerURLs }));
+    const members = state.cluster
+      .members()
+      .map(({ ID, peerURLs }) => ({ id: hexId(ID), peerUrls: peerURLs }));
     const others = members.filter(({ id }) => id !== request.memberId);
     const { fork } = this.#facts().record;
     return { kind: "admitted", clusterId: hexId(member.clusterId), members: others, ...(fork && { fork }) };
@@ -407,13 +409,13 @@ export class Controller {
     return {
       self,
       record,
-      members: state.members(),
+      members: state.cluster.members(),
       nowMs: Math.round(member.logTimeMs()),
       leadingMs: clock.monotonicMs() - this.#sinceMs,
       applicants: this.#recentApplicants().flatMap(([name, { wantsFreePlace }]) =>
         wantsFreePlace ? [name] : [],
       ),
-      isRemoved: (id) => state.isRemovedMember(id),
+      isRemoved: (id) => state.cluster.isRemoved(id),
       isConnected: (id) => id === self || peers.activeSinceMs(id) !== undefined,
       isResponsive: (id) => probes.answerOf(id) !== undefined,
       isInSync: (id) => probes.isInSync(id),

@@ -296,7 +296,7 @@ export class ManagedCluster {
     const { dataDirectory, logDirectory } = member.options;
     const space = freeSpace(dataDirectory, member.space.disks[0]?.freeBytes ?? Infinity, logDirectory);
     const waiting = await this.#verdictOn({ kind: "may-stop", space });
-    const name = state.members().find(({ ID }) => ID === self)?.name || hexId(self);
+    const name = state.cluster.members().find(({ ID }) => ID === self)?.name || hexId(self);
     this.#damageWaiting = waiting && {
       reason: waiting.reason,
       member: name,

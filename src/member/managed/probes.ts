@@ -57,7 +57,7 @@ export class Probes {
     const { state, clock } = this.#parts;
     this.noteCommit();
     const needed = this.#commits[0]!.index;
-    const ids = state.members().map(({ ID }) => ID);
+    const ids = state.cluster.members().map(({ ID }) => ID);
     const probes = await Promise.all(ids.map((id) => this.#ask(id)));
     const nowMs = clock.monotonicMs();
     const observe = (probe: Probe | undefined, before: Observation | undefined): Observation => {

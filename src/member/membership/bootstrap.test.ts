@@ -153,7 +153,7 @@ test("an interrupted bootstrap either is complete or starts over with the curren
     if (isOver) break;
     world.crash();
     const member = world.start(named("http://after:1"));
-    outcomes.add(member.state.members()[0]!.peerURLs[0]!);
+    outcomes.add(member.state.cluster.members()[0]!.peerURLs[0]!);
   }
   expect([...outcomes].sort()).toEqual(["http://after:1", "http://before:1"]);
 });

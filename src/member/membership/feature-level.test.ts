@@ -53,10 +53,10 @@ test("a leader that replays its log does not overlook a member that was added la
   const release = only.world.holdApply();
   const member = (only.member = only.world.open({ ...only.options, newestLevel }));
   cluster.clock.run(2_000);
-  expect([member.isLeader, member.state.members().length]).toEqual([true, 1]);
+  expect([member.isLeader, member.state.cluster.members().length]).toEqual([true, 1]);
   release();
   cluster.clock.run(5_000);
-  expect(member.state.members()).toHaveLength(2);
+  expect(member.state.cluster.members()).toHaveLength(2);
   expect(levels(cluster)).toEqual([firstLevel]);
 });
 

@@ -17,7 +17,7 @@ interface FeatureLevelParts {
   readonly peers: Pick<Peers, "newestLevel">;
   /** The newest level that this member supports. */
   readonly newest: number;
-  readonly state: Pick<StateMachine, "featureLevel" | "clusterVersion" | "appliedTerm">;
+  readonly state: Pick<StateMachine, "featureLevel" | "cluster" | "appliedTerm">;
   readonly report: (message: string, fields: Record<string, unknown>) => void;
   /** Proposes an operation that is only valid in this term. Never rejects. */
   readonly propose: (operation: Command["operation"], onlyInTerm: Term) => Promise<void>;
@@ -53,7 +53,7 @@ export class FeatureLevel {
     if (featureLevel <= state.featureLevel) return;
     this.#raising = true;
     // Members of earlier releases implement an earlier version of etcd, so the cluster version rises with the last of them.
-    const version = (featureLevel < hardeningLevel ? state.clusterVersion : undefined) ?? etcdClusterVersion;
+    const version = (featureLevel < hardeningLevel ? state.cluster.version : undefined) ?? etcdClusterVersion;
     const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel };
     void propose({ case: "clusterVersion", value }, term).finally(() => {
       this.#raising = false;

@@ -28,7 +28,7 @@ function settled(size: number, options: ConstructorParameters<typeof Cluster>[2]
 /** Starts the added member with this id. It gets the addresses of the others. */
 function join(cluster: Cluster, name: string, id: MemberId): Node {
   const asked = cluster.running()[0]!;
-  const members = asked.state
+  const members = asked.state.cluster
     .members()
     .filter(({ ID }) => ID !== id)
     .map(({ ID, peerURLs }) => ({ id: ID, peerUrls: peerURLs }));
@@ -51,7 +51,7 @@ function agreed(cluster: Cluster): string[] {
 }
 
 function describe(member: Member): string {
-  return member.state
+  return member.state.cluster
     .members()
     .map(({ name, peerURLs, isLearner }) => `${name || peerURLs.join()}${isLearner ? "(learner)" : ""}`)
     .sort()
@@ -195,9 +195,9 @@ test("changes queued behind a blocked one are dropped when their requests end", 
   expect(cluster.clock.monotonicMs() - beganAtMs).toBeLessThan(2 * member!.requestTimeoutMs);
   disk.failSyncs(0);
   // The first change was in the log already, so it is still made.
-  cluster.until(() => member!.state.members().length === 2);
+  cluster.until(() => member!.state.cluster.members().length === 2);
   cluster.clock.run(20_000);
-  expect(member!.state.members()).toHaveLength(2);
+  expect(member!.state.cluster.members()).toHaveLength(2);
 });
 
 test("if an add and an update race for a peer URL, all members reject the same one", () => {
@@ -222,9 +222,9 @@ test("if an add and an update race for a peer URL, all members reject the same o
     if (outcomes[1] !== "made") additionsRefused++;
     cluster.clock.run(500);
     for (const member of cluster.running()) {
-      const urls = member.state.members().flatMap(({ peerURLs }) => peerURLs);
+      const urls = member.state.cluster.members().flatMap(({ peerURLs }) => peerURLs);
       expect(new Set(urls).size).toBe(urls.length);
-      expect(member.status().configuration).toEqual(member.state.configuration());
+      expect(member.status().configuration).toEqual(member.state.cluster.configuration());
     }
   }
   expect(additionsRefused).toBeGreaterThan(0);
@@ -245,7 +245,7 @@ test("a change interrupted by a leader failure is completed by the next leader o
   cluster.network.heal();
   const outcome = cluster.clock.settle(adding);
   cluster.clock.settle(asked.linearizable());
-  const present = asked.state.members().some(({ peerURLs }) => peerURLs.includes(peerUrl("m4")));
+  const present = asked.state.cluster.members().some(({ peerURLs }) => peerURLs.includes(peerUrl("m4")));
   expect(present).toBe(!(outcome instanceof Error));
   expect(cluster.leader().id).not.toBe(leader.id);
 });
@@ -330,6 +330,6 @@ test.each(["the remaining member", "the removed member"])(
     for (const each of cluster.nodes) cluster.crash(each);
     const survivor = cluster.open(node);
     cluster.until(() => survivor.isLeader, 10_000);
-    expect(survivor.state.members().map(({ ID }) => ID)).toEqual([leader.id]);
+    expect(survivor.state.cluster.members().map(({ ID }) => ID)).toEqual([leader.id]);
   },
 );

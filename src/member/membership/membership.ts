@@ -123,7 +123,7 @@ export class Membership {
   }
 
   #isApplied({ type, id }: MembershipChange): boolean {
-    const member = this.#parts.state.members().find(({ ID }) => ID === id);
+    const member = this.#parts.state.cluster.members().find(({ ID }) => ID === id);
     if (type === "remove") return member === undefined;
     return member !== undefined && (type === "add" || !member.isLearner);
   }
@@ -141,9 +141,8 @@ export class Membership {
     const { clock, state } = this.#parts;
     for (let seconds = Math.floor(clock.wallMs() / 1_000); ; seconds++) {
       const id = memberIdOf(peerUrls, "", seconds);
-      if (id !== noMember && !state.isRemovedMember(id) && !state.members().some(({ ID }) => ID === id)) {
-        return id;
-      }
+      const isTaken = state.cluster.isRemoved(id) || state.cluster.members().some(({ ID }) => ID === id);
+      if (id !== noMember && !isTaken) return id;
     }
   }
 
@@ -161,7 +160,9 @@ export class Membership {
     this.#requested.add(request);
     try {
       const members = await Promise.race([this.#requestFromLeader(change), promise]);
-      return members ?? state.members().filter(({ ID }) => change.type !== "remove" || ID !== change.id);
+      return (
+        members ?? state.cluster.members().filter(({ ID }) => change.type !== "remove" || ID !== change.id)
+      );
     } finally {
       this.#requested.delete(request);
     }
@@ -254,7 +255,7 @@ export class Membership {
         const result = await proposals.follow(outcome.firstIndex, outcome.term, clock.monotonicMs());
         // The state machine refuses the change if an earlier log entry has made it invalid.
         if (result.kind === "refused") throw refuse(result.name);
-        return state.members();
+        return state.cluster.members();
       }
       if (outcome.reason === "no-leader" || outcome.reason === "not-leader") throw refuse("notLeader");
       // Raft cannot take the change yet, for example during another change or a leader transfer. Try again.
@@ -267,8 +268,8 @@ export class Membership {
     const { progress, lastIndex } = raft.status();
     const view = {
       self,
-      members: state.members(),
-      isRemoved: (id: MemberId) => state.isRemovedMember(id),
+      members: state.cluster.members(),
+      isRemoved: (id: MemberId) => state.cluster.isRemoved(id),
       nowMs: clock.monotonicMs(),
       activeSinceMs: (id: MemberId) => peers.activeSinceMs(id),
       progress,

@@ -15,9 +15,11 @@ class Known {
   members: PeerAddress[] = [];
   removed = new Set<bigint>();
   readonly state = {
-    members: () =>
-      this.members.map(({ id, peerUrls }) => create(MemberSchema, { ID: id, peerURLs: [...peerUrls] })),
-    isRemovedMember: (id: bigint) => this.removed.has(id),
+    cluster: {
+      members: () =>
+        this.members.map(({ id, peerUrls }) => create(MemberSchema, { ID: id, peerURLs: [...peerUrls] })),
+      isRemoved: (id: bigint) => this.removed.has(id),
+    },
   } as unknown as StateMachine;
 }
 

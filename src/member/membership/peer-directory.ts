@@ -51,7 +51,7 @@ export class PeerDirectory {
   introduce(member: PeerAddress, leader: MemberId): boolean {
     const { id } = member;
     if (leader !== noMember) return false;
-    if (id === this.#self || this.#unknown.has(id) || this.#state.isRemovedMember(id)) return false;
+    if (id === this.#self || this.#unknown.has(id) || this.#state.cluster.isRemoved(id)) return false;
     if (this.#unknown.size >= unknownMax || this.addresses().some((known) => known.id === id)) return false;
     this.#unknown.set(id, member);
     return true;
@@ -74,16 +74,16 @@ export class PeerDirectory {
   }
 
   addresses(): PeerAddress[] {
-    const members = this.#state.members();
+    const members = this.#state.cluster.members();
     const addresses = new Map<MemberId, PeerAddress>();
     for (const { ID: id, peerURLs: peerUrls } of members) addresses.set(id, { id, peerUrls });
     for (const id of this.#unknown.keys()) {
-      if (addresses.has(id) || this.#state.isRemovedMember(id)) this.#unknown.delete(id);
+      if (addresses.has(id) || this.#state.cluster.isRemoved(id)) this.#unknown.delete(id);
     }
     const seeds = addresses.has(this.#self) ? [] : (this.#joining?.members ?? []);
     for (const address of [...seeds, ...this.#unknown.values()]) {
       const { id } = address;
-      if (!addresses.has(id) && !this.#state.isRemovedMember(id)) addresses.set(id, address);
+      if (!addresses.has(id) && !this.#state.cluster.isRemoved(id)) addresses.set(id, address);
     }
     addresses.delete(this.#self);
     return [...addresses.values()];

@@ -11,7 +11,7 @@ import type { MemberOptions } from "../options";
 interface PublishingMember {
   readonly id: MemberId;
   readonly options: Pick<MemberOptions, "name" | "nameGiven">;
-  readonly state: Pick<StateMachine, "clusterVersion" | "appliedTerm" | "members">;
+  readonly state: Pick<StateMachine, "cluster" | "appliedTerm">;
   readonly stopping: boolean;
   write(operation: Command["operation"]): Promise<unknown>;
   linearizable(): Promise<void>;
@@ -45,7 +45,7 @@ export async function publishOnStart(
 ): Promise<void> {
   for (;;) {
     try {
-      if (member.state.clusterVersion === undefined) {
+      if (member.state.cluster.version === undefined) {
         await member.write({
           case: "clusterVersion",
           value: { $typeName: "keelson.ClusterVersion", version: etcdClusterVersion, featureLevel: 0 },
@@ -80,7 +80,7 @@ export async function replayed(member: ReplayingMember, index: LogIndex): Promis
  * before its first start, however often it was restarted while it caught up.
  */
 export function isPublished({ id, state }: Pick<PublishingMember, "id" | "state">): boolean {
-  return state.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0);
+  return state.cluster.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0);
 }
 
 /** Whether the state is that of an initial member whose data directory was filled from a snapshot or from etcd. */
@@ -104,5 +104,5 @@ export async function publish(member: PublishingMember, clientUrls: readonly str
 /** Returns the member's name. A member that is restarted without --name keeps its stored name. */
 export function ownName({ id, options, state }: Pick<PublishingMember, "id" | "options" | "state">): string {
   if (options.nameGiven ?? true) return options.name;
-  return state.members().find(({ ID }) => ID === id)?.name || options.name;
+  return state.cluster.members().find(({ ID }) => ID === id)?.name || options.name;
 }

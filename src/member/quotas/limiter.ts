@@ -32,7 +32,7 @@ interface Overrun {
   readonly retryAfterMs?: number;
 }
 
-type LimiterState = MeteredState & Pick<StateMachine, "auth" | "store" | "hasStoredResult">;
+type LimiterState = MeteredState & Pick<StateMachine, "auth" | "store" | "storedResults">;
 
 interface LimiterParts {
   readonly state: LimiterState;
@@ -132,7 +132,7 @@ export class QuotaLimiter {
   #isRepeated({ caller, idempotency }: Author): boolean {
     return (
       idempotency !== undefined &&
-      this.#state.hasStoredResult(caller.user, idempotency, this.#parts.logClock.nowMs())
+      this.#state.storedResults.has(caller.user, idempotency, this.#parts.logClock.nowMs())
     );
   }
 

@@ -76,13 +76,13 @@ export class RestoreCleanup {
   async #isOutOfAllLogs(id: string, index: LogIndex): Promise<boolean> {
     const member = this.#member;
     if (member.log.firstIndex <= index) return false;
-    const asked = member.state.members().map(({ ID }) => ID);
+    const asked = member.state.cluster.members().map(({ ID }) => ID);
     const answers = await Promise.all(asked.map((to) => this.#progress.ask(to, id)));
     // The coordinator must have finished too, because it reads the outcome from the restore's named record.
     if (!answers.every((progress) => progress?.coordinates === false && progress.firstLoggedIndex > index))
       return false;
     // A member that joined meanwhile was not asked, and may still have the restore's entry in its log.
     await member.linearizable();
-    return member.state.members().every(({ ID }) => asked.includes(ID));
+    return member.state.cluster.members().every(({ ID }) => asked.includes(ID));
   }
 }

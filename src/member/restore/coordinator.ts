@@ -81,7 +81,7 @@ export class RestoreCoordinator {
     const member = this.#member;
     for (; ; await member.pause(retryMs)) {
       const members = await Promise.all(
-        member.state
+        member.state.cluster
           .members()
           .map(async (one) => ({ ...one, progress: await this.#progress.ask(one.ID, id, true) })),
       );
@@ -147,7 +147,7 @@ export class RestoreCoordinator {
         GrpcCode.failedPrecondition,
         "the restore was confirmed, so the previous state has been deleted",
       );
-    for (const holder of new Set([member.id, ...member.state.members().map(({ ID }) => ID)])) {
+    for (const holder of new Set([member.id, ...member.state.cluster.members().map(({ ID }) => ID)])) {
       if ((await this.#progress.ask(holder, id))?.keepsAside)
         return { holder, revision: done.revisionBefore };
     }

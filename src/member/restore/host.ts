@@ -12,7 +12,7 @@ export interface RestoreHost extends RecordWriter {
   readonly options: Pick<MemberOptions, "dataDirectory" | "quotaBytes">;
   readonly state: Pick<
     StateMachine,
-    "appliedIndex" | "featureLevel" | "members" | "onRecordChange" | "namedRecords"
+    "appliedIndex" | "featureLevel" | "cluster" | "onRecordChange" | "namedRecords"
   >;
   readonly log: { readonly firstIndex: LogIndex };
   readonly leader: MemberId;

@@ -15,8 +15,8 @@ import type { Member } from "../member";
 function holdsAPast(member: Member, leader: Member): void {
   const { revision } = member.state;
   const at = create(RangeRequestSchema, { ...everything, revision: BigInt(revision) });
-  const held = member.state.range(at);
-  expect({ ...leader.state.range(at), revision }).toEqual({ ...held, revision });
+  const held = member.state.keys.range(at);
+  expect({ ...leader.state.keys.range(at), revision }).toEqual({ ...held, revision });
 }
 
 /**

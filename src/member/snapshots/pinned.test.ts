@@ -110,7 +110,7 @@ test("cancellation and shutdown abort the work immediately, leaving no file or p
 });
 
 test("a snapshot has all applied entries: a full disk rejects it, and a failed commit exits the process", async () => {
-  Object.defineProperty(state, "commitRefused", { value: true });
+  Object.defineProperty(state.journal, "commitRefused", { get: () => true, set() {} });
   expect(String(await failureOf(pinned.pin()))).toContain("not enough disk space for a snapshot");
   expect(fatal).toEqual([]);
   spyOn(state, "flush").mockImplementation(() => {

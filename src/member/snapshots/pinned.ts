@@ -67,7 +67,7 @@ export class PinnedSnapshots {
 
   get #mustWait(): boolean {
     const { state, holding } = this.#parts;
-    return !this.#stopped && !state.commitRefused && (state.pending || holding());
+    return !this.#stopped && !state.journal.commitRefused && (state.pending || holding());
   }
 
   #pause(): Promise<void> {
@@ -89,7 +89,7 @@ export class PinnedSnapshots {
       fatal(error);
       throw error;
     }
-    if (!state.commitRefused) return state.pin(beforeAll);
+    if (!state.journal.commitRefused) return state.keys.pin(beforeAll);
     throw new StoreError(
       GrpcCode.resourceExhausted,
       "not enough disk space for a snapshot: the last commit is waiting for disk space",

@@ -92,7 +92,7 @@ function run(seed: number): number {
   );
   for (const member of cluster.running()) if (member !== leader) sameState(member, leader);
   for (const [key, revision] of acknowledged) {
-    const [record] = leader.state.range(create(RangeRequestSchema, { key: Buffer.from(key) })).records;
+    const [record] = leader.state.keys.range(create(RangeRequestSchema, { key: Buffer.from(key) })).records;
     expect(parseRecord(record!).mod).toBeGreaterThanOrEqual(revision);
   }
   for (const { reader, fromRevision } of watching) {

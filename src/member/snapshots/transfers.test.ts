@@ -31,7 +31,7 @@ test("a follower behind the truncated log catches up from a snapshot", () => {
   cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
   expect(lines(node, installed)).toBe(1);
   sameState(follower, leader);
-  expect(follower.state.lease(7n)?.keys).toEqual(["leased"]);
+  expect(follower.state.leases.info(7n)?.keys).toEqual(["leased"]);
   // Checks that the member works again: it accepts writes and reads, and survives a restart.
   cluster.clock.settle(follower.write(put("after")));
   cluster.clock.settle(follower.linearizable());
@@ -107,9 +107,9 @@ test("watchers behind the snapshot's compact revision get a compaction error", (
 
 test("running reads finish at their revision, and pending requests report correct outcomes", () => {
   const { cluster, leader, follower } = lagging();
-  for (let i = 0; i < 10; i++) follower.state.range(everything);
-  const { count } = follower.state.range(everything);
-  const reading = follower.state.rangeSliced(everything);
+  for (let i = 0; i < 10; i++) follower.state.keys.range(everything);
+  const { count } = follower.state.keys.range(everything);
+  const reading = follower.state.keys.rangeSliced(everything);
   const outcome = follower.write(put("lost")).then(
     () => "written",
     (error: StoreError) => `${error.definite} ${error.message}`,
@@ -164,7 +164,7 @@ test("[#18055] two snapshots in quick succession, the second while the first is 
 
 test("a read that outlives a replaced state is rejected, without a corruption error", () => {
   const { cluster, leader, follower, node } = lagging();
-  const reading = follower.state.rangeSliced(everything);
+  const reading = follower.state.keys.rangeSliced(everything);
   outrun(cluster, leader);
   cluster.network.heal();
   cluster.until(() => lines(node, installed) === 1);
@@ -192,7 +192,7 @@ test("a read that outlives a replaced state is rejected, without a corruption er
 test("a replaced state that is still being read is deleted at the next replacement", () => {
   const { cluster, leader, follower, node } = lagging({ bounds: { checkpointPauseMs: 500 } });
   const others = cluster.running().filter((member) => member !== follower);
-  const reading = follower.state.rangeSliced(everything);
+  const reading = follower.state.keys.rangeSliced(everything);
   for (let round = 1; round <= 2; round++) {
     for (let i = 0; i < 80; i++) cluster.clock.settle(leader.write(put(`k${i}`, new Uint8Array(1_024))));
     cluster.clock.run(3_000);
@@ -393,7 +393,7 @@ test("a member with a missing or corrupt database refuses to start, and catches 
     clusterId: leader.clusterId,
     memberId: added.id,
     name: "m4",
-    members: leader.state
+    members: leader.state.cluster
       .members()
       .filter(({ ID }) => ID !== added.id)
       .map(({ ID, peerURLs }) => ({ id: ID, peerUrls: peerURLs })),

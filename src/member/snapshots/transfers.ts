@@ -26,7 +26,7 @@ interface SnapshotTransfersParts {
   readonly options: Pick<MemberOptions, "bounds" | "compression" | "dataDirectory" | "observer">;
   readonly ports: Ports;
   readonly keyRing: KeyRing;
-  readonly state: Pick<StateMachine, "appliedIndex" | "commitRefused">;
+  readonly state: Pick<StateMachine, "appliedIndex" | "journal">;
   readonly raft: Raft;
   readonly loop: ConsensusLoop;
   readonly log: Pick<DurableLog, "firstIndex" | "lastIndex">;
@@ -112,7 +112,7 @@ export class SnapshotTransfers {
     try {
       await this.#parts.scrub.run();
     } catch (error) {
-      if (error instanceof DatabaseDamagedError || !this.#parts.state.commitRefused) throw error;
+      if (error instanceof DatabaseDamagedError || !this.#parts.state.journal.commitRefused) throw error;
     }
   }
 

@@ -85,7 +85,7 @@ export class QuotaHealer {
     this.#noteAlarms(isTight);
     if (leader === noMember) return;
     if (!isTight) this.#warned = false;
-    else if (!state.isRaised(AlarmType.CORRUPT)) this.#run("compact", () => this.#reclaimSpace());
+    else if (!state.cluster.isRaised(AlarmType.CORRUPT)) this.#run("compact", () => this.#reclaimSpace());
     if (this.#ofQuota.size > 0 && share < disarmShare) this.#run("disarm", () => this.#disarm());
   }
 
@@ -97,10 +97,10 @@ export class QuotaHealer {
     const restarted = this.#isRecovering ? member.id : undefined;
     const isExplained = isTight || space.quotaRefusals > this.#refusalsExplained;
     if (state.appliedIndex >= recoveredIndex) this.#isRecovering = false;
-    if (!state.isRaised(AlarmType.NOSPACE)) return this.#ofQuota.clear();
-    for (const { memberID, alarm } of state.alarms()) {
+    if (!state.cluster.isRaised(AlarmType.NOSPACE)) return this.#ofQuota.clear();
+    for (const { memberID, alarm } of state.cluster.alarms()) {
       if (alarm !== AlarmType.NOSPACE) continue;
-      if (isExplained || memberID === restarted || state.isRemovedMember(memberID))
+      if (isExplained || memberID === restarted || state.cluster.isRemoved(memberID))
         this.#ofQuota.add(memberID);
       if (memberID === member.id) this.#refusalsExplained = space.quotaRefusals;
     }
@@ -173,7 +173,7 @@ export class QuotaHealer {
     // Revisions imported from etcd have no timestamps. But a revision that existed when this process started is at
     // least as old as the process.
     const byUptime = member.monotonicMs() - this.#start.atMs >= ageMs ? this.#start.revision : 0;
-    return Math.max(byUptime, member.state.revisionAt(logClock.agoMs(ageMs)) ?? 0);
+    return Math.max(byUptime, member.state.times.revisionAt(logClock.agoMs(ageMs)) ?? 0);
   }
 
   /**

@@ -130,7 +130,7 @@ export class SpaceGuard {
       if (!this.#measurementFailed) warn("cannot determine free disk space", { error: String(error) });
       this.#measurementFailed = true;
     }
-    const isShort = state.commitRefused || this.#spareBytes - this.#writtenBytes < neededBytes;
+    const isShort = state.journal.commitRefused || this.#spareBytes - this.#writtenBytes < neededBytes;
     if (isShort === this.#isShort) return;
     this.#isShort = isShort;
     shortage.check();
@@ -143,8 +143,8 @@ export class SpaceGuard {
   #raise(): void {
     const { state, memberId, raiseAlarm } = this.#options;
     if (this.#logIsFull || this.#alarmProposed) return;
-    if (state.alarms().some((raised) => raised.memberID === memberId && raised.alarm === AlarmType.NOSPACE))
-      return;
+    const alarms = state.cluster.alarms();
+    if (alarms.some(({ memberID, alarm }) => memberID === memberId && alarm === AlarmType.NOSPACE)) return;
     this.#alarmProposed = true;
     void raiseAlarm(AlarmType.NOSPACE).then(() => {
       this.#alarmProposed = false;

@@ -99,7 +99,7 @@ function slashAdvice(key: Uint8Array, call: Call, { rights, store }: ApiServices
   const hasSlash = key[0] === 0x2f;
   const other = hasSlash ? key.subarray(1) : Buffer.concat([Buffer.from("/"), key]);
   if (other.length === 0 || !rights.of(call).read(other)) return undefined;
-  if (store.range({ ...emptyRange, key: other, countOnly: true }).count === 0) return undefined;
+  if (store.keys.range({ ...emptyRange, key: other, countOnly: true }).count === 0) return undefined;
   const escaped = Array.from(other, (byte) => {
     const character = String.fromCharCode(byte);
     return /[\w./~-]/.test(character) ? character : `%${byte.toString(16).padStart(2, "0").toUpperCase()}`;

@@ -175,7 +175,9 @@ class ManagedServer {
       throw error;
     }
     this.#member = member;
-    this.#discovery.useStored(member.state.members().find(({ ID }) => ID === member.id)?.peerURLs ?? []);
+    this.#discovery.useStored(
+      member.state.cluster.members().find(({ ID }) => ID === member.id)?.peerURLs ?? [],
+    );
     const troubled = node.supervise(member);
     const started = serveMember(this.#currentOptions(), this.#hostForMember(), ends, {
       member,
@@ -286,7 +288,11 @@ class ManagedServer {
     try {
       const reason = isDamagedData(error) ? error.message : member?.damage.current;
       // In a smaller cluster, the others have no quorum without this member.
-      if (member === undefined || reason === undefined || member.state.configuration().voters.length < 3)
+      if (
+        member === undefined ||
+        reason === undefined ||
+        member.state.cluster.configuration().voters.length < 3
+      )
         return;
       noteDamage(this.options.dataDirectory, member.id, reason, this.host.disk);
     } catch (failure) {

@@ -69,7 +69,7 @@ export class AuditReader {
     checkRoot(member, call);
     const silent: string[] = [];
     const lists = await Promise.all(
-      member.state.members().map(async ({ ID, name }) => {
+      member.state.cluster.members().map(async ({ ID, name }) => {
         if (ID === member.id) return this.#own(question);
         try {
           const answer = await member.calls.call(ID, method, encodeJson(question), answerTimeoutMs);

@@ -49,7 +49,7 @@ export class HistoryService {
     this.#member.quotas.admitRead(call, key);
     this.#member.consistency.refuseWhenDamaged();
     const { state } = this.#member;
-    const { records, more } = state.versions(toBinaryString(key), before, versionsMax, answerBytesMax);
+    const { records, more } = state.keys.versions(toBinaryString(key), before, versionsMax, answerBytesMax);
     return {
       revision: state.revision,
       versions: records.map((record) => fromBinary(KeyValueSchema, record)),
@@ -59,7 +59,7 @@ export class HistoryService {
 
   /** When a revision was written, exact to a second. Undefined if that time is no longer recorded. */
   timeOf(revision: bigint): number | undefined {
-    return this.#member.state.timeOf(Number(revision));
+    return this.#member.state.times.timeOf(Number(revision));
   }
 
   /**
@@ -67,7 +67,7 @@ export class HistoryService {
    * read.
    */
   writerOf(revision: bigint): Writer | undefined {
-    return this.#member.state.writerOf(Number(revision));
+    return this.#member.state.keys.writerOf(Number(revision));
   }
 
   /** Resolves when this member has applied every write that was acknowledged before this call. */
@@ -98,7 +98,7 @@ export class HistoryService {
     if (!serializable) await this.#member.linearizable();
     this.#member.consistency.refuseWhenDamaged();
     const { state } = this.#member;
-    const revision = state.revisionAt(timeMs);
+    const revision = state.times.revisionAt(timeMs);
     const oldest = Math.max(1, state.compactedRevision);
     const jumps = storedClockJumps(state.namedRecords);
     const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);

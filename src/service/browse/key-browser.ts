@@ -114,7 +114,7 @@ export class KeyBrowser {
     checkRead(this.#member, call, prefix.length === 0 ? Uint8Array.of(0) : prefix, prefixRangeEnd(prefix));
     this.#member.quotas.admitRead(call, prefix);
     this.#member.consistency.refuseWhenDamaged();
-    const run = this.#member.state.listing(query, revision);
+    const run = this.#member.state.keys.listing(query, revision);
     try {
       const rows: ListedRow[] = [];
       const untilMs = this.#member.monotonicMs() + pageMs;

@@ -82,7 +82,7 @@ export class LeaseBrowser {
   /** Whether the lease exists, and the caller may access all its keys. */
   may(id: LeaseId, access: "read" | "write", { caller }: Call): boolean {
     const { state } = this.#member;
-    return state.lease(id) !== undefined && state.refusalOfLease(caller, id, access) === undefined;
+    return state.leases.info(id) !== undefined && state.refusalOfLease(caller, id, access) === undefined;
   }
 
   /** The ids of the leases that match and that the caller may read, in the requested order. */

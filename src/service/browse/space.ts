@@ -179,11 +179,11 @@ export class SpaceService {
   #recent(nowMs: number, wantedMs: number): { since: Revision; recentMs: number } {
     const { state } = this.#member;
     let since = Math.max(1, state.compactedRevision);
-    const recentMs = Math.max(1_000, Math.min(wantedMs, nowMs - (state.timeOf(since) ?? 0)));
+    const recentMs = Math.max(1_000, Math.min(wantedMs, nowMs - (state.times.timeOf(since) ?? 0)));
     // A binary search. `revisionAt` cannot be used, because revisions imported from etcd have no timestamps.
     for (let high = state.revision; since < high;) {
       const middle = Math.ceil((since + high) / 2);
-      if ((state.timeOf(middle) ?? 0) < nowMs - wantedMs) since = middle;
+      if ((state.times.timeOf(middle) ?? 0) < nowMs - wantedMs) since = middle;
       else high = middle - 1;
     }
     return { since, recentMs };

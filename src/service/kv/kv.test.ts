@@ -188,7 +188,7 @@ test("concurrent lists of large values run in turns, and cancelled ones read not
       kv.put(create(PutRequestSchema, { key: Buffer.from(`k${i}`), value }), new FakeCall()),
     );
   }
-  const reads = spyOn(member.state, "rangeSliced");
+  const reads = spyOn(member.state.keys, "rangeSliced");
   const request = create(RangeRequestSchema, { ...everything, serializable: false });
   const calls = Array.from({ length: 50 }, () => new FakeCall());
   const outcomes = Promise.allSettled(calls.map((call) => kv.range(request, call)));
@@ -197,7 +197,7 @@ test("concurrent lists of large values run in turns, and cancelled ones read not
   reads.mockImplementationOnce((asked) => {
     reads.mockRestore();
     for (const call of calls) call.cancel();
-    return member.state.rangeSliced(asked);
+    return member.state.keys.rangeSliced(asked);
   });
   const settled = world.clock.settle(outcomes);
   expect(settled.every(({ status }) => status === "rejected")).toBe(true);

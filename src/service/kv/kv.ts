@@ -184,14 +184,14 @@ export class KvService {
   #readAtOnce(request: RangeRequest): RangeAnswer | undefined {
     const { state } = this.#member;
     this.#member.scheduler.didRead(requestRows, 0);
-    if (request.rangeEnd.length === 0) return state.range(request);
-    const keys = state.rangeCost(request);
+    if (request.rangeEnd.length === 0) return state.keys.range(request);
+    const keys = state.keys.rangeCost(request);
     if (keys > rangeAtOnceKeysMax) return undefined;
     this.#member.scheduler.didRead(keys, 0);
-    if (keys * state.store.rows.longestBytes <= rangeAtOnceBytesMax) return state.range(request);
+    if (keys * state.store.rows.longestBytes <= rangeAtOnceBytesMax) return state.keys.range(request);
     // The store has some large values, so the range may exceed the byte limit. Read up to that limit to find
     // out.
-    const sliced = state.rangeSliced(request);
+    const sliced = state.keys.rangeSliced(request);
     try {
       const { records, done, more, count } = sliced.next(rangeAtOnceKeysMax, rangeAtOnceBytesMax);
       if (done) return { revision: sliced.revision, records, more, count };
@@ -220,7 +220,7 @@ export class KvService {
 
   async #gather(request: RangeRequest, call: Call): Promise<{ message: EncodedMessage; found: Found }> {
     const bytesMax = this.#options.rangeBytesMax ?? unreadRangeBytesMax;
-    const sliced = this.#member.state.rangeSliced(request);
+    const sliced = this.#member.state.keys.rangeSliced(request);
     let keys = 0;
     /** This range's share of `#rangeBytes`. */
     let heldBytes = 0;
@@ -403,7 +403,7 @@ export class KvService {
   #keysOf({ success, failure }: TxnRequest): number {
     let keys = 0;
     for (const { request } of [...success, ...failure]) {
-      if (request.case === "requestRange") keys += this.#member.state.rangeCost(request.value);
+      if (request.case === "requestRange") keys += this.#member.state.keys.rangeCost(request.value);
       else if (request.case === "requestTxn") keys += this.#keysOf(request.value);
     }
     return keys;
@@ -418,7 +418,7 @@ export class KvService {
     checkReadTxn(this.#member, call, request);
     this.#member.consistency.refuseWhenDamaged();
     const { revision } = this.#member;
-    const sliced = this.#member.state.readTxnSliced(request);
+    const sliced = this.#member.state.keys.readTxnSliced(request);
     try {
       const response = this.#nextSlice(sliced, call);
       if (response === undefined) return undefined;
@@ -433,7 +433,7 @@ export class KvService {
     checkReadTxn(this.#member, call, request);
     this.#member.consistency.refuseWhenDamaged();
     const { revision } = this.#member;
-    const sliced = this.#member.state.readTxnSliced(request);
+    const sliced = this.#member.state.keys.readTxnSliced(request);
     try {
       for (;;) {
         const sinceMs = this.#member.monotonicMs();

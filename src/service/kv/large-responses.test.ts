@@ -31,7 +31,7 @@ function filledCluster(newestLevel: number) {
   for (let at = 0; at < 3; at++) cluster.clock.settle(asked.write(put(`/a/${at}`, new Uint8Array(mebibyte))));
   const marked = () => {
     cluster.clock.run(1_000);
-    return cluster.running().map(({ state }) => state.range(rangeOf("mark")).count);
+    return cluster.running().map(({ state }) => state.keys.range(rangeOf("mark")).count);
   };
   const send = (ranges: number) =>
     cluster.clock.settle(serviceOf(asked).txn(amplifier(ranges), new FakeCall()));

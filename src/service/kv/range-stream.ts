@@ -67,7 +67,7 @@ export class RangeStreams {
     this.#member.consistency.refuseWhenDamaged();
     // Streams that have ended during the wait may have left their last parts unread.
     call.refuseBesideUnread?.(0);
-    const sliced = this.#member.state.rangeSliced(request);
+    const sliced = this.#member.state.keys.rangeSliced(request);
     try {
       const at = request.revision > 0n ? Number(request.revision) : sliced.revision;
       await this.#send(request, sliced, at, stream, call);

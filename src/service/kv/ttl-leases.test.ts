@@ -30,7 +30,8 @@ const remove = (key: string, rangeEnd = "") => {
   const value = create(DeleteRangeRequestSchema, { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd) });
   return member.write({ case: "deleteRange", value });
 };
-const keysByLease = () => Array.from(member.state.leases.each(), ({ id }) => member.state.lease(id)!.keys);
+const keysByLease = () =>
+  Array.from(member.state.leases.each(), ({ id }) => member.state.leases.info(id)!.keys);
 
 test("concurrent puts of one key leave one lease", () => {
   world.clock.settle(Promise.all(Array.from({ length: 50 }, () => put("a"))));

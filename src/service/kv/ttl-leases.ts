@@ -73,7 +73,7 @@ export class TtlLeases {
   #leaseAt(key: Uint8Array, revision: Revision): LeaseId | undefined {
     const { state } = this.#member;
     const read = (at: Revision) => {
-      const [record] = state.range(create(RangeRequestSchema, { key, revision: BigInt(at) })).records;
+      const [record] = state.keys.range(create(RangeRequestSchema, { key, revision: BigInt(at) })).records;
       return record && parseRecord(record);
     };
     try {
@@ -104,7 +104,7 @@ export class TtlLeases {
   /** Revokes the lease if it has no keys and is not reserved. The sweep retries after a failure. */
   async #release(id: LeaseId, reserved = this.#reservedLeases()): Promise<void> {
     const { state } = this.#member;
-    if (state.lease(id) === undefined) return void this.#granted.delete(id);
+    if (state.leases.info(id) === undefined) return void this.#granted.delete(id);
     if (reserved.has(id) || state.leases.keysOf(id, 1).length > 0 || state.featureLevel < hardeningLevel)
       return;
     try {
@@ -112,7 +112,7 @@ export class TtlLeases {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
     }
-    if (state.lease(id) === undefined) this.#granted.delete(id);
+    if (state.leases.info(id) === undefined) this.#granted.delete(id);
   }
 
   /** Periodically revokes the leases whose key was deleted, or was overwritten through another API or member. */

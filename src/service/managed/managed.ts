@@ -52,7 +52,7 @@ export class ManagedService {
     const isCurrent = await this.#confirm();
     const record = recordOf(this.#member);
     if (record === undefined) throw refuse(isCurrent || !managed.isEnabled ? "notManaged" : "noLeader");
-    return planScale(size, { record, members: this.#member.state.members() });
+    return planScale(size, { record, members: this.#member.state.cluster.members() });
   }
 
   /** Resolves when the size is committed. Members are removed or added afterwards. */

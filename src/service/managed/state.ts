@@ -99,7 +99,7 @@ export function managedStateOf(
   reported: readonly Wait[],
 ): ManagedState {
   const record = recordOf(host);
-  const members = host.state.members();
+  const members = host.state.cluster.members();
   const voters = votersOf({ members }).length;
   const waiting = [...new Map(reported.map((wait) => [waitText(wait), wait])).values()];
   if (record === undefined)

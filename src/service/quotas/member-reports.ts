@@ -49,7 +49,7 @@ export class MemberReports {
   /** Asks all members for their reports. Concurrent callers share one round of requests. */
   ask(): Promise<MemberReport[]> {
     const reports = () =>
-      this.#member.state.members().map(async ({ ID, name }) => ({
+      this.#member.state.cluster.members().map(async ({ ID, name }) => ({
         member: name || hexId(ID),
         rows: await this.#rowsOf(ID),
       }));

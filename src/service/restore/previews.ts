@@ -93,7 +93,7 @@ export class Previews {
   readonly #parts: PreviewsParts;
   readonly #folder: string;
   readonly #held = new Map<string, Held>();
-  readonly #hasLease = (lease: bigint): boolean => this.#parts.member.state.lease(lease) !== undefined;
+  readonly #hasLease = (lease: bigint): boolean => this.#parts.member.state.leases.info(lease) !== undefined;
 
   constructor(parts: PreviewsParts) {
     this.#parts = parts;

@@ -32,7 +32,7 @@ export function* retainedRecords(
     }
     return;
   }
-  const range = state.rangeSliced(
+  const range = state.keys.rangeSliced(
     create(RangeRequestSchema, {
       key: fromBinaryString(prefix || "\0"),
       rangeEnd: prefixRangeEnd(fromBinaryString(prefix)),

@@ -40,7 +40,7 @@ export class ClusterService {
     if (request.linearizable) await this.#member.linearizable();
     return create(MemberListResponseSchema, {
       header: this.#header(),
-      members: this.#member.state.members(),
+      members: this.#member.state.cluster.members(),
     });
   }
 
@@ -79,7 +79,7 @@ export class ClusterService {
     try {
       return checkedPeerUrls(peerURLs);
     } catch (error) {
-      throw this.#member.state.members().some((member) => member.ID === ID)
+      throw this.#member.state.cluster.members().some((member) => member.ID === ID)
         ? error
         : refuse("memberNotFound");
     }

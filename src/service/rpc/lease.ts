@@ -82,7 +82,7 @@ export class LeaseService {
   #unusedId(): bigint {
     for (;;) {
       const id = this.#member.randomId();
-      if (id > 0n && this.#member.state.lease(id) === undefined) return id;
+      if (id > 0n && this.#member.state.leases.info(id) === undefined) return id;
     }
   }
 
@@ -170,7 +170,7 @@ export class LeaseService {
     const { state, quotas } = this.#member;
     quotas.admitRead(call);
     const left = await this.#member.leaseTimeToLive(id);
-    if (left === undefined || state.lease(id) === undefined) return undefined;
+    if (left === undefined || state.leases.info(id) === undefined) return undefined;
     if (keysMax > 0) checkLease(this.#member, call, id, "read");
     const all = keysMax > 0 ? state.leases.keysOf(id, keysMax + 1) : [];
     let bytes = 0;

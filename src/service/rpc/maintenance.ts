@@ -107,7 +107,7 @@ export class MaintenanceService {
       errors.push(`memberID:${memberID} alarm:${AlarmType[alarm] ?? alarm} `);
     }
     if (!this.#member.hasData) errors.push(refuse("noDataYet").message);
-    if (state.isMigrating) errors.push(refuse("movingIn").message);
+    if (state.migration.isRunning) errors.push(refuse("movingIn").message);
     return create(StatusResponseSchema, {
       header: headers.message(revision),
       version: etcdLevel,
@@ -194,7 +194,7 @@ export class MaintenanceService {
     const { observer } = this.#member.options;
     const startedAtMs = this.#member.monotonicMs();
     const { state } = this.#member;
-    const sliced = state.hashBeforeCompaction(revision) ?? state.hashKV(revision);
+    const sliced = state.keys.hashBeforeCompaction(revision) ?? state.keys.hashKV(revision);
     try {
       for (;;) {
         const answer = sliced.next(hashSliceRows);

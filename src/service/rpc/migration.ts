@@ -26,7 +26,7 @@ export class MigrationService {
     if (request.source === 0n) await member.linearizable();
     else if (await member.reachesLevel(recordsLevel)) await this.#step(request, call);
     else throw refuse("olderMembers");
-    const { source, step } = member.state.migration;
+    const { source, step } = member.state.migration.status();
     return create(MoveInResponseSchema, { source, step: BigInt(step), revision: BigInt(member.revision) });
   }
 
@@ -35,7 +35,7 @@ export class MigrationService {
    */
   async #step(request: MoveInRequest, call: Call): Promise<void> {
     const who = { caller: call.caller, remote: call.remote };
-    const begins = !this.#member.state.isMigrating;
+    const begins = !this.#member.state.migration.isRunning;
     const { batch, revision } = await this.#member.write(
       { case: "moveIn", value: request },
       "migration",

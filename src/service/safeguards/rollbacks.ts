@@ -53,7 +53,7 @@ export class RollbackService {
     // If the previous version's lease has expired, the rollback deletes the key instead of restoring that version.
     const hasLostLease = (one: StoredRollback) => {
       const lease = rollbacks.leaseOf(one);
-      return lease !== 0n && this.#member.state.lease(lease) === undefined;
+      return lease !== 0n && this.#member.state.leases.info(lease) === undefined;
     };
     return rollbacks
       .list()

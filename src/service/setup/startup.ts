@@ -56,7 +56,7 @@ export class StartupApply {
     const { member, setup } = this.#parts;
     if (setup.authentication !== true || member.state.auth.enabled) return true;
     // Members of an older release serve without authentication anyway, and waiting for them would stop their upgrade.
-    return member.state
+    return member.state.cluster
       .members()
       .some(({ ID }) => (member.newestLevelOf(ID) ?? hardeningLevel) < hardeningLevel);
   }
@@ -97,7 +97,7 @@ export class StartupApply {
 async function planAtStart(setup: Setup, member: Member, plan: Plan): Promise<boolean> {
   const { namedRecords, auth } = member.state;
   const record = namedRecords.get(appliedFilesKind, appliedFilesName);
-  const ids = new Set(member.state.members().map(({ ID }) => hex16(ID)));
+  const ids = new Set(member.state.cluster.members().map(({ ID }) => hex16(ID)));
   const applied = Object.fromEntries(Object.entries(record?.value ?? {}).filter(([id]) => ids.has(id)));
   const id = hex16(member.id);
   // The digest covers passwords, so it is stored like one.

@@ -27,7 +27,7 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): St
     const member = {
       id,
       options: { dataDirectory: join(root, `${count++}`) },
-      state: { members: () => ids.map((ID) => ({ ID })) },
+      state: { cluster: { members: () => ids.map((ID) => ({ ID })) } },
       calls: {
         answer: (_method: string, answer: Answer) => answers.set(id, answer),
         call: (to: bigint, _method: string, body: Uint8Array) => answers.get(to)!(id, body),

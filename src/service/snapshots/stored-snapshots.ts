@@ -46,7 +46,7 @@ export class StoredSnapshots {
   ): Promise<{ readonly snapshots: readonly SnapshotInfo[]; readonly silent: readonly string[] }> {
     const silent: string[] = [];
     const lists = await Promise.all(
-      this.#member.state.members().map(async ({ ID }) => {
+      this.#member.state.cluster.members().map(async ({ ID }) => {
         const id = hex16(ID);
         try {
           if (!silentNow(id)) return await this.#peer(ID).list(timeoutMs);
@@ -87,7 +87,7 @@ export class StoredSnapshots {
 
   #ownerOf(name: string): MemberId {
     const owner = snapshotOwner(name);
-    if (!this.#member.state.members().some(({ ID }) => ID === owner)) throw refuse("memberNotFound");
+    if (!this.#member.state.cluster.members().some(({ ID }) => ID === owner)) throw refuse("memberNotFound");
     return owner;
   }
 

@@ -166,7 +166,7 @@ export class ClusterStatus {
     const nowMs = this.#clock.monotonicMs();
     const self = hex16(id);
     const known = leader === 0n ? undefined : hex16(leader);
-    const records = state.members().sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
+    const records = state.cluster.members().sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
     const ownCommit = this.#member.status().commit;
     const led = leader === 0n ? undefined : statuses.get(leader);
     const members = records.map((record): MemberView => {
@@ -221,7 +221,7 @@ export class ClusterStatus {
         alarms,
         backupOverdue,
         backupProblem: schedule?.problem,
-        isMigrationTarget: state.isMigrating,
+        isMigrationTarget: state.migration.isRunning,
         isAuthEnabled: state.auth.enabled,
         members: members.map(({ status, ...member }) => ({
           ...member,
@@ -310,7 +310,7 @@ export class ClusterStatus {
     const found = new Map<string, Machine>();
     const isRoot = this.#isRoot(call);
     await Promise.allSettled(
-      this.#member.state.members().map(async ({ ID }) => {
+      this.#member.state.cluster.members().map(async ({ ID }) => {
         const answer = await this.#member.calls.call(ID, machineMethod, nothing, answerTimeoutMs);
         const { settings, ...machine } = decodeJson(MachineShape, answer);
         found.set(hex16(ID), { ...machine, ...(isRoot && settings && { settings }) });
@@ -335,7 +335,7 @@ export class ClusterStatus {
   }
 
   #others(): MemberId[] {
-    return this.#member.state
+    return this.#member.state.cluster
       .members()
       .map(({ ID }) => ID)
       .filter((id) => id !== this.#member.id);

@@ -252,7 +252,7 @@ export class OwnStatus {
       {
         leader: leader === 0n ? undefined : hex16(leader),
         term,
-        members: state
+        members: state.cluster
           .members()
           .map(({ ID, name, isLearner }) => ({ id: hex16(ID), name, learner: isLearner })),
         alarms: this.#alarms(),
@@ -351,7 +351,7 @@ export class OwnStatus {
 
   #roundTrips(): Record<string, number> {
     const trips: Record<string, number> = {};
-    for (const { ID } of this.#member.state.members()) {
+    for (const { ID } of this.#member.state.cluster.members()) {
       const trip = ID === this.#member.id ? undefined : this.#measures.roundTripMs(ID);
       if (trip !== undefined) trips[hex16(ID)] = Number(trip.toPrecision(3));
     }

@@ -207,12 +207,12 @@ export class Overview {
 
   /** The members with this id or name, as far as this member has applied the membership changes. */
   membersCalled(text: string): MemberRecord[] {
-    return membersCalled(this.#member.state.members(), text);
+    return membersCalled(this.#member.state.cluster.members(), text);
   }
 
   /** Returns the members that answer within a second. */
   async reachable(): Promise<ReadonlySet<MemberId>> {
-    const ids = this.#member.state.members().map(({ ID }) => ID);
+    const ids = this.#member.state.cluster.members().map(({ ID }) => ID);
     const answers = await Promise.all(
       ids.map((id) =>
         this.#member.calls.call(id, pingMethod, new Uint8Array(0), pingTimeoutMs).then(
@@ -227,7 +227,7 @@ export class Overview {
   async preview(change: PlannedChange): Promise<Preview> {
     const { state, leader } = this.#member;
     const [reachable, refusal] = await Promise.all([this.reachable(), this.#refusal(change)]);
-    const members = state.members();
+    const members = state.cluster.members();
     const preview = previewOf(change, members, reachable, leader);
     if (refusal === undefined) return preview;
     const instead = adviceFor(refusal, change.kind, members, reachable);
@@ -251,7 +251,7 @@ export class Overview {
     const { promise: givenUp, reject } = Promise.withResolvers<never>();
     givenUp.catch(() => {});
     job.onCancel(() => reject(refuse("canceled")));
-    const members = this.#member.state.members();
+    const members = this.#member.state.cluster.members();
     let done = 0;
     job.progress(done, members.length);
     const all = Promise.all(

@@ -71,7 +71,7 @@ export class MemberLogs {
 
   /** Adds the member's name after each member id in the line's fields. */
   #withNames(line: LogLine): LogLine {
-    const members = this.member.state.members();
+    const members = this.member.state.cluster.members();
     const fields = line.fields?.replaceAll(/(?<==)[0-9a-f]{8,16}(?= |$)/g, (id) => {
       const name = members.find(({ ID }) => hexId(ID) === id)?.name;
       return name ? `${id} (${name})` : id;

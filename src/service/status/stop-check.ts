@@ -31,7 +31,7 @@ export class StopCheck {
   async of(wanted: string): Promise<StopReport> {
     const member = this.#member;
     const isCurrent = await this.#confirm();
-    const members = member.state.members();
+    const members = member.state.cluster.members();
     const [found, namesake] = membersCalled(members, wanted);
     if (found === undefined) throw refuse("memberNotFound");
     const stopped = { id: hex16(found.ID), name: found.name || hex16(found.ID) };
@@ -59,7 +59,7 @@ export class StopCheck {
   }
 
   #votersNow(): string {
-    return this.#member.state
+    return this.#member.state.cluster
       .members()
       .flatMap(({ ID, isLearner }) => (isLearner ? [] : [ID]))
       .join();

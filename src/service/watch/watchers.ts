@@ -56,7 +56,7 @@ export class WatcherService {
 
   async #ask(question: Static<typeof Question>): Promise<FoundWatchers> {
     const replies = await Promise.all(
-      this.#member.state.members().map(async ({ ID, name }) => ({
+      this.#member.state.cluster.members().map(async ({ ID, name }) => ({
         member: name || hexId(ID),
         reply: await this.#member.calls
           .call(ID, method, encodeJson(question), timeoutMs)

@@ -129,7 +129,7 @@ describe("[E17] a log entry is authorized when it is applied", () => {
     as("root", put("z", { lease: 7n }));
     expect(as("alice", { case: "leaseRevoke", value: { id: 7n } })).toBe("permissionDenied");
     expect(as("", { case: "leaseRevoke", value: { id: 7n, expiredInTerm: 1n } })).toBe("lease-revoke");
-    expect(state.range(rangeOf("z")).count).toBe(0);
+    expect(state.keys.range(rangeOf("z")).count).toBe(0);
   });
 
   test("even if it repeats a write whose result is stored", () => {

@@ -47,6 +47,9 @@ type PositionRow = [number, number, number, number, number, number, number, numb
 /** Whether the error of a commit means that the disk has no space now. */
 export type IsDiskFullError = (error: unknown) => boolean;
 
+type Progress = "unflushedBytes" | "flushedIndex" | "flushable" | "commitRefused" | "isRedoingWrites";
+export type JournalReader = Readonly<Pick<Journal, Progress | "sealer">>;
+
 /**
  * Keeps one SQLite transaction open, from the first read or write until `commit`. Each commit also saves `position`.
  * After a crash, uncommitted writes are replayed from the Raft log. Reads share the transaction for speed: a row lookup
@@ -58,18 +61,18 @@ export type IsDiskFullError = (error: unknown) => boolean;
 export class Journal {
   readonly position = new Position();
   readonly sealer: Sealer;
-  /** Bytes of rows in the open transaction. */
-  bytes = 0;
+  /** About how many bytes the open transaction has written, including pages that it has rewritten. */
+  unflushedBytes = 0;
   /** The last applied entry that is committed to the database. */
-  committedIndex: LogIndex = 0;
+  flushedIndex: LogIndex = 0;
   /** Number of commits that have written something since the database was opened. */
   commits = 0;
   /** While true, reads leave no transaction open, so that a checkpoint can restart SQLite's WAL. */
   endsTransactionAfterRead = false;
   /** Whether transactions keep a copy of their writes in memory, to redo them if the commit fails on a full disk. */
   careful = false;
-  /** Set when a commit fails on a full disk. Cleared by the next successful commit. */
-  refused = false;
+  /** True if the last commit failed because the disk was full. The changes are kept in an open transaction. */
+  commitRefused = false;
   /** The in-memory copy of the open transaction's writes. Undefined unless `careful` is set. */
   #kept: UncommittedWrites | undefined;
   /**
@@ -135,7 +138,7 @@ export class Journal {
     at.rows.mix = row[9];
     if (at.checksum() !== row[10])
       throw new DamagedStateError("the row that stores the applied index does not match its checksum");
-    this.committedIndex = at.appliedIndex;
+    this.flushedIndex = at.appliedIndex;
     return true;
   }
 
@@ -148,7 +151,7 @@ export class Journal {
   get writes(): boolean {
     return (
       this.#state === "writing" ||
-      this.committedIndex !== this.position.appliedIndex ||
+      this.flushedIndex !== this.position.appliedIndex ||
       this.#format !== this.#committedFormat
     );
   }
@@ -189,7 +192,7 @@ export class Journal {
         this.database.inTransaction,
         "SQLite rolled back the open transaction; it must be replayed from the log",
       );
-    this.bytes += bytes;
+    this.unflushedBytes += bytes;
   }
 
   #begin(): void {
@@ -226,6 +229,18 @@ export class Journal {
     return this.#kept;
   }
 
+  /**
+   * True while the writes of a failed SQLite commit are being redone. Applying entries and physical compaction must
+   * pause meanwhile.
+   */
+  get isRedoingWrites(): boolean {
+    return this.lost !== undefined;
+  }
+  /** True if `StateMachine.flush` has changes to commit or a read transaction to end. */
+  get flushable(): boolean {
+    return this.open || this.flushedIndex !== this.position.appliedIndex;
+  }
+
   /** The writes that a failed commit has rolled back. Undefined once {@link redoWrites} has redone them all. */
   get lost(): UncommittedWrites | undefined {
     return this.#state === "writing again" ? this.#kept : undefined;
@@ -248,7 +263,7 @@ export class Journal {
       return;
     }
     this.write(0);
-    assert(at.appliedIndex >= this.committedIndex, "the applied index must not decrease");
+    assert(at.appliedIndex >= this.flushedIndex, "the applied index must not decrease");
     if (this.#format !== this.#committedFormat) this.database.run(`PRAGMA user_version = ${this.#format}`);
     this.#save.run(
       at.appliedIndex,
@@ -267,16 +282,16 @@ export class Journal {
       this.#commit.run();
     } catch (error) {
       if (this.#kept === undefined || !isRefusal(error)) throw error;
-      this.refused = true;
+      this.commitRefused = true;
       return this.#beginAgain(this.#kept);
     }
     this.#state = "closed";
     this.#kept = undefined;
-    this.refused = false;
-    this.bytes = 0;
+    this.commitRefused = false;
+    this.unflushedBytes = 0;
     this.commits++;
     this.#committedFormat = this.#format;
-    this.committedIndex = at.appliedIndex;
+    this.flushedIndex = at.appliedIndex;
   }
 
   #beginAgain(kept: UncommittedWrites): void {

@@ -42,7 +42,7 @@ test("rows lost by a failed commit are rewritten in bounded steps, and stay read
   const { state } = disk;
   for (let i = 0; i < keys; i++) put(state, keyOf(i), `${i}`);
   state.flush();
-  const flushed = state.flushedIndex;
+  const flushed = state.journal.flushedIndex;
   disk.isFull = true;
   // One entry with many rows, which no commit may divide, and rows of other tables.
   remove(state, keyOf(0), keyOf(keys - 10));
@@ -63,27 +63,27 @@ test("rows lost by a failed commit are rewritten in bounded steps, and stay read
     expect(disk.rowsOf(work)).toBeLessThanOrEqual(sliceKeys + 1);
     expect(read()).toEqual(expected);
     const value = (key: string, at = 0n) =>
-      Buffer.from(recordValue(state.range(rangeOf(key, "", { revision: at })).records[0]!)).toString();
+      Buffer.from(recordValue(state.keys.range(rangeOf(key, "", { revision: at })).records[0]!)).toString();
     expect(value(`after${steps}`)).toBe(`${steps}`);
     expect(value(keyOf(steps), BigInt(keys + 1))).toBe(`${steps}`);
     steps++;
   };
   step(() => state.flush());
-  expect(state.commitRefused).toBe(true);
+  expect(state.journal.commitRefused).toBe(true);
   // Nothing may be committed while rows are missing.
   disk.isFull = false;
   step(() => state.flush());
-  expect(state.flushedIndex).toBe(flushed);
-  while (state.isRedoingWrites) step(() => state.redoWrites());
+  expect(state.journal.flushedIndex).toBe(flushed);
+  while (state.journal.isRedoingWrites) step(() => state.redoWrites());
   expect(steps).toBeGreaterThan(keys / sliceKeys);
 
   state.flush();
-  expect(state.commitRefused).toBe(false);
-  expect(state.flushedIndex).toBe(state.appliedIndex);
-  const left = state.range(all);
+  expect(state.journal.commitRefused).toBe(false);
+  expect(state.journal.flushedIndex).toBe(state.appliedIndex);
+  const left = state.keys.range(all);
   // Ends the transaction that the read has opened.
   state.flush();
-  expect(StateMachine.open(disk.database).range(all)).toEqual(left);
+  expect(StateMachine.open(disk.database).keys.range(all)).toEqual(left);
   disk.database.close();
 });
 
@@ -97,7 +97,7 @@ test("a disk that fills up after a vacuum only fails the next commit", () => {
   disk.isFull = true;
   put(state, "b");
   state.flush();
-  expect([state.commitRefused, state.range(all).count]).toEqual([true, 2]);
+  expect([state.journal.commitRefused, state.keys.range(all).count]).toEqual([true, 2]);
   disk.database.close();
 });
 
@@ -107,12 +107,12 @@ test("large rows reduce the number of rows per step", () => {
   disk.isFull = true;
   for (let i = 0; i < 6; i++) {
     put(state, keyOf(i), "x".repeat(600_000));
-    while (state.isRedoingWrites) state.redoWrites();
+    while (state.journal.isRedoingWrites) state.redoWrites();
   }
   expect(disk.rowsOf(() => state.flush())).toBeLessThanOrEqual(3);
-  expect(state.isRedoingWrites).toBe(true);
-  while (state.isRedoingWrites) expect(disk.rowsOf(() => state.redoWrites())).toBeLessThanOrEqual(2);
-  expect(state.range(all).count).toBe(6);
+  expect(state.journal.isRedoingWrites).toBe(true);
+  while (state.journal.isRedoingWrites) expect(disk.rowsOf(() => state.redoWrites())).toBeLessThanOrEqual(2);
+  expect(state.keys.range(all).count).toBe(6);
   disk.database.close();
 });
 
@@ -125,7 +125,7 @@ test("time lookups are rejected while their table is incomplete", () => {
     const command = create(CommandSchema, { version: 1, proposedAtMs: BigInt(second * 1_000), operation });
     state.apply(state.appliedIndex + 1, 1, command);
   }
-  const timeOf = () => state.timeOf(sliceKeys + 1);
+  const timeOf = () => state.times.timeOf(sliceKeys + 1);
   expect(timeOf()).toBe(sliceKeys * 1_000);
   state.flush();
   expect(timeOf).toThrow("timed out");
@@ -145,7 +145,7 @@ test("rows whose deletion was lost by a failed commit are neither read nor repor
   while (!state.compactionStep(keys).done);
   const expected = hashOf(state);
   state.flush();
-  expect(state.isRedoingWrites).toBe(true);
+  expect(state.journal.isRedoingWrites).toBe(true);
   do expect(hashOf(state)).toEqual(expected);
   while (!state.redoWrites());
   expect(state.store.rows.damage).toBeUndefined();

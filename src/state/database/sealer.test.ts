@@ -93,7 +93,7 @@ test.each([true, false])(
         state.conversionStep({ compression, nowMs: 0 }, 100, Infinity);
         if (step === 2 || step === 9) state = reopened(state);
       }
-      state.sealer.forgetOtherForms();
+      state.journal.sealer.forgetOtherForms();
       setTestKeys(keys, isActive ? numbers.slice(-1) : [], isActive);
       state = reopened(state);
       expect([visible(state), storedMarks(state)]).toEqual([expected, isActive ? [] : [mark]]);
@@ -114,7 +114,7 @@ test("a change of the key survives a commit that fails on a full disk", () => {
   while (!state.conversion.isResealed) state.conversionStep({ compression: false, nowMs: 0 }, 500, Infinity);
   state.flush();
   isFull = false;
-  expect(state.commitRefused).toBe(true);
+  expect(state.journal.commitRefused).toBe(true);
   while (!state.redoWrites());
   expect(visible(reopened(state))).toEqual(expected);
 });
@@ -150,7 +150,7 @@ describe("with a forged checksum", () => {
         rowChecksum(record, sequence, main, sub),
         sequence,
       ]);
-      expect(() => state.range(rangeOf("k1"))).toThrow(DamagedStateError);
+      expect(() => state.keys.range(rangeOf("k1"))).toThrow(DamagedStateError);
     }
   });
 

@@ -126,9 +126,9 @@ export class TimeMarks {
 
   /**
    * Returns the revision that was current at `timeMs`, to within a second. Returns undefined if `timeMs` is before
-   * the oldest mark. `newest` is the store's current revision.
+   * the oldest mark.
    */
-  revisionAt(timeMs: number, newest: Revision): Revision | undefined {
+  revisionAt(timeMs: number): Revision | undefined {
     this.#journal.readOthers();
     const mark = this.#byTime.values(timeMs)[0] as [Revision, number] | undefined;
     if (mark === undefined) return undefined;
@@ -137,7 +137,7 @@ export class TimeMarks {
     // which of them came before `timeMs`. So return the marked revision, which certainly did.
     if (timeMs < markedMs + markIntervalMs) return revision;
     const next = this.#next.values(revision)[0] as [Revision] | undefined;
-    return next === undefined ? newest : next[0] - 1;
+    return next === undefined ? this.#journal.position.revision : next[0] - 1;
   }
 }
 

@@ -27,10 +27,10 @@ test("each revision has its own writer, across blocks and restarts, and none is 
       });
     if (n % 300 === 0) state = reopened(state);
   }
-  expect<unknown[]>([...expected.keys()].map((revision) => state.writerOf(revision))).toEqual([
+  expect<unknown[]>([...expected.keys()].map((revision) => state.keys.writerOf(revision))).toEqual([
     ...expected.values(),
   ]);
-  expect(state.writerOf(state.revision + 1)).toBeUndefined();
+  expect(state.keys.writerOf(state.revision + 1)).toBeUndefined();
 });
 
 test("an expired lease is recorded as the writer of its deletions", () => {
@@ -38,7 +38,7 @@ test("an expired lease is recorded as the writer of its deletions", () => {
   apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 5n } });
   put(state, "k", "v", 7n);
   apply(state, { case: "leaseRevoke", value: { id: 7n, expiredInTerm: 1n } }, 1, { version: 4 });
-  expect(state.writerOf(3)).toEqual({ user: "", address: "", by: "lease-expiry" });
+  expect(state.keys.writerOf(3)).toEqual({ user: "", address: "", by: "lease-expiry" });
 });
 
 test("writers are compacted with their versions, and a current value keeps its writer", () => {
@@ -49,8 +49,11 @@ test("writers are compacted with their versions, and a current value keeps its w
   compactFully(state);
   expect(bulkBytes(state)).toBeLessThan(300);
   const again = reopened(state);
-  expect(again.writerOf(config)?.user).toBe(`${"a".repeat(128)}…`);
-  expect([again.writerOf(config + 1), again.writerOf(again.revision)?.by]).toEqual([undefined, "client"]);
+  expect(again.keys.writerOf(config)?.user).toBe(`${"a".repeat(128)}…`);
+  expect([again.keys.writerOf(config + 1), again.keys.writerOf(again.revision)?.by]).toEqual([
+    undefined,
+    "client",
+  ]);
 });
 
 test("the writer history of a single client takes almost no space", () => {

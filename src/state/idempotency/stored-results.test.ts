@@ -42,7 +42,7 @@ const putOf = (key: string, value: string, prevKv = false): Operation => ({
   value: { key: bytes(key), value: bytes(value), prevKv },
 });
 const valueOf = (key: string): string =>
-  Buffer.from(state.range(rangeOf(key)).records[0] ?? []).toString("latin1");
+  Buffer.from(state.keys.range(rangeOf(key)).records[0] ?? []).toString("latin1");
 
 describe("idempotency keys of users", () => {
   const revisionOf = (user: string, version: number, hash = "same") =>
@@ -143,7 +143,7 @@ describe("writes with an idempotency key", () => {
     expect(keyed("nightly", putOf("a", "1"))).toMatchObject({ kind: "put", revision: 3, version: 2 });
     expect(keyed("nightly", putOf("a", "1"))).toMatchObject({ kind: "put", revision: 3 });
     state.flush();
-    expect(StateMachine.open(database).newestKeptMs).toBe(nowMs);
+    expect(StateMachine.open(database).storedResults.lastMs).toBe(nowMs);
   });
 
   test.each([false, true])("expire at the same entry on all members (restarted: %p)", (restarts) => {
@@ -191,25 +191,25 @@ describe("revision timestamps", () => {
     const start = 1_000_000_000_000;
     for (const offset of [0, 365 * 24 * 3_600_000, 365 * 24 * 3_600_000 + 2_000, 10_000, 12_000])
       at(start + offset);
-    expect([2, 3, 4, 5, 6].map((revision) => state.timeOf(revision)! - start)).toEqual([
+    expect([2, 3, 4, 5, 6].map((revision) => state.times.timeOf(revision)! - start)).toEqual([
       0, 0, 0, 10_000, 12_000,
     ]);
-    expect(state.revisionAt(start + 11_000)).toBe(5);
+    expect(state.times.revisionAt(start + 11_000)).toBe(5);
     state.flush();
-    expect(StateMachine.open(database).timeOf(6)).toBe(start + 12_000);
+    expect(StateMachine.open(database).times.timeOf(6)).toBe(start + 12_000);
   });
 
   test("each second with writes records a mark that maps between revisions and times", () => {
     const start = 1_000_000_000_000;
-    expect(state.revisionAt(start)).toBeUndefined();
-    expect(state.timeOf(1)).toBeUndefined();
+    expect(state.times.revisionAt(start)).toBeUndefined();
+    expect(state.times.timeOf(1)).toBeUndefined();
     for (const offset of [0, 400, 999, 1_000, 1_500, 5_000, 4_000, 6_500]) at(start + offset);
     // Revisions 2, 3, 4 lie in the first second; 5, 6 in the next; 7 and 8 (whose clock went back) at 5 s; 9 at 6.5 s.
-    expect([2, 3, 4, 5, 6, 7, 8, 9, 10].map((revision) => state.timeOf(revision)! - start)).toEqual([
+    expect([2, 3, 4, 5, 6, 7, 8, 9, 10].map((revision) => state.times.timeOf(revision)! - start)).toEqual([
       0, 0, 0, 1_000, 1_000, 5_000, 5_000, 6_500, 6_500,
     ]);
     const asked = [-1, 0, 999, 1_000, 1_999, 2_000, 4_999, 5_000, 6_000, 6_499, 6_500, 7_500, 1e9];
-    expect(asked.map((offset) => state.revisionAt(start + offset))).toEqual([
+    expect(asked.map((offset) => state.times.revisionAt(start + offset))).toEqual([
       undefined,
       2,
       2,
@@ -226,7 +226,7 @@ describe("revision timestamps", () => {
     ]);
     state.flush();
     state = StateMachine.open(database);
-    expect(state.timeOf(8)).toBe(start + 5_000);
+    expect(state.times.timeOf(8)).toBe(start + 5_000);
   });
 
   test("compaction removes older marks, except the one for the compacted revision", () => {
@@ -235,10 +235,10 @@ describe("revision timestamps", () => {
     const compaction: Operation = { case: "compaction", value: { revision: 20n } };
     state.apply(state.appliedIndex + 1, 1, create(CommandSchema, { version: 1, operation: compaction }));
     for (let second = 30; second < 40; second++) at(start + second * 1_000);
-    expect(state.timeOf(19)).toBeUndefined();
-    expect(state.timeOf(20)).toBe(start + 18_000);
+    expect(state.times.timeOf(19)).toBeUndefined();
+    expect(state.times.timeOf(20)).toBe(start + 18_000);
     state.flush();
-    expect(StateMachine.open(database).timeOf(20)).toBe(start + 18_000);
+    expect(StateMachine.open(database).times.timeOf(20)).toBe(start + 18_000);
   });
 });
 
@@ -251,10 +251,10 @@ test("a key's history is listed newest first, back to the last compaction", () =
   );
   for (const value of ["3", "4"]) put(state, "h", value);
   const versions = (before = Infinity, max = 10): unknown => {
-    const { records, more } = state.versions("h", before, max, 1e9);
+    const { records, more } = state.keys.versions("h", before, max, 1e9);
     return [records.map((record) => Buffer.from(record).toString("latin1").at(-1)), more];
   };
-  const found = state.versions("h", Infinity, 10, 1e9).records;
+  const found = state.keys.versions("h", Infinity, 10, 1e9).records;
   expect(found).toHaveLength(5);
   expect(versions(Infinity, 2)).toEqual([["4", "3"], true]);
   expect(versions(5, 1)).toEqual([[Buffer.from(found[2]!).toString("latin1").at(-1)], true]);
@@ -270,5 +270,5 @@ test("a key's history is listed newest first, back to the last compaction", () =
     create(CommandSchema, { version: 1, operation: { case: "compaction", value: { revision: 4n } } }),
   );
   expect(versions()).toEqual([["4", "3"], false]);
-  expect(state.versions("none", Infinity, 10, 1e9)).toEqual({ records: [], more: false });
+  expect(state.keys.versions("none", Infinity, 10, 1e9)).toEqual({ records: [], more: false });
 });

@@ -173,8 +173,9 @@ export class LeaseTable {
     this.#journal.position.rows.add(checksum);
   }
 
-  info(lease: Lease): LeaseInfo {
-    return describe(lease);
+  info(id: LeaseId): LeaseInfo | undefined {
+    const lease = this.#leases.get(id);
+    return lease === undefined ? undefined : describe(lease);
   }
 
   /** The keys of a lease in any order; empty for an unknown lease. Takes a millisecond for 100,000 keys. */

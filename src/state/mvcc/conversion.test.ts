@@ -53,7 +53,7 @@ function compressing(database?: StateMachine["database"]): StateMachine {
 
 /** Everything that a client can see. */
 function contentOf(state: StateMachine) {
-  const range = state.rangeSliced(rangeOf("\0", "\0"));
+  const range = state.keys.rangeSliced(rangeOf("\0", "\0"));
   const records = range.next(Infinity, Infinity).records.map((record) => Bun.hash.crc32(record));
   return { records, hash: hashOf(state), usage: state.store.index.usage("", undefined) };
 }
@@ -147,7 +147,7 @@ describe("a conversion", () => {
 
   test("waits while a snapshot is read", () => {
     const state = fill(open());
-    const pin = state.pin(-1);
+    const pin = state.keys.pin(-1);
     expect(state.conversionStep(on, 100, Infinity).waiting).toBe(true);
     expect(compressedRows(state)).toBe(0);
     pin.release();
@@ -164,7 +164,7 @@ describe("a conversion", () => {
     const expected = contentOf(state);
     isFull = true;
     for (let step = 0; step < 10; step++) state.conversionStep(off, 100, Infinity);
-    expect([state.commitRefused, dictionaryIds(state)]).toEqual([true, [1]]);
+    expect([state.journal.commitRefused, dictionaryIds(state)]).toEqual([true, [1]]);
     expect(contentOf(state)).toEqual(expected);
     isFull = false;
     convertFully(state, false);

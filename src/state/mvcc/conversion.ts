@@ -173,14 +173,15 @@ export class Conversion {
 
   #reseal(rowsMax: number, bytesMax: number): ConversionStep {
     const { rows, journal } = this.#store;
-    const before = journal.bytes;
+    const before = journal.unflushedBytes;
     try {
       this.#resealing.step(rowsMax, bytesMax);
     } catch (error) {
       if (isDamage(error)) rows.damage ??= error.message;
       throw error;
     }
-    return { waiting: false, oldBytes: journal.bytes - before, newBytes: journal.bytes - before };
+    const bytes = journal.unflushedBytes - before;
+    return { waiting: false, oldBytes: bytes, newBytes: bytes };
   }
 
   /** A dictionary that no row needs once the open transaction is committed. */

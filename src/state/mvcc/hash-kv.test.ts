@@ -14,19 +14,19 @@ test("the search for live keys at the hashed revision also runs in slices, with 
   }
   // These keys did not exist at revision 4, and come first in key order.
   for (let i = 0; i < 2_500; i++) put(many, `a-${i}`);
-  const run = many.hashKV(4);
+  const run = many.keys.hashKV(4);
   let slices = 1;
   let answer = run.next(500);
   for (; answer === undefined; slices++) answer = run.next(500);
   expect(slices).toBeGreaterThan(5);
   expect(answer.hash).toBe(hashOf(few, 4).hash);
-  expect(many.hashKV(4).next(10_000)?.hash).toBe(answer.hash);
+  expect(many.keys.hashKV(4).next(10_000)?.hash).toBe(answer.hash);
 });
 
 test("the hash at a revision is unchanged at every stage of a compaction to that revision", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   const before = (revision: number): unknown => {
-    const run = state.hashBeforeCompaction(revision);
+    const run = state.keys.hashBeforeCompaction(revision);
     for (;;) {
       const answer = run?.next(3);
       if (run === undefined || answer !== undefined) return answer && { ...answer, revision: 0 };

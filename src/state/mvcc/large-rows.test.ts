@@ -24,7 +24,7 @@ function mixed(): StateMachine {
 
 test("large rows are hashed in slices of a few megabytes, with the same result", () => {
   const state = mixed();
-  const run = state.hashKV(0);
+  const run = state.keys.hashKV(0);
   let slices = 1;
   while (run.next(2_000) === undefined) slices++;
   run.close();
@@ -35,7 +35,7 @@ test("large rows are hashed in slices of a few megabytes, with the same result",
 
 /** The bytes of each slice of a range, and the keys in their order. */
 function slicesOf(state: StateMachine, options: Parameters<typeof rangeOf>[2]) {
-  const run = state.rangeSliced(rangeOf("\0", "\0", options));
+  const run = state.keys.rangeSliced(rangeOf("\0", "\0", options));
   const sizes: number[] = [];
   const keys: string[] = [];
   for (;;) {

@@ -17,7 +17,7 @@ function page(
   revision = 0,
   visits = 3,
 ): { readonly rows: ListedRow[]; readonly next: string | undefined } {
-  const run = state.listing(query, revision);
+  const run = state.keys.listing(query, revision);
   const rows: ListedRow[] = [];
   try {
     for (;;) {
@@ -136,7 +136,7 @@ test("listing a tree level costs in proportion to its children, not to all keys 
     for (let at = 0; at < 1_100 * Number(folder === 3) + 300; at++)
       put(state, `f${folder.toString().padStart(2, "0")}/${at}`);
   }
-  const run = state.listing({ prefix: "", delimiter: "/", rowsMax: 100 }, 0);
+  const run = state.keys.listing({ prefix: "", delimiter: "/", rowsMax: 100 }, 0);
   const { rows, visited, done } = run.next(1_000);
   run.close();
   expect(done).toBe(true);
@@ -150,14 +150,14 @@ test("deleted and compacted keys are not listed and do not use up a page", () =>
   const state = opened();
   for (let at = 0; at < 5_000; at++) put(state, `k${at.toString().padStart(5, "0")}`);
   remove(state, "k", "k04990");
-  const run = state.listing({ prefix: "", rowsMax: 100 }, 0);
+  const run = state.keys.listing({ prefix: "", rowsMax: 100 }, 0);
   const { rows, visited } = run.next(10_000);
   run.close();
   expect(rows.length).toBe(10);
   expect(visited).toBeLessThan(600);
   compact(state, state.revision);
-  expect(() => state.listing({ prefix: "", rowsMax: 1 }, 5)).toThrow("compacted");
-  expect(() => state.listing({ prefix: "", rowsMax: 1 }, 9_999)).toThrow("future");
+  expect(() => state.keys.listing({ prefix: "", rowsMax: 1 }, 5)).toThrow("compacted");
+  expect(() => state.keys.listing({ prefix: "", rowsMax: 1 }, 9_999)).toThrow("future");
 });
 
 test("the range end of a prefix is the smallest key after it", () => {

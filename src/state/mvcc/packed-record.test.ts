@@ -25,7 +25,7 @@ function filled(compression: boolean): StateMachine {
 }
 
 const listOf = (state: StateMachine, revision = 0n) =>
-  state.rangeSliced(rangeOf("/", "0", { revision })).nextLazily(Infinity, Infinity).records;
+  state.keys.rangeSliced(rangeOf("/", "0", { revision })).nextLazily(Infinity, Infinity).records;
 
 test("watch events and lists are the same as without compression", () => {
   const [plain, compressed] = [filled(false), filled(true)];

@@ -6,8 +6,8 @@ import { put, rangeOf } from "../test-support";
 test("only the current version of a key stays cached", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   put(state, "a", "first");
-  const cached = state.range(rangeOf("a")).records[0]!;
-  expect(state.range(rangeOf("a")).records[0]).toBe(cached);
+  const cached = state.keys.range(rangeOf("a")).records[0]!;
+  expect(state.keys.range(rangeOf("a")).records[0]).toBe(cached);
   put(state, "a", "second");
   const previous = state.history.before("a", state.revision)!;
   expect(previous).toEqual(cached);

@@ -34,7 +34,7 @@ export class RowAudit implements RowsListener {
 
   constructor(store: MvccStore) {
     const { journal } = store;
-    const isCommitted = !journal.writes && !journal.refused;
+    const isCommitted = !journal.writes && !journal.commitRefused;
     this.#store = store;
     this.last = journal.position.nextSequence - 1;
     this.#firstCommit = journal.commits + (isCommitted ? 0 : 1);

@@ -33,7 +33,7 @@ test("counters and surveys match the rows, and predict what a compaction removes
     const [rows, bytes] = stored();
     expect([total.versions, total.bytes + total.historyBytes, groups.length]).toEqual([rows, bytes, 30]);
     expect(total).toMatchObject({ ...state.store.index.usage("", undefined) });
-    const { records } = state.range(rangeOf("p1", "p35"));
+    const { records } = state.keys.range(rangeOf("p1", "p35"));
     expect(state.store.index.usage("p1", "p35")).toMatchObject({
       keys: records.length,
       bytes: Buffer.concat(records).length,

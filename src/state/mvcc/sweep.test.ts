@@ -39,14 +39,14 @@ test("the hash at the compacted revision is kept when readers split a compaction
       const key = `k${rng.below(round === 0 ? 10 : 600)}`;
       if (rng.below(8) === 0) remove(state, key);
       else put(state, key, `${write}`);
-      if (write % 700 === 300) pins.push(state.pin(state.revision));
+      if (write % 700 === 300) pins.push(state.keys.pin(state.revision));
     }
     put(state, "last");
     const { revision } = state;
     const { hash } = hashOf(state, revision);
     compact(state, revision);
     for (let step = state.compactionStep(400); ; step = state.compactionStep(400)) {
-      const run = state.hashBeforeCompaction(revision)!;
+      const run = state.keys.hashBeforeCompaction(revision)!;
       let answer = run.next(1_000);
       while (answer === undefined) answer = run.next(1_000);
       expect(answer.hash).toBe(hash);

@@ -122,7 +122,7 @@ test("a quota below the usage blocks growth only, and raises no alarm", () => {
   for (const allowed of [putOf("a/1", 5), putOf("a/1", 4), putOf("b", 100)])
     expect(run(state, allowed).kind).toBe("put");
   expect(run(state, { case: "deleteRange", value: { key: bytes("a/2") } })).toMatchObject({ deleted: 1 });
-  expect([usage(state, "a/"), state.alarms()]).toEqual([[7, 1], []]);
+  expect([usage(state, "a/"), state.cluster.alarms()]).toEqual([[7, 1], []]);
 });
 
 test("a transaction may replace many keys by one large value", () => {

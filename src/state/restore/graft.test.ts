@@ -23,7 +23,7 @@ test("a restore ends a migration: the store accepts writes and rejects further s
   const [snapshot, running] = [open(), open()];
   put(snapshot, "a");
   movePart(running, 0n);
-  expect(running.isMigrating).toBe(true);
+  expect(running.migration.isRunning).toBe(true);
   for (const state of [snapshot, running]) state.close();
   graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
   const restored = StateMachine.open(snapshot.database);
@@ -88,7 +88,7 @@ test("an expiry or a checkpoint that was decided before a restore does not affec
     before,
   );
   expect(apply(restored, expiry, 1, before).result).toMatchObject({ ignored: true });
-  expect(restored.lease(5n)).toMatchObject({ remainingTtlSeconds: 60, keys: ["a"] });
+  expect(restored.leases.info(5n)).toMatchObject({ remainingTtlSeconds: 60, keys: ["a"] });
   const after = { measuredAtRevision: BigInt(restored.revision) };
   expect(apply(restored, expiry, 1, after).result).toMatchObject({ ignored: false, deleted: 1 });
 });

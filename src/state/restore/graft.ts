@@ -78,7 +78,7 @@ export function graftState(
   position.compactedRevision = revision;
   position.appliedIndex = index;
   position.appliedTerm = term;
-  journal.committedIndex = 0;
+  journal.flushedIndex = 0;
   journal.commit();
 }
 

@@ -51,7 +51,7 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   position.appliedIndex = options.index;
   position.appliedTerm = options.term;
   // The new cluster has a log of its own, in which the old applied index means nothing.
-  journal.committedIndex = 0;
+  journal.flushedIndex = 0;
   journal.commit();
   return position.revision;
 }

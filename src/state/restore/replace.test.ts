@@ -22,7 +22,7 @@ function later(keys: number) {
   put(state, "leased", "v", 7n);
   remove(state, "k00001");
   compact(state, keys);
-  const content = state.range(everything);
+  const content = state.keys.range(everything);
   state.flush();
   // From here on only the new state uses the database.
   return { state, content, loading: new LoadingState(state.database) };
@@ -41,19 +41,19 @@ test("a state is loaded in slices, and then replaces the current one", () => {
   expect(state.appliedIndex).toBe(source.appliedIndex);
   expect(state.revision).toBe(source.revision);
   expect(state.compactedRevision).toBe(2_500);
-  expect(state.range(everything)).toEqual(content);
-  expect(state.lease(7n)?.keys).toEqual(["leased"]);
+  expect(state.keys.range(everything)).toEqual(content);
+  expect(state.leases.info(7n)?.keys).toEqual(["leased"]);
   put(state, "after", "v", 7n);
-  expect(state.lease(7n)?.keys).toEqual(["after", "leased"]);
+  expect(state.leases.info(7n)?.keys).toEqual(["after", "leased"]);
 });
 
 test("a read that started earlier continues at its revision until its database is closed", () => {
   // The records are too large for the cache.
   const state = grow(300, 3_000);
   state.flush();
-  const reading = state.rangeSliced(everything);
+  const reading = state.keys.rangeSliced(everything);
   const first = reading.next(100, Infinity);
-  const lost = state.rangeSliced(everything);
+  const lost = state.keys.rangeSliced(everything);
   const { loading } = later(2_500);
   while (!loading.step());
   const retired = state.replace(loading);
@@ -69,7 +69,7 @@ test("a read that started earlier continues at its revision until its database i
   retired.close();
   expect(() => lost.next(100, Infinity)).toThrow("etcdserver: request timed out");
   lost.close();
-  expect(state.range(everything).count).toBe(2_500);
+  expect(state.keys.range(everything).count).toBe(2_500);
 });
 
 test("a partly applied entry is discarded with the replaced state", () => {

@@ -45,7 +45,7 @@ test.each([1, 2, 3])(
       name(state, `m${round}`, { revision: BigInt(revision) });
       expected.set(
         `m${round}`,
-        texts(state.range(rangeOf("\0", "\0", { revision: BigInt(revision) })).records),
+        texts(state.keys.range(rangeOf("\0", "\0", { revision: BigInt(revision) })).records),
       );
       const compacted = state.revision - rng.below(200);
       for (const one of [state, plain]) compact(one, compacted);
@@ -57,7 +57,7 @@ test.each([1, 2, 3])(
     for (const one of [state, plain]) compactFully(one);
     expect(hashOf(state)).toEqual(hashOf(plain));
     expect(() =>
-      state.range(rangeOf("a", "", { revision: BigInt(state.moments.list()[0]!.revision) })),
+      state.keys.range(rangeOf("a", "", { revision: BigInt(state.moments.list()[0]!.revision) })),
     ).toThrow("compacted");
     expect(bulkBytes(state)).toBeGreaterThan(0);
     for (const moment of expected.keys())

@@ -17,7 +17,7 @@ const attempt = (state: StateMachine, value: string, guard: { ifModRevision?: bi
 const end = (state: StateMachine, revision: bigint, how: { keep?: boolean; byMember?: boolean } = {}) =>
   said(apply(state, { case: "endRollback", value: { revision, ...how } }).result);
 const values = (state: StateMachine) =>
-  state.range(rangeOf("k")).records.map((record) => toBinaryString(recordValue(record)));
+  state.keys.range(rangeOf("k")).records.map((record) => toBinaryString(recordValue(record)));
 
 test("the last confirmed value is restored after two attempts, a compaction and a restart", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));

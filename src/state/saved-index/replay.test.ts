@@ -101,9 +101,9 @@ test("a start from a saved index knows the size of the largest record", () => {
 });
 
 const readers: Record<string, (state: StateMachine, row: number) => unknown> = {
-  "a get": (state, row) => state.range(rangeOf(`k${row}`)),
-  "a range": (state) => state.range(rangeOf("k", "l")),
-  "the history of the key": (state, row) => state.versions(`k${row}`, 99, 10, 1e6),
+  "a get": (state, row) => state.keys.range(rangeOf(`k${row}`)),
+  "a range": (state) => state.keys.range(rangeOf("k", "l")),
+  "the history of the key": (state, row) => state.keys.versions(`k${row}`, 99, 10, 1e6),
   "a watch from its revision": (state, row) => state.history.changes(row + 1, 99, 100, 1e6),
   "a watch from an earlier revision": (state) => state.history.changes(3, 99, 100, 1e6),
   HashKV: (state) => hashOf(state),

@@ -48,7 +48,7 @@ const txnOf = (...success: Op[]): Operation => ({ case: "txn", value: { success 
 const limited = { version: hardeningLevel };
 const older = { version: hardeningLevel - 1 };
 const idempotent = (key: string) => ({ idempotencyKey: bytes(key), requestHash: bytes("hash") });
-const isMarked = (state: StateMachine) => state.range(rangeOf("mark")).count === 1;
+const isMarked = (state: StateMachine) => state.keys.range(rangeOf("mark")).count === 1;
 
 /** A store with `count` values of 1 MiB under /a/. */
 function filled(count: number): StateMachine {
@@ -130,7 +130,7 @@ describe("an entry of an older level", () => {
     expect(first.pending).toBe(true);
     while (state.pending) state.resume();
     expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
-    expect([isMarked(state), state.range(rangeOf("/a/", "/a0")).count]).toEqual([true, 0]);
+    expect([isMarked(state), state.keys.range(rangeOf("/a/", "/a0")).count]).toEqual([true, 0]);
   });
 
   test("with an idempotency key is applied once, and fills the stored results as it did originally", () => {
@@ -150,7 +150,7 @@ describe("an entry of an older level", () => {
 test("a compaction does not remove what a read-only transaction reads at an older revision", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"), { sliceKeys: 2 });
   for (const value of ["old", "new"]) for (let at = 0; at < 20; at++) put(state, `/a/${at}`, value);
-  const sliced = state.readTxnSliced(create(TxnRequestSchema, { success: [get({ revision: 21n })] }));
+  const sliced = state.keys.readTxnSliced(create(TxnRequestSchema, { success: [get({ revision: 21n })] }));
   let response = sliced.next();
   compact(state, state.revision);
   for (let step = 0; step < 10; step++) state.compactionStep(100);

@@ -127,7 +127,7 @@ test("every table is covered by the export, and round-trips row for row", () => 
       database.query(`SELECT * FROM ${String(table)} ORDER BY 1`).values();
     expect(rowsOf(back)).toEqual(rowsOf(state));
   }
-  expect(back.timeOf(3)).toBe(10_000);
+  expect(back.times.timeOf(3)).toBe(10_000);
 });
 
 test("a file with format 1 of Keelson's bucket stays readable", () => {
@@ -138,8 +138,8 @@ test("a file with format 1 of Keelson's bucket stays readable", () => {
   const back = restored(file);
   expect([
     back.appliedIndex,
-    back.timeOf(3),
-    back.newestKeptMs,
+    back.times.timeOf(3),
+    back.storedResults.lastMs,
     back.namedRecords.get(noteKind, "a")?.value,
   ]).toEqual([9, 10_000, 15_000, "ü"]);
   expect(hashOf(back)).toEqual(hashOf(richState()));
@@ -162,7 +162,7 @@ function edited(file: string, from: string, to: string): string {
 test("Keelson's bucket is ignored after later writes by etcd, and rejected if newer or corrupt", () => {
   const file = saved(richState());
   const stale = restored(edited(file, '"revision":4', '"revision":3'));
-  expect([stale.revision, stale.timeOf(4), stale.newestKeptMs]).toEqual([4, undefined, 0]);
+  expect([stale.revision, stale.times.timeOf(4), stale.storedResults.lastMs]).toEqual([4, undefined, 0]);
   expect(() => restored(edited(file, '"format":1', '"format":2'))).toThrow("written by a newer Keelson");
   for (const damage of ['[2,"x"]', "[2,"])
     expect(() => restored(edited(file, "[2,5000]", damage))).toThrow("is damaged");

@@ -175,7 +175,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       place.fill(true);
       for (let i = 0; i < 1_000; i++) put(`k${i}`, "x".repeat(1_000));
       expect(await failureOf(jobs.holdImage())).toBeInstanceOf(DatabaseFullError);
-      expect(state.commitRefused).toBe(true);
+      expect(state.journal.commitRefused).toBe(true);
       place.fill(false);
       while (!state.redoWrites());
       const image = await jobs.holdImage();

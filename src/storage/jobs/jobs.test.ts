@@ -95,7 +95,7 @@ test("a large WAL is restarted instead of growing without bound", async () => {
   let largest = 0;
   for (let round = 0; round < 6; round++) {
     for (let i = 0; i < 20; i++) put(`k${i}`, value);
-    state.range(create(RangeRequestSchema, { key: Buffer.from("k1") }));
+    state.keys.range(create(RangeRequestSchema, { key: Buffer.from("k1") }));
     expect(await jobs.checkpoint()).toBe(state.appliedIndex);
     expect(jobs.holding).toBe(false);
     largest = Math.max(largest, jobs.walBytes);

@@ -146,8 +146,8 @@ class WorkerJobs implements DatabaseJobs {
     for (;;) {
       this.#check();
       const outcome = await this.#pass();
-      if (outcome.complete && this.state.flushedIndex >= wanted) return outcome;
-      if (this.state.commitRefused && !behindAllowed) {
+      if (outcome.complete && this.state.journal.flushedIndex >= wanted) return outcome;
+      if (this.state.journal.commitRefused && !behindAllowed) {
         throw new DatabaseFullError("the last commit is waiting for disk space");
       }
       if (performance.now() >= deadlineMs) {
@@ -262,7 +262,7 @@ class WorkerJobs implements DatabaseJobs {
 
   /** Resolves with false if a reader has prevented the restart. */
   async #restart(): Promise<boolean> {
-    const index = this.state.flushedIndex;
+    const index = this.state.journal.flushedIndex;
     const { busy } = await this.#runCheckpoint("RESTART");
     if (!busy) this.#covered = index;
     return !busy;
@@ -276,7 +276,8 @@ class WorkerJobs implements DatabaseJobs {
   async #committedPass(): Promise<void> {
     for (; this.state.pending; this.#check()) await Bun.sleep(1);
     await this.#completePass(false);
-    if (this.state.commitRefused) throw new DatabaseFullError("the last commit is waiting for disk space");
+    if (this.state.journal.commitRefused)
+      throw new DatabaseFullError("the last commit is waiting for disk space");
   }
 
   async eraseUnusedSpace(progress: ReportProgress): Promise<void> {
@@ -306,7 +307,8 @@ class WorkerJobs implements DatabaseJobs {
     // the erased bytes back to the file. So the last pages are erased while writes are paused. Truncating the WAL then
     // discards both kinds of copies.
     return this.#whileHolding(async () => {
-      if (this.state.commitRefused || !(await this.#restart()) || (await erase()).leftPages > 0) return false;
+      if (this.state.journal.commitRefused || !(await this.#restart()) || (await erase()).leftPages > 0)
+        return false;
       return !(await this.#runCheckpoint("TRUNCATE")).busy;
     });
   }
@@ -317,7 +319,7 @@ class WorkerJobs implements DatabaseJobs {
    */
   async #pass(): Promise<CheckpointOutcome & { readonly complete: boolean }> {
     if (!this.state.pending) this.state.flush();
-    const index = this.state.flushedIndex;
+    const index = this.state.journal.flushedIndex;
     const outcome = await this.#runCheckpoint("PASSIVE");
     const complete = !outcome.busy && outcome.checkpointedPages === outcome.logPages;
     if (complete) this.#covered = Math.max(this.#covered, index);

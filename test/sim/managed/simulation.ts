@@ -445,7 +445,7 @@ export class ManagedSimulation {
     );
     for (const { name, member } of wanted) {
       const isLost = (key: string) =>
-        member!.state.range(create(RangeRequestSchema, { key: Buffer.from(key) })).count === 0;
+        member!.state.keys.range(create(RangeRequestSchema, { key: Buffer.from(key) })).count === 0;
       const lost = this.acknowledged.find(isLost);
       claim(lost === undefined, () => `P1: ${name} lacks the acknowledged write of ${lost}`);
     }

@@ -89,7 +89,7 @@ class Story {
   regroups(machines: readonly Machine[]): void {
     this.until(() => {
       const { member } = machines[0]!;
-      const voters = member?.isLeader === true ? member.state.configuration().voters : [];
+      const voters = member?.isLeader === true ? member.state.cluster.configuration().voters : [];
       return (
         voters.length === machines.length && machines.every((one) => voters.includes(one.member?.id ?? 0n))
       );
@@ -398,7 +398,7 @@ test("the last voter leads again after a power failure, without help from the re
     simulation.restart(first!, true, 2_000);
     simulation.restart(second!, false, never);
     story.settles();
-    expect(first!.member!.state.members().length).toBe(1);
+    expect(first!.member!.state.cluster.members().length).toBe(1);
   });
 });
 

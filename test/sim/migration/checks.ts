@@ -30,7 +30,7 @@ export function checkCopy(name: string, state: StateMachine, source: SimulatedSo
   same("revision", state.revision, model.revision);
   const everything = create(RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
   const live = model.live("\0", "\0", model.revision).map((version) => modelRecord(version));
-  same("keys", state.range(everything).records.map(latin1), live);
+  same("keys", state.keys.range(everything).records.map(latin1), live);
   same("hash", hashOf(state).hash, source.hash(state.compactedRevision));
   same(
     "leases",

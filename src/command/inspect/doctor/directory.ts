@@ -143,14 +143,15 @@ async function examineState(
   const { dataDirectory, autoCompaction, quotaBytes = 0, settingOrigins } = options;
   const { revision, compactedRevision, featureLevel, timeMs } = state;
   const nowMs = Date.now();
-  const nameOf = (id: bigint): string => state.members().find(({ ID }) => ID === id)?.name || hex16(id);
+  const nameOf = (id: bigint): string =>
+    state.cluster.members().find(({ ID }) => ID === id)?.name || hex16(id);
   const knowsQuota = quotaBytes > 0 && (hasSettings || settingOrigins["quota-backend-bytes"] !== undefined);
-  const compactedAtMs = compactedRevision < 0 ? undefined : state.timeOf(compactedRevision);
+  const compactedAtMs = compactedRevision < 0 ? undefined : state.times.timeOf(compactedRevision);
   const schedule = scheduledBackups(state.namedRecords, nowMs, dataDirectory);
   const last = lastBackupOf([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
-  const voters = state.configuration().voters.length;
+  const voters = state.cluster.configuration().voters.length;
   return [
-    self !== undefined && state.isRemovedMember(self)
+    self !== undefined && state.cluster.isRemoved(self)
       ? fail(
           "quorum",
           "This member was removed from its cluster.",
@@ -163,7 +164,7 @@ async function examineState(
         ? unknown("quorum", "The database does not list any members yet.")
         : judgeVoters(voters, isManaged(dataDirectory)),
     ...problemsOr(
-      state
+      state.cluster
         .alarms()
         .map(({ alarm, memberID }) =>
           judgeAlarm(alarm === AlarmType.NOSPACE ? "nospace" : "corrupt", nameOf(memberID)),
@@ -248,7 +249,7 @@ export async function examineDirectory(
     walDirectory ?? join(dataDirectory, "log"),
     keys,
   );
-  const own = state?.members().find(({ ID }) => ID === self);
+  const own = state?.cluster.members().find(({ ID }) => ID === self);
   const urls = hasSettings
     ? [...listenClientEndpoints, ...listenPeerEndpoints].map(({ url }) => url)
     : [...(own?.clientURLs ?? []), ...(own?.peerURLs ?? [])];

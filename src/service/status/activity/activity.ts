@@ -57,7 +57,7 @@ export class Activity {
 
   /** The activity of all members, or of the member `only`. Throws `memberNotFound`. */
   async view(window: WindowName, only: MemberId | undefined, call: Call): Promise<ActivityView> {
-    const members = this.#member.state
+    const members = this.#member.state.cluster
       .members()
       .filter(({ ID }) => only === undefined || ID === only)
       .sort((a, b) => (a.name < b.name ? -1 : 1));
