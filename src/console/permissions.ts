@@ -6,7 +6,6 @@ import type { RightsService } from "../service/auth/rights";
 import { Problem } from "../api/http/problem";
 import { rawTarget } from "../api/http/raw-target";
 import type { Action, Page, PageRequest } from "./page";
-import { type Use, withoutForbidden } from "./permitted-links";
 import { Query } from "./query";
 import { findAction, findPage } from "./routes";
 import { consolePath } from "./visit";
@@ -57,4 +56,44 @@ export class Permissions {
     if (may.root || !markup.includes(`"${consolePath}/`)) return markup;
     return withoutForbidden(markup, (use, url) => this.mayUse(use, url, call) !== false);
   }
+}
+
+/** How a URL is used. "query" is a GET form, whose parameters are unknown until it is submitted. */
+type Use = "link" | "query" | "action";
+
+/** Whether the user may use this URL. */
+type Permits = (use: Use, url: string) => boolean;
+
+/**
+ * Removes the buttons and forms that the user may not use. Ordinary links to forbidden pages become plain text. This is
+ * only a convenience: permissions are still checked on every request.
+ */
+function withoutForbidden(markup: string, permits: Permits): string {
+  const forbids = (use: Use, url: string | null): boolean =>
+    url !== null && !permits(use, url.replaceAll("&#39;", "'").replaceAll("&amp;", "&"));
+  return new HTMLRewriter()
+    .on("a[href]", {
+      element(link) {
+        if (!forbids("link", link.getAttribute("href"))) return;
+        if (/\bbutton\b/.test(link.getAttribute("class") ?? "")) link.remove();
+        else link.removeAttribute("href").tagName = "span";
+      },
+    })
+    .on("[data-href]", {
+      element(row) {
+        if (forbids("link", row.getAttribute("data-href"))) row.removeAttribute("data-href");
+      },
+    })
+    .on("form[action]", {
+      element(form) {
+        const use = form.getAttribute("method") === "post" ? "action" : "query";
+        if (forbids(use, form.getAttribute("action"))) form.remove();
+      },
+    })
+    .on("button[formaction]", {
+      element(button) {
+        if (forbids("action", button.getAttribute("formaction"))) button.remove();
+      },
+    })
+    .transform(markup);
 }

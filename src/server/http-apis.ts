@@ -1,11 +1,16 @@
 /** The APIs over HTTP/1.1: REST, console, gateway, health checks and metrics. */
 import { hostname } from "node:os";
+import type { Audit } from "../api/audit";
+import { ownCall } from "../api/plain-call";
+import { messageOf } from "../base/errors";
 import { auditFileOf, type ServerOptions } from "../config/server-options";
 import { hex16, hexId } from "../base/ids";
-import { type Logger } from "../base/log";
+import type { Logger } from "../base/log";
 import { Member } from "../member/member";
 import { systemClock } from "../base/system";
-import { type Metrics } from "../metrics/metrics";
+import { showBackups } from "../metrics/backups";
+import type { Metrics } from "../metrics/metrics";
+import { Backups } from "../service/backups/backups";
 import { Activity } from "../service/status/activity/activity";
 import type { ActivitySources } from "../service/status/activity/own-report";
 import { ClusterStatus } from "../service/status/cluster-status";
@@ -38,9 +43,7 @@ import { RestApi } from "../rest/rest";
 import type { Gateway } from "../transport/gateway/gateway";
 import type { Admission } from "../api/admission";
 import { healthSource } from "./health-source";
-import { reportPriorityTransfers } from "./priority-transfers";
 import { consoleMeter, type MeterParts, restMeter } from "./request-meter";
-import { startBackups } from "./start-backups";
 import type { Services } from "./services";
 import type { AuditLog } from "../service/audit/audit-log";
 import { AuditReader } from "../service/audit/audit-reader";
@@ -190,4 +193,32 @@ function ownNames(options: ServerOptions): string[] {
       (url) => /^\w+:\/\/\[?([^\]/]*?)\]?(?::\d+)?\/?$/.exec(url)?.[1] ?? "",
     ),
   ];
+}
+
+/** Audits and counts the transfers that `--leader-priority` causes, and adds them to the steps of managed mode. */
+function reportPriorityTransfers(member: Member, audit: Audit, metrics: Metrics, log: Logger): void {
+  member.priority.onTransfer(({ to, name, reason }) => {
+    metrics.keelson.priorityTransfers.inc();
+    const detail = `name=${JSON.stringify(name)} ID=${hex16(to)} reason=${JSON.stringify(reason)}`;
+    const auditHere = (): void => audit.record(ownCall, { action: "Leader/priority-transfer", detail });
+    if (!member.managed.isEnabled || member.managed.record === undefined) return auditHere();
+    // The new leader audits the step.
+    member.managed.recordTransfer(name, reason).catch((error: unknown) => {
+      log.warn("could not confirm that the leader transfer was recorded in the managed mode history", {
+        error: messageOf(error),
+      });
+      auditHere();
+    });
+  });
+}
+
+/** Starts scheduled backups with their metrics. */
+function startBackups(member: Member, options: ServerOptions, log: Logger, metrics: Metrics): Backups {
+  const count = showBackups(
+    metrics,
+    () => backups.local().destinations,
+    () => member.state.auth.enabled,
+  );
+  const backups: Backups = new Backups({ member, clock: systemClock, log, count }, options);
+  return backups;
 }

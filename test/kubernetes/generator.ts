@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { Glob } from "bun";
 import { fieldChanges } from "../../src/values/field-diff";
-import type { FieldSchema, PlainType } from "../../src/values/kubernetes/schema";
+import type { FieldSchema, PlainType } from "../../src/values/kubernetes/protobuf";
 
 const [api, machinery] = process.argv.slice(2);
 if (api === undefined || machinery === undefined) throw new Error("name the folders of both modules");

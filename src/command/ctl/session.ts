@@ -1,4 +1,5 @@
 /** One run of a command of `keelson ctl`: its settings, its client and its output. */
+import { refusals, StoreError } from "../../base/errors";
 import {
   type CallOptions,
   type ClientOptions,
@@ -10,11 +11,11 @@ import {
 } from "../../client/grpc-client";
 import { readConnection, variableOf } from "../connection-flags";
 import { withoutPasswords } from "../../config/passwords";
+import { hexEscaped } from "../framework/byte-text";
 import { complain } from "../framework/output";
 import { Failure } from "../framework/failure";
 import type { Call } from "../framework/command-line";
 import { readPoint, startPoint } from "./common";
-import { confirmationHint } from "./protected-hint";
 import { badArguments, errorText, exit, failsWith } from "./failure";
 import { Printer } from "./printer";
 
@@ -220,4 +221,27 @@ export function inSession(work: (session: Session) => Promise<void>): (call: Cal
     }
     session.warnOfProblems();
   };
+}
+
+/**
+ * Explains how to confirm a range delete in a protected prefix, because the server's error only mentions the header.
+ * Returns undefined for other errors.
+ */
+function confirmationHint(error: unknown): string | undefined {
+  const start = `${refusals.protectedPrefix.text}: `;
+  if (!(error instanceof StoreError) || !error.message.startsWith(start)) return undefined;
+  const flags = error.message
+    .slice(start.length)
+    .split(",")
+    .map((prefix) => `--confirm ${shellWord(prefix)}`);
+  return `Nothing was deleted. To confirm, run the command again with ${flags.join(" ")}`;
+}
+
+/** Converts a percent-encoded prefix to a shell word. */
+function shellWord(encoded: string): string {
+  if (/^[\w@+=:./-]+$/.test(encoded)) return encoded;
+  const escaped = encoded.replace(/%([\da-f]{2})|[^ -~]|['\\]/gi, (found, digits?: string) =>
+    digits === undefined ? hexEscaped(Buffer.from(found)) : `\\x${digits}`,
+  );
+  return escaped === encoded ? `'${encoded}'` : `$'${escaped}'`;
 }

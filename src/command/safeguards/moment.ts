@@ -6,18 +6,19 @@ import { BadValue, custom } from "../../config/flag-types";
 import type { MomentJson, MomentKeysJson, MomentsJson } from "../../rest/operations/moments";
 import type { RevisionJson } from "../../rest/operations/revision";
 import { bytesOf } from "../framework/byte-text";
-import { type Command, command } from "../framework/command-line";
+import { type Command, command, CommandLine } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import { flag, textAs, wholeNumber } from "../framework/flag";
 import { isTerminal, print, printBytes, printLines } from "../framework/output";
+import { reportFlags } from "../framework/report";
 import { describePoint, historyPoint, revisionPath } from "../history-point";
 import { Remote } from "../inspect/remote";
 import { bytes, safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
+import { restoreCommand, restoreFlags } from "../restore/restore";
 import { base64Of, commonFlags, factLines, printResult, printTable, timeOf, warnOfWildcard } from "./common";
-import { momentRestoreCommand } from "./moment-restore";
 
 const checkWith = "keelson moment list";
 const pageKeys = 1_000;
@@ -221,6 +222,39 @@ const deleteCommand = command({
     await confirm(flags, `Delete moment "${safe(name)}"?`);
     await sendRequest(remote, { method: "DELETE", path, checkWith });
     printResult(flags, { deleted: true, moment, compacted }, `Deleted moment "${safe(name)}".`);
+  },
+});
+
+/** `keelson moment restore NAME`, which runs `keelson restore --to NAME` with the flags that apply to a moment. */
+const momentRestoreCommand = command({
+  summary: "restore the keys of a moment",
+  usage: "<name>",
+  details:
+    "Shows which keys differ, prompts for confirmation, and writes the old values as new revisions. " +
+    "Keys that were added after the moment are deleted, unless you pass --keep-added. Requires the " +
+    "root role. Exit code: 0 success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
+  examples: ["% before-deploy --dry-run", "% before-deploy --prefix app/ --yes"],
+  flags: {
+    prefix: restoreFlags.prefix,
+    "only-key": restoreFlags["only-key"],
+    "keep-added": {
+      ...restoreFlags["keep-added"],
+      help: "do not delete keys that were added after the moment",
+    },
+    limit: restoreFlags.limit,
+    ...confirmFlags,
+    ...commonFlags,
+    ...reportFlags,
+  },
+  run(call) {
+    const [name] = call.arguments;
+    // Otherwise "5m" or "812" would be restored as a time or a revision.
+    const fault = faultOfName(name);
+    if (fault !== undefined) throw new BadUsage(fault);
+    // `--keys-only` ensures that the store is never replaced as a whole, whatever the source of the keys.
+    const line = new CommandLine(restoreCommand, [`--to=${name}`, "--keys-only"]);
+    for (const flag of call.line.flags.keys()) for (const text of call.line.all(flag)) line.set(flag, text);
+    return restoreCommand.run!({ ...call, line: line.finished(call.environment) });
   },
 });
 

@@ -3,15 +3,51 @@
  * `etcdutl`, and are also subcommands of `keelson`.
  */
 import { boolean, duration, text } from "../../config/flag-types";
-import { commonCommands, etcdConventions, int64, writeOutFlag } from "../ctl/common";
+import { commonCommands, etcdConventions, int64, uint64, writeOutFlag } from "../ctl/common";
+import { badArguments } from "../ctl/failure";
 import { Printer } from "../ctl/printer";
-import { type Call, type Command, CommandLine } from "../framework/command-line";
+import { type Call, type Command, command, CommandLine } from "../framework/command-line";
 import { directory, flag } from "../framework/flag";
-import { restoreCommand } from "./restore";
+import { complain, printLines } from "../framework/output";
+import { withProgress } from "../framework/progress";
+import { newMemberOf, restoreFlags } from "../snapshot/member-flags";
 
 const dataDirectory = flag(directory, "data directory of a stopped Keelson or etcd member");
 
 const printerOf = ({ line, isLink }: Call) => new Printer(line, isLink);
+
+/** `etcdutl snapshot restore`. Unlike `keelson snapshot restore`, it writes a `member` folder in etcd's format. */
+const restoreCommand = command({
+  summary: "restore a snapshot into a data directory for a member of a new cluster",
+  usage: "<file>",
+  offers: ["file"],
+  examples: ["% backup.db --data-dir restored"],
+  flags: {
+    "data-dir": flag(directory, "the new data directory (default NAME.etcd)"),
+    ...restoreFlags,
+    "bump-revision": flag(uint64, restoreFlags["bump-revision"].help, { fallback: "0" }),
+    "initial-memory-map-size": flag(uint64, restoreFlags["initial-memory-map-size"].help),
+  },
+  async run({ line, isLink, flags }) {
+    const [file] = new Printer(line, isLink).exactly(1, "snapshot restore requires exactly one argument");
+    const bumpRevision = Number(flags.bumpRevision);
+    if (bumpRevision > 0 !== (flags.markCompacted === true))
+      throw badArguments("--mark-compacted required if --revision-bump > 0");
+    if (!Number.isSafeInteger(bumpRevision)) throw badArguments("--bump-revision must be below 2^53");
+    const member = newMemberOf(flags.dataDir || `${flags.name}.etcd`, { ...flags, bumpRevision });
+    const { restoreMemberFolder } = await import("../snapshot/restore-member-folder");
+    const restored = await withProgress((report) =>
+      restoreMemberFolder({ ...member, file, skipHashCheck: flags.skipHashCheck }, report),
+    );
+    if (line.text("write-out") === "json") return printLines([JSON.stringify(restored)]);
+    // Scripts wait for these words of etcdutl.
+    for (const { name, peerUrls } of member.initialCluster)
+      complain(`added member ${name} (${peerUrls.join(",")})`);
+    complain(
+      `restored snapshot ${file} to ${restored.dataDirectory}: ${restored.keys} keys at revision ${restored.revision}`,
+    );
+  },
+});
 
 export const utlTree: Command = {
   conventions: etcdConventions,

@@ -7,13 +7,12 @@ import { ConnectionError, requireLength, requireNoStream, requireStream } from "
 import { writeWindowUpdate } from "./control-frames";
 import { FrameCutter, type FrameSink } from "./frame-cutter";
 import { FrequencyLimit } from "./frequency-limit";
-import { HeaderBlock } from "./header-block";
 import { Output, type OutputBudget, type OutputSocket, type TurnEnded } from "./output";
-import { readSettings } from "./peer-settings";
 import {
   errorCode,
   flag,
   frameBytesDefault,
+  frameBytesMax,
   frameHeaderBytes,
   frameType,
   readUint32,
@@ -328,5 +327,63 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
       this.output.frame(8, frameType.ping, flag.acknowledge, 0);
       this.output.append(bytes.subarray(start, end));
     }
+  }
+}
+
+/** A header block with more frames than this is refused. Only an attacker would send one. */
+const headerFramesMax = 128;
+
+/** Collects a header block that arrives in several frames. */
+class HeaderBlock {
+  readonly #parts: Buffer[] = [];
+  readonly #bytesMax: number;
+  #bytes = 0;
+
+  /** `listBytesMax` is the limit for the decoded headers. The encoded block may be a little larger. */
+  constructor(
+    readonly id: number,
+    readonly flags: number,
+    listBytesMax: number,
+  ) {
+    this.#bytesMax = listBytesMax + frameBytesDefault;
+  }
+
+  /** Appends a copy of one frame's fragment to the block. Throws if the block becomes too large. */
+  add(bytes: Uint8Array, start: number, end: number): void {
+    this.#parts.push(Buffer.from(bytes.subarray(start, end)));
+    this.#bytes += end - start;
+    if (this.#parts.length > headerFramesMax || this.#bytes > this.#bytesMax) {
+      throw new ConnectionError(errorCode.enhanceYourCalm, "header block too large");
+    }
+  }
+
+  whole(): Buffer {
+    return Buffer.concat(this.#parts);
+  }
+}
+
+/**
+ * Passes each setting of a SETTINGS frame in `bytes[start, end)` to `hear`. The caller has checked the length.
+ * Throws when a value is not allowed.
+ */
+function readSettings(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  hear: (name: number, value: number) => void,
+): void {
+  for (let at = start; at < end; at += 6) {
+    const name = (bytes[at]! << 8) | bytes[at + 1]!;
+    const value = readUint32(bytes, at + 2);
+    if (name === setting.enablePush && value > 1) {
+      throw new ConnectionError(errorCode.protocolError, "ENABLE_PUSH is neither 0 nor 1");
+    }
+    if (name === setting.initialWindowSize && value > windowBytesMax) {
+      throw new ConnectionError(errorCode.flowControlError, "INITIAL_WINDOW_SIZE too large");
+    }
+    if (name === setting.maxFrameSize && (value < frameBytesDefault || value > frameBytesMax)) {
+      throw new ConnectionError(errorCode.protocolError, "MAX_FRAME_SIZE out of range");
+    }
+    hear(name, value);
   }
 }

@@ -12,7 +12,7 @@ import type { Member } from "../../member/member";
 import { storedRecipients, storedSchedule } from "../../state/backup-records";
 import { recordLimits } from "../../state/database/named-records";
 import { protectedKind } from "../../state/safeguards/protected-prefixes";
-import { passwordLogin } from "../auth/password-login";
+import { passwordLogin } from "../auth/access";
 import { isPassword } from "../auth/passwords";
 import { changeText } from "./diff";
 import { Field, jsonSource } from "./field";

@@ -2,8 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { isUtf8 } from "node:buffer";
 import { SeededRng } from "../../base/rng";
-import { Utf8Check } from "./utf8-check";
-import { closeCodeOf, FrameError, FrameReader, Opcode } from "./web-socket-frames";
+import { closeCodeOf, FrameError, FrameReader, Opcode, Utf8Check } from "./web-socket-frames";
 
 /** A frame as a client sends it, with a masked payload. */
 function masked(opcode: number, payload: Buffer, final = true): Buffer {

@@ -11,7 +11,7 @@ import { bindMethods } from "../../api/methods";
 import { Deadlines } from "../../api/deadlines";
 import { FrameReader, frame } from "./frames";
 import { encodeGrpcMessage, grpcContentType, parseTimeoutMs } from "./metadata";
-import { PingPolicy } from "./pings";
+import { PingPolicy } from "./connection";
 import type { Running } from "./test-support";
 import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./test-support";
 import { until } from "../../../test/tools/until";

@@ -4,12 +4,11 @@ import { gunzipSync } from "node:zlib";
 import { create } from "@bufbuild/protobuf";
 import { LeaseKeepAliveResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { hostName } from "./access/browser-access";
-import { shownCommandLine } from "./monitoring/debug-vars";
+import { MetricsPage, shownCommandLine } from "./monitoring/pages";
 import { createClientHttpServer } from "./client-server";
 import { FakeHealth, runHttpServer, type RunningHttpServer } from "./test-support";
 import { splitTarget } from "./target";
 import { withinDeadline } from "../../../test/tools/deadline";
-import { MetricsPage } from "./monitoring/metrics-page";
 import { ignorePauses, steadySleep } from "../../../test/tools/pauses";
 import { until } from "../../../test/tools/until";
 

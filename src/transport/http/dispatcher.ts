@@ -9,7 +9,6 @@ import { isEncrypted } from "../is-encrypted";
 import type { BrowserAccess, Denial } from "./access/browser-access";
 import { corsHeaders } from "./access/cors";
 import { type Reply, textReply } from "./monitoring/health-checks";
-import { malformation } from "./connection/malformed-request";
 import type { Page } from "./monitoring/pages";
 import { isPasswordConnection, passwordListenerDenial } from "./access/password-listener";
 import type { PathHandler } from "./path-handler";
@@ -206,4 +205,25 @@ export class Dispatcher {
   #count(route: string, status: number): void {
     this.#parts.metrics.keelson.httpRequests.of(route, String(status)).inc();
   }
+}
+
+/** The characters that Go's HTTP server allows in a Host header. */
+const validHost = /^[!$%&()*+,\-.:;=['\]_~\w]*$/;
+
+/** Why a request that the runtime has accepted is malformed, in the words of Go's HTTP server. Undefined if it is not. */
+function malformation(request: IncomingMessage): { status: 400 | 501; text: string } | undefined {
+  const { headers, httpVersion, rawHeaders } = request;
+  if (httpVersion === "0.9") return { status: 400, text: "400 Bad Request: malformed HTTP version" };
+  let hosts = 0;
+  for (let at = 0; at < rawHeaders.length; at += 2) if (rawHeaders[at]!.toLowerCase() === "host") hosts++;
+  if (hosts > 1) return { status: 400, text: "400 Bad Request: too many Host headers" };
+  if (hosts === 0 && httpVersion === "1.1")
+    return { status: 400, text: "400 Bad Request: missing required Host header" };
+  if (!validHost.test(headers.host ?? ""))
+    return { status: 400, text: "400 Bad Request: malformed Host header" };
+  const coding = headers["transfer-encoding"];
+  // Only "chunked" is supported. With other transfer codings, Bun would pass on the body without decoding it.
+  return coding === undefined || coding.toLowerCase() === "chunked"
+    ? undefined
+    : { status: 501, text: "501 Not Implemented: Unsupported transfer encoding" };
 }

@@ -3,7 +3,6 @@ import type { Duplex } from "node:stream";
 import { isEncrypted } from "../is-encrypted";
 import { writeSocket } from "../write-socket";
 import type { ClientSocket, SocketEvents } from "../../client/http2/client-session";
-import { atEndOfTurn } from "./end-of-turn";
 import type { TurnEnded } from "../../proto/http2/output";
 
 export class NodeSocket implements ClientSocket {
@@ -41,4 +40,29 @@ export class NodeSocket implements ClientSocket {
   destroy(): void {
     this.socket.destroy();
   }
+}
+
+let due: TurnEnded[] = [];
+let dueLast: TurnEnded[] = [];
+let scheduled = false;
+
+/**
+ * Calls `turnEnded` once the events of this turn are handled. Must
+ * not be called twice in one turn for the same object.
+ */
+function atEndOfTurn(one: TurnEnded): void {
+  (one.last === true ? dueLast : due).push(one);
+  if (scheduled) return;
+  scheduled = true;
+  setImmediate(endTurn);
+}
+
+function endTurn(): void {
+  const now = due;
+  const nowLast = dueLast;
+  due = [];
+  dueLast = [];
+  scheduled = false;
+  for (const one of now) one.turnEnded();
+  for (const one of nowLast) one.turnEnded();
 }

@@ -17,7 +17,6 @@ import { identityFlags, withDecrypted } from "../../snapshot/age-files";
 import { safe } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
 import { resultText, type Value } from "./output";
-import { statementsOf } from "./statements";
 import { addViews } from "./views";
 
 const viewHelp = `Views:
@@ -151,3 +150,19 @@ export const sqlCommand = command({
     for (const sql of statements) if (!answer(database, sql, form)) break;
   },
 });
+
+const tokens = /'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?|--[^\n]*|\/\*.*?(?:\*\/|$)|[^'"`[;/-]+|./gs;
+
+/**
+ * Splits SQL text into statements. Given several, SQLite would prepare the first and silently ignore the rest.
+ * `complete` has the statements that end with ";". `rest` is the text after the last ";". Comments are dropped.
+ */
+function statementsOf(text: string): { readonly complete: string[]; readonly rest: string } {
+  const parts = [""];
+  for (const [token] of text.matchAll(tokens)) {
+    if (token === ";") parts.push("");
+    else parts[parts.length - 1] += /^(?:--|\/\*)/.test(token) ? " " : token;
+  }
+  const rest = parts.pop()!.trim();
+  return { complete: parts.map((part) => part.trim()).filter((part) => part !== ""), rest };
+}

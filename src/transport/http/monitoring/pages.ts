@@ -1,11 +1,13 @@
 /** The pages about a member: health, metrics, versions and the process. */
 import type { IncomingHttpHeaders } from "node:http";
+import { promisify } from "node:util";
+import { gzip } from "node:zlib";
 import type { Logger } from "../../../base/log";
 import type { Metrics } from "../../../metrics/metrics";
-import { checksOf, HealthChecks, type CheckType, type Reply } from "./health-checks";
-import { debugVars } from "./debug-vars";
+import { openFilesMax } from "../../connection-limit";
+import { acceptedEncodings } from "../accept-encoding";
+import { checksOf, type CheckType, HealthChecks, type Reply } from "./health-checks";
 import type { HealthSource } from "./health-source";
-import { MetricsPage } from "./metrics-page";
 
 interface PageParts {
   readonly health: HealthSource;
@@ -54,4 +56,64 @@ export function createPages(parts: PageParts): ReadonlyMap<string, Page> {
 
 function json(body: string, type = "application/json"): Reply {
   return { status: 200, body, headers: { "content-type": type } };
+}
+
+/** /debug/vars needs no login, so it also hides where backups are stored and how they are reached. */
+const secretFlag = /^(--?(?:[\w-]*(?:password|secret|token)|backup-to|s3-[\w-]+))(=.*)?$/is;
+
+/** The command line without secrets: values of secret flags and passwords in URLs are replaced by ***. */
+export function shownCommandLine(words: readonly string[]): string[] {
+  return words.map((word, position) => {
+    const secret = secretFlag.exec(word);
+    if (secret?.[2] !== undefined) return `${secret[1]}=***`;
+    const before = secretFlag.exec(words[position - 1] ?? "");
+    if (before !== null && before[2] === undefined && !word.startsWith("-")) return "***";
+    return word.replace(/(\/\/)[^/?#@\s]*@/g, "$1***@");
+  });
+}
+
+/** The JSON of etcd's page /debug/vars. `memstats` has only the fields that Bun can report. */
+function debugVars(): string {
+  const { heapUsed, heapTotal, rss } = process.memoryUsage();
+  return JSON.stringify({
+    cmdline: shownCommandLine([process.execPath, ...process.argv.slice(2)]),
+    file_descriptor_limit: Math.min(openFilesMax(), Number.MAX_SAFE_INTEGER),
+    memstats: {
+      Alloc: heapUsed,
+      Sys: rss,
+      HeapAlloc: heapUsed,
+      HeapSys: heapTotal,
+      HeapInuse: heapUsed,
+      HeapIdle: Math.max(0, heapTotal - heapUsed),
+    },
+  });
+}
+
+const compress = promisify(gzip);
+
+/** Serves /metrics in the Prometheus text format. If the client accepts gzip, the page shrinks to about a tenth. */
+export class MetricsPage {
+  /** Set while the page is being rendered. Concurrent scrapes share this promise, so the page is rendered only once. */
+  #text: Promise<string> | undefined;
+  #compressed: Promise<Buffer> | undefined;
+
+  constructor(private readonly metrics: Metrics) {}
+
+  async answer(acceptEncoding: string | undefined): Promise<Reply> {
+    const headers = { "content-type": this.metrics.contentType, vary: "Accept-Encoding" };
+    if (!acceptedEncodings(acceptEncoding).has("gzip"))
+      return { status: 200, body: await this.#make(), headers };
+    this.#compressed ??= this.#make()
+      .then((text) => compress(text))
+      .finally(() => {
+        this.#compressed = undefined;
+      });
+    return { status: 200, body: await this.#compressed, headers: { ...headers, "content-encoding": "gzip" } };
+  }
+
+  #make(): Promise<string> {
+    return (this.#text ??= this.metrics.text().finally(() => {
+      this.#text = undefined;
+    }));
+  }
 }
