@@ -3,7 +3,9 @@
  * are replaced together with the database.
  */
 import { join } from "node:path";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { LogIndex, Term } from "../../base/ids";
+import { type Records, storedSchedule } from "../../state/backup-records";
 import type { Ports } from "../ports";
 import type { DatabaseImage, DatabaseJobs, GraftOutcome, RowReader, SnapshotFile } from "../../storage/ports";
 import type { CancelTimer, ReportProgress } from "../../base/ports";
@@ -11,13 +13,12 @@ import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { RestoreEntry } from "../../state/restore/graft";
 import type { StateMachine } from "../../state/state-machine";
 import { isDiskFull } from "../../storage/disk-full";
-import { DatabaseJobError } from "../../storage/jobs/job-thread";
+import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import type { DurableLog } from "../../storage/wal/types";
 import { scratchName } from "../data-directory";
 import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "../space/space-guard";
 import { WriteDelay } from "../write-delay";
-import { holdsLogForArchive } from "./archive-hold";
 import { type CompactingMember, compactionTargetOf, startAutoCompaction } from "./auto-compaction";
 import { Checkpoints } from "./checkpoints";
 import { CommitRetries } from "./commit-retries";
@@ -26,8 +27,6 @@ import { Compaction } from "./compaction";
 import { RowConversion } from "./conversion";
 import { Defragmentation } from "./defragmentation";
 import { FreePages } from "./free-pages";
-import { holdImage } from "./images";
-import { truncateLog } from "./log-truncation";
 import { diskIsFull } from "./pause";
 import { WritePace } from "./write-pace";
 
@@ -299,4 +298,72 @@ export class Housekeeping {
     this.defragmentation.stop();
     await Promise.all([this.#checkpoints.running, this.#jobs.close()]);
   }
+}
+
+/** If the log reaches this size while a backup destination is failing, that destination's archive gets a gap. */
+const heldLogBytesMax = 1024 ** 3;
+
+/**
+ * Whether the Raft log keeps the entries that are not archived yet. This depends only on stored state, because the log
+ * can be truncated before a starting member runs its scheduler.
+ */
+function holdsLogForArchive(records: Records, logBytes: number, isDiskShort: boolean): boolean {
+  if (isDiskShort || logBytes >= heldLogBytesMax) return false;
+  try {
+    return (storedSchedule(records)?.schedule?.logInterval ?? "off") !== "off";
+  } catch {
+    // Nothing is archived under a schedule that cannot be read. The backup status reports it.
+    return false;
+  }
+}
+
+interface ImageParts {
+  readonly jobs: Pick<DatabaseJobs, "holdImage">;
+  readonly isStopped: () => boolean;
+  readonly fatal: (error: unknown) => void;
+}
+
+/** Opens images of the database for snapshots and backups, and decides what a failure means. */
+async function holdImage(parts: ImageParts, behindAllowed: boolean): Promise<DatabaseImage> {
+  try {
+    return await parts.jobs.holdImage(behindAllowed);
+  } catch (error) {
+    if (parts.isStopped()) throw refuse("stopped");
+    if (error instanceof DatabaseFullError) {
+      throw new StoreError(
+        GrpcCode.resourceExhausted,
+        `not enough disk space for a snapshot: ${error.message}`,
+      );
+    }
+    // An error other than DatabaseJobError means that a commit failed and its transaction is lost. The
+    // process must end and apply the log again.
+    if (!(error instanceof DatabaseJobError)) parts.fatal(error);
+    throw error;
+  }
+}
+
+interface LogTruncationParts {
+  readonly log: DurableLog;
+  readonly catchupEntries: number;
+  /** The entries up to this index are removed even if that leaves fewer than `catchupEntries`. */
+  readonly wantedStart?: LogIndex | undefined;
+  /** The log keeps all entries after each of these indexes. */
+  readonly retainedAfter: readonly (LogIndex | undefined)[];
+  readonly truncated: (index: LogIndex, term: Term | undefined) => void;
+}
+
+/**
+ * Removes the entries from the Raft log that neither a restart, a follower nor the archive needs. `coveredIndex` is the
+ * last entry that the synced database file contains.
+ */
+async function truncateLog(parts: LogTruncationParts, coveredIndex: LogIndex): Promise<void> {
+  const { log, catchupEntries, wantedStart = Infinity, retainedAfter, truncated } = parts;
+  const retained = retainedAfter.filter((at) => at !== undefined);
+  const isWanted = wantedStart <= Math.min(coveredIndex, ...retained);
+  const usual = Math.min(coveredIndex - catchupEntries, ...retained);
+  if (usual <= log.firstIndex && !isWanted) return;
+  const index = isWanted ? Math.max(usual, wantedStart) : usual;
+  const term = log.term(index);
+  await log.cut(index);
+  truncated(index, term);
 }

@@ -9,6 +9,13 @@ import { newestLevel } from "../../../base/feature-level";
 import { hex16 } from "../../../base/ids";
 import { AlarmType } from "../../../proto/gen/etcd/rpc_pb";
 import type { ServerOptions } from "../../../config/server-options";
+import {
+  judgeBackupEncryption,
+  judgeRisks,
+  notEncrypted,
+  type Schedule,
+} from "../../../service/status/doctor/encryption";
+import { keyFileRisks, leftoverRisks, masterKeyOf } from "../../../service/status/encryption-risks";
 import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "../../../service/status/last-backup";
 import { volumeFileName } from "../../../bootstrap/managed/volume";
 import { withKeys } from "../../../state/database/sealer";
@@ -25,10 +32,8 @@ import { complain, isTerminal } from "../../framework/output";
 import { keysToRead } from "../../key-flags";
 import { counted, span } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
-import { examineStoredEncryption } from "./stored-encryption";
 import {
   autoCompacting,
-  noAlarms,
   clockFix,
   fail,
   type Finding,
@@ -37,6 +42,7 @@ import {
   judgeHistory,
   judgeSpace,
   judgeVoters,
+  noAlarms,
   ok,
   problemsOr,
   unknown,
@@ -265,4 +271,14 @@ export async function examineDirectory(
       state && scheduledBackups(state.namedRecords, Date.now(), dataDirectory)?.encryption,
     )),
   ];
+}
+
+/** Does not check whether all existing data has been encrypted, because only a running member knows that. */
+async function examineStoredEncryption(options: ServerOptions, schedule: Schedule): Promise<Finding[]> {
+  const keyId = masterKeyOf(options.dataDirectory);
+  const risks = [...keyFileRisks(options), ...(keyId === undefined ? [] : await leftoverRisks(options))];
+  return problemsOr(
+    [...judgeRisks("", risks), ...judgeBackupEncryption(keyId !== undefined, schedule)],
+    keyId === undefined ? notEncrypted : ok("encryption", `The data directory requires master key ${keyId}.`),
+  );
 }
