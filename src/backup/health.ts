@@ -46,14 +46,6 @@ export function verificationOf(
   return recipients === undefined ? "checksum" : "ciphertext-checksum";
 }
 
-export interface BackupHealth {
-  /** When the newest good backup was taken, at whichever destination. */
-  readonly newestAtMs?: number;
-  /** True if any destination is overdue. */
-  readonly overdue: boolean;
-  readonly problem?: string;
-}
-
 /** When the next scheduled backup is due. Every leader computes the same time, so the time identifies the backup. */
 export function dueAtMs(
   { when }: BackupSchedule,
@@ -145,20 +137,4 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
       problem: failure || progress?.cleanupProblem,
     };
   });
-}
-
-/**
- * Summarizes the health of all backup destinations. Their names are left out, because any user may see the result.
- * Returns undefined if no backups are scheduled.
- */
-export function backupHealth(records: Records, nowMs: number): BackupHealth | undefined {
-  const all = healthByDestination(records, nowMs);
-  if (all.length === 0) return undefined;
-  const times = all.flatMap(({ newest }) => newest?.takenAtMs ?? []);
-  const fails = all.some(({ problem }) => problem !== undefined);
-  return {
-    ...(times.length > 0 && { newestAtMs: Math.max(...times) }),
-    overdue: all.some(({ overdue }) => overdue),
-    ...(fails && { problem: "a backup destination is failing; run keelson backup status for details" }),
-  };
 }

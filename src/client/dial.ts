@@ -8,7 +8,7 @@ import type { ClientTls } from "./tls";
 /** If an endpoint or address has not answered within this time, the next one is dialed in parallel. */
 const headStartMs = 150;
 const streamWindowBytes = 4 * 1024 ** 2;
-export const dialTimeoutDefaultMs = 2000;
+const dialTimeoutDefaultMs = 2000;
 
 /**
  * No server answered. The message lists each endpoint with its error. `definite` is true if the request was never sent,

@@ -7,7 +7,7 @@ import type { FolderHelper, FolderPorts } from "./folder-port";
 import type { Chunks, Store } from "./store";
 
 /** The timeout of one file operation. The largest writes or syncs 8 MiB. */
-export const folderTimeoutMs = 20_000;
+const folderTimeoutMs = 20_000;
 
 const systemPorts: FolderPorts = { clock: systemClock, startHelper: startFolderHelper };
 

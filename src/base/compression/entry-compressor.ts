@@ -26,7 +26,7 @@ export interface Run {
  */
 const runBytesMinDefault = 32 * 1024;
 /** The size limit for a run of several entries. Reading one entry requires decompressing its whole run. */
-export const runBytesMax = 128 * 1024;
+const runBytesMax = 128 * 1024;
 /** The compressed form is used only if its size is at most this fraction of the original size. */
 const usefulShare = 0.9;
 /**

@@ -56,7 +56,7 @@ export function namedPositionOf(place: Place, name: Uint8Array, a = 0, b = 0): U
 /** Fills `target` with random bytes that cannot be predicted. The simulator supplies its own. */
 export type FillRandom = (target: Uint8Array) => void;
 
-export const fillSystemRandom: FillRandom = (target) => void randomFillSync(target);
+const fillSystemRandom: FillRandom = (target) => void randomFillSync(target);
 
 /** Nonces are random, so no stored state is needed to keep them unique. They are drawn in bulk, which is cheaper. */
 export class Nonces {

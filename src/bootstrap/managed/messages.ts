@@ -27,7 +27,6 @@ export type Formation = Static<typeof FormationShape>;
 
 /** A withdrawn promise counts for nobody, but still keeps its volume from promising another formation. */
 export const PromiseShape = Type.Object({ formation: FormationShape, isWithdrawn: Type.Boolean() });
-export type FormationPromise = Static<typeof PromiseShape>;
 
 export const RequestShape = Type.Union([
   Type.Object({

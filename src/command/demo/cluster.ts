@@ -21,7 +21,7 @@ function listen(hostname: string, port: number) {
 }
 
 /** Replaces 0, and each port that is in use, with a free port. Ports are tested by binding, never by connecting. */
-export function availablePorts(wanted: readonly number[]): number[] {
+function availablePorts(wanted: readonly number[]): number[] {
   using held = new DisposableStack();
   const hold = (hostname: string, port: number) => {
     const listener = listen(hostname, port);

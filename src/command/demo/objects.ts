@@ -113,7 +113,7 @@ export function deployment(app: App, updatedReplicas: number): Entry {
   );
 }
 
-export function podPath({ namespace, name, generation }: App, replica: number): string {
+function podPath({ namespace, name, generation }: App, replica: number): string {
   const [set, own] = [digest(`${name} ${generation}`), digest(`${name} ${generation} ${replica}`)];
   return `${namespace}/${name}-${set.slice(0, 9)}-${own.slice(0, 5)}`;
 }

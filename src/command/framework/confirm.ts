@@ -6,7 +6,7 @@ import { flag } from "./flag";
 import { readLine } from "./input";
 import { outputStream } from "./output";
 
-export const yesFlag = flag(boolean, "do not prompt for confirmation", { short: "y" });
+const yesFlag = flag(boolean, "do not prompt for confirmation", { short: "y" });
 export const confirmFlags = {
   yes: yesFlag,
   "dry-run": flag(boolean, "show what would change, without changing anything"),

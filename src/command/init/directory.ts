@@ -34,7 +34,7 @@ interface InitRecord {
 const checksumOf = (content: string | Uint8Array): string => Bun.SHA256.hash(content, "hex");
 
 /** Whatever the umask, because a container's user must be able to enter it. */
-export function makeReadableDirectory(path: string): void {
+function makeReadableDirectory(path: string): void {
   if (existsSync(path)) return;
   makeReadableDirectory(dirname(path));
   mkdirSync(path);

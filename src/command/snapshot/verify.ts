@@ -44,7 +44,7 @@ export function workFolderIn(workDirectory: string): Disposable & { readonly pat
   }
 }
 
-export function newestHashOf(state: StateMachine): HashAnswer {
+function newestHashOf(state: StateMachine): HashAnswer {
   for (const run = state.keys.hashKV(0); ;) {
     const answer = run.next(Infinity);
     if (answer !== undefined) return answer;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { backupHealth } from "../../backup/health";
+import { healthByDestination } from "../../backup/health";
 import { parsePointInTime } from "./point-text";
 import { parseRetention, retained } from "./retention";
 import { checkSchedule, type ScheduleInput } from "./schedule";
@@ -76,8 +76,12 @@ test.each([
   const stored = { schedule: checkSchedule({ when: "1h", to: ["/b"], maxAge }), setAtMs: 0 };
   const newest = { name: "a", takenAtMs: 0, revision: 1, bytes: 0, tookMs: 0 };
   const records = recordsOf(stored, { series: "s", beganAtMs: 0, doneUntilMs: 0, newest });
-  expect(backupHealth(records, limitMs)).toEqual({ newestAtMs: 0, overdue: false });
-  expect(backupHealth(records, limitMs + 1)).toEqual({ newestAtMs: 0, overdue: true });
+  expect(healthByDestination(records, limitMs)).toMatchObject([
+    { newest, overdue: false, problem: undefined },
+  ]);
+  expect(healthByDestination(records, limitMs + 1)).toMatchObject([
+    { newest, overdue: true, problem: undefined },
+  ]);
 });
 
 test("a point in time requires a time zone and a valid date", () => {
@@ -105,7 +109,7 @@ test.each([
 
 test("a stored schedule that this release cannot read raises the alarm", () => {
   const schedule = { ...checkSchedule({ when: "1h", to: ["/b"] }), when: "@fortnightly" };
-  expect(backupHealth(recordsOf({ schedule, setAtMs: 0 }), 0)?.overdue).toBe(true);
+  expect(healthByDestination(recordsOf({ schedule, setAtMs: 0 }), 0)).toMatchObject([{ overdue: true }]);
 });
 
 test("durations are stored in Go's format, which members of release 0.2.0 can parse", () => {

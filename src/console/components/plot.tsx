@@ -80,7 +80,7 @@ function axisEnd(max: number, base: 10 | 1024 = 10): number {
  * Returns the highest value (`peak`) and the highest value that is not an outlier (`usual`).
  * The newest point never counts as an outlier, because it may be the start of a lasting rise.
  */
-export function peaksOf(lines: readonly Pick<Line, "values">[]): {
+function peaksOf(lines: readonly Pick<Line, "values">[]): {
   readonly peak: number;
   readonly usual: number;
 } {

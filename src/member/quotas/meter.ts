@@ -3,11 +3,11 @@ import type { LeaseId } from "../../base/ids";
 import type { LimitName, QuotaLimits } from "../../base/domain/quota";
 import type { Quota } from "../../state/quotas/quota-table";
 
-export const rateNames = ["requestsPerSecond", "writeBytesPerSecond"] as const;
+const rateNames = ["requestsPerSecond", "writeBytesPerSecond"] as const;
 export type RateName = (typeof rateNames)[number];
 
 /** A quota is reported as throttling its clients for this long after it has refused a request. */
-export const throttledMs = 60_000;
+const throttledMs = 60_000;
 const clientsMax = 4;
 
 /** The requests of one client that exceeded a limit. */

@@ -167,7 +167,7 @@ export async function discardGeneration(
 }
 
 /** Removes the folder of a generation whose database is not open. */
-export async function removeGeneration(dataDirectory: string, generation: number, disk: Disk): Promise<void> {
+async function removeGeneration(dataDirectory: string, generation: number, disk: Disk): Promise<void> {
   const folder = folderOf(dataDirectory, generation);
   const names = disk.list(folder);
   // The database file is removed before its WAL. In the other order, a crash could leave a database that looks

@@ -48,7 +48,6 @@ const FollowerShape = Type.Object({
   active: Type.Boolean(),
   snapshot: Type.Optional(Type.Object(bytesDone)),
 });
-export type FollowerStatus = Readonly<Static<typeof FollowerShape>>;
 
 export const MemberStatusShape = Type.Object({
   id: Type.String(),

@@ -115,7 +115,7 @@ export function refusalOfLease(
 }
 
 /** Checks permissions for every comparison and operation in both branches, including nested transactions. */
-export function refusalOfTxn(
+function refusalOfTxn(
   context: AuthorizeContext,
   caller: Identity,
   { compare, success, failure }: TxnRequest,

@@ -5,7 +5,7 @@ import { dictionaryBytesMax, gramBytes, gramHash } from "../../base/compression/
  * Bytes enter a dictionary only if this many samples, which belong to different keys, have them in common. So a secret
  * that is stored under one or two keys is never copied into a dictionary.
  */
-export const sharingSamplesMin = 3;
+const sharingSamplesMin = 3;
 export const samplesBytesMax = 384 * 1024;
 const tableBits = 19;
 /** Samples are copied in pieces of this size. */

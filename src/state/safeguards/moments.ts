@@ -18,7 +18,7 @@ import type { NamedRecords } from "../database/named-records";
 import type { SettingsTable, StoredBulk, StoredMap } from "../database/settings-table";
 
 /** The number of moments is limited, because compaction may have to copy each removed version for every moment. */
-export const momentsMax = 32;
+const momentsMax = 32;
 
 const sliceKeys = 256;
 const sliceBytes = 1024 ** 2;

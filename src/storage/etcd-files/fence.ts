@@ -10,7 +10,7 @@ import type { Disk } from "../../base/ports";
  * etcd treats a data directory with an entry of this name as that of a v2 proxy. It exits, with or without a `member`
  * folder beside it. Unlike anything inside `member`, this survives the runbooks that delete or replace that folder.
  */
-export const fenceName = "proxy";
+const fenceName = "proxy";
 
 const explanation = `Keelson has run in this directory. This file keeps etcd from starting here with outdated or no data.
 To switch back to etcd with the current data, stop Keelson and run: keelson migrate --to-etcd --data-dir DIRECTORY

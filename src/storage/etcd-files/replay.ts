@@ -170,7 +170,7 @@ function commandOf(operation: Operation, header?: LoggedRequest["header"]): Comm
 }
 
 /** Applies a command as the next log entry. Runs it to completion, even if it takes several slices. */
-export function applyWhole(state: StateMachine, command: Command): Finished {
+function applyWhole(state: StateMachine, command: Command): Finished {
   let applied = state.apply(state.appliedIndex + 1, 1, command);
   while (applied.pending) applied = state.resume();
   return applied;

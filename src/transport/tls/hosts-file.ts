@@ -11,7 +11,7 @@ const timeoutMs = 1_000;
 const files = new Map<string, CachedFile>();
 
 /** All names that the text of a hosts file gives to an address. */
-export function namesInHostsFile(text: string, address: string): string[] {
+function namesInHostsFile(text: string, address: string): string[] {
   const wanted = canonicalAddress(address);
   return text.split("\n").flatMap((line) => {
     const [first = "", ...names] = line.replace(/#.*/, "").trim().split(/\s+/);
