@@ -4,7 +4,7 @@ import { StoreError } from "../base/errors";
 import { formatTime } from "../base/text/time";
 import { plural } from "../base/text/format";
 import { remember } from "../service/auth/remember";
-import type { Relay } from "../service/relay";
+import { json, peerMethod, type Relay } from "../service/relay";
 
 const sessionsMax = 64;
 const stepsMax = 500;
@@ -84,21 +84,17 @@ function comment(text: string): string {
   return `# ${text.replace(/\p{C}/gu, " ")}`;
 }
 
-const collectTimeoutMs = 1_000;
-const clicksMethod = {
-  name: "console-history",
-  request: Type.Object({ sessionId: Type.String(), clears: Type.Boolean() }),
-  response: Type.Object({
-    steps: Type.Array(
-      Type.Object({
-        atMs: Type.Number(),
-        text: Type.String(),
-        command: Type.Optional(Type.Union([Type.String(), Type.Undefined()])),
-      }),
-    ),
-    dropped: Type.Number(),
-  }),
-};
+const StepShape = Type.Object({
+  atMs: Type.Number(),
+  text: Type.String(),
+  command: Type.Optional(Type.Union([Type.String(), Type.Undefined()])),
+});
+export const clicksMethod = peerMethod(
+  "console-history",
+  json(Type.Object({ sessionId: Type.String(), clears: Type.Boolean() })),
+  json(Type.Object({ steps: Type.Array(StepShape), dropped: Type.Number() })),
+  1_000,
+);
 
 export class ClicksBySession {
   readonly #kept = new Map<string, Clicks>();
@@ -119,7 +115,7 @@ export class ClicksBySession {
     const parts = [this.#own(sessionId, clears)];
     const ask = this.relay.others().map(async (other) => {
       try {
-        parts.push(await this.relay.ask(other, clicksMethod, { sessionId, clears }, collectTimeoutMs));
+        parts.push(await this.relay.ask(other, clicksMethod, { sessionId, clears }));
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
         all.unreachable.push(other.name);

@@ -7,7 +7,7 @@ import type { Call } from "../api/call";
 import { admin, type Caller, unauthenticated } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { refuse, StoreError } from "../base/errors";
-import type { OtherMember, Relay } from "../service/relay";
+import { json, type OtherMember, peerMethod, type Relay } from "../service/relay";
 import type { AdminAccess } from "../transport/http/access/admin-access";
 import type { Answer } from "../api/http/answer";
 import { rawTarget } from "../api/http/raw-target";
@@ -16,9 +16,7 @@ import type { LiveCell } from "./html";
 import { Query } from "./query";
 import type { Visit } from "./visit";
 
-const pageTimeoutMs = 10_000;
 const actionTimeoutMs = 30_000;
-const cellsTimeoutMs = 3_000;
 /** The headers that pages and actions read. Cookies and credentials stay with the first member. */
 const headerNames = [
   "content-type",
@@ -33,34 +31,32 @@ const headerNames = [
 const Headers = Type.Record(Type.String(), Type.String());
 const CallerShape = Type.Object({ kind: Type.String(), user: Type.String() });
 
-const requestMethod = {
-  name: "console-request",
-  request: Type.Object({
-    method: Type.String(),
-    target: Type.String(),
-    headers: Headers,
-    /** In base64, as is the body of the response. */
-    body: Type.String(),
-    remote: Type.String(),
-    origin: Type.String(),
-    theme: Type.String(),
-    zone: Type.String(),
-    caller: CallerShape,
-    sessionId: Type.String(),
-    formToken: Type.String(),
-    isSignedIn: Type.Boolean(),
-  }),
-  response: Type.Object({ status: Type.Integer(), headers: Headers, body: Type.String() }),
-};
-type ForwardedRequest = Static<typeof requestMethod.request>;
+const RequestShape = Type.Object({
+  method: Type.String(),
+  target: Type.String(),
+  headers: Headers,
+  /** In base64, as is the body of the response. */
+  body: Type.String(),
+  remote: Type.String(),
+  origin: Type.String(),
+  theme: Type.String(),
+  zone: Type.String(),
+  caller: CallerShape,
+  sessionId: Type.String(),
+  formToken: Type.String(),
+  isSignedIn: Type.Boolean(),
+});
+type ForwardedRequest = Static<typeof RequestShape>;
+const ResponseShape = Type.Object({ status: Type.Integer(), headers: Headers, body: Type.String() });
+export const requestMethod = peerMethod("console-request", json(RequestShape), json(ResponseShape), 10_000);
 
-const cellsMethod = {
-  name: "console-cells",
-  request: Type.Object({ target: Type.String(), caller: CallerShape, origin: Type.String() }),
-  response: Type.Object({
-    cells: Type.Optional(Type.Array(Type.Object({ id: Type.String(), text: Type.String() }))),
-  }),
-};
+const CellsShape = Type.Array(Type.Object({ id: Type.String(), text: Type.String() }));
+export const cellsMethod = peerMethod(
+  "console-cells",
+  json(Type.Object({ target: Type.String(), caller: CallerShape, origin: Type.String() })),
+  json(Type.Object({ cells: Type.Optional(CellsShape) })),
+  3_000,
+);
 
 /** What the console knows about a request before it is routed. */
 export type Arrival = Pick<Visit, "node" | "origin" | "identify" | "forwarded" | "session" | "zone"> & {
@@ -98,11 +94,11 @@ export class Forwarder {
   async page(visit: Visit): Promise<Answer | undefined> {
     if (!mayForward(visit)) return undefined;
     const owner = this.ownerOfPage(visit.node.target);
-    if (owner !== undefined) return this.#forward(owner, visit, new Uint8Array(0), pageTimeoutMs);
+    if (owner !== undefined) return this.#forward(owner, visit, new Uint8Array(0));
     if (itemIn(visit.target.path) !== undefined) return undefined;
     const actor = this.#parts.relay.ownerOf(new Query(visit.target.query).text("done"));
     try {
-      return actor && (await this.#forward(actor, visit, new Uint8Array(0), pageTimeoutMs));
+      return actor && (await this.#forward(actor, visit, new Uint8Array(0)));
     } catch (error) {
       // Only the notice is lost, and the page says so.
       if (error instanceof StoreError) return undefined;
@@ -124,10 +120,10 @@ export class Forwarder {
     origin: string,
   ): Promise<readonly LiveCell[] | undefined> {
     const request = { target, origin, caller: { kind: caller.kind, user: caller.user } };
-    return (await this.#parts.relay.ask(owner, cellsMethod, request, cellsTimeoutMs)).cells;
+    return (await this.#parts.relay.ask(owner, cellsMethod, request)).cells;
   }
 
-  async #forward(owner: OtherMember, visit: Visit, body: Uint8Array, timeoutMs: number): Promise<Answer> {
+  async #forward(owner: OtherMember, visit: Visit, body: Uint8Array, timeoutMs?: number): Promise<Answer> {
     const { node, origin, theme, zone, session, call } = visit;
     const headers: Record<string, string> = {};
     for (const name of headerNames) {
@@ -152,7 +148,7 @@ export class Forwarder {
     return { ...response, body: Uint8Array.fromBase64(response.body) };
   }
 
-  async #serve(request: ForwardedRequest): Promise<Static<typeof requestMethod.response>> {
+  async #serve(request: ForwardedRequest): Promise<Static<typeof ResponseShape>> {
     const { method, target, remote, origin, theme, zone, formToken, isSignedIn } = request;
     const sent = Uint8Array.fromBase64(request.body);
     const given: Record<string, string> = { ...request.headers, "content-length": String(sent.length) };

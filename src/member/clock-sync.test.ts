@@ -1,12 +1,14 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../test/sim/cluster";
 import { thisMember } from "../api/caller";
+import { refuse } from "../base/errors";
 import { newestLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { storedClockJumps, uncertainRevisions } from "../state/history/clock-jumps";
 import { bytes, type Operation } from "../state/test-support";
 import type { Member } from "./member";
+import { PeerCallError } from "./requests/peer-calls";
 
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
@@ -84,12 +86,12 @@ test("a member that starts with a wrong clock uses the cluster's time as leader"
 });
 
 test.each([
-  ["run an older release", () => Promise.reject(new Error("no such method")), 0],
-  ["do not answer", () => new Promise<Uint8Array>(() => {}), 1],
-])("a new leader whose voters %s", (_, answer, openJumps) => {
+  ["run an older release", new PeerCallError("unknown method", true), 0],
+  ["do not answer", refuse("timeout"), 1],
+])("a new leader whose voters %s", (_, error, openJumps) => {
   const { cluster, clock, write } = started(3);
   const [next] = cluster.followers();
-  for (const member of cluster.running()) member.calls.answer("clock", answer);
+  spyOn(next!.calls, "call").mockImplementation(() => Promise.reject(error));
   clock.settle(cluster.leader().transferLeader(next!.id));
   write(put);
   cluster.until(() => next!.isLogTimeChecked, 1_000);

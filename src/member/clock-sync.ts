@@ -3,7 +3,7 @@
  * leader compares its log time with the voters' wall clocks. Until a majority has confirmed it in the term, the leader
  * records its times as uncertain. Members ask each other only after a leader change, and while there is a disagreement.
  */
-import { emptyBytes } from "../base/bytes";
+import { Type } from "@sinclair/typebox";
 import type { BriefStatus } from "../consensus/raft";
 import { recordsLevel } from "../base/feature-level";
 import { type MemberId, noMember, type Term } from "../base/ids";
@@ -20,9 +20,11 @@ import type { StateMachine } from "../state/state-machine";
 import { type LogClock, toleranceMs } from "./log-clock";
 import type { MemberEvents } from "./options";
 import { PeerCallError, type PeerCalls } from "./requests/peer-calls";
+import { json, noBody, peerMethod } from "./requests/peer-method";
 
-const method = "clock";
 const answerTimeoutMs = 500;
+const ClocksShape = Type.Unsafe<readonly [wallMs: number, logMs: number]>(Type.Any());
+export const clockMethod = peerMethod("clock", noBody, json(ClocksShape), answerTimeoutMs);
 const askIntervalMs = 5_000;
 /** The interval while no majority agrees on any time. Lookups by time are refused meanwhile. */
 const retryIntervalMs = 1_000;
@@ -90,9 +92,7 @@ export class ClockSync {
     const { member, clock, logClock } = parts;
     this.#parts = parts;
     this.#agreedAtMs = this.#unconfirmedSinceMs = logClock.nowMs();
-    member.calls.answer(method, () =>
-      Promise.resolve(Buffer.from(JSON.stringify([clock.wallMs(), logClock.nowMs()]))),
-    );
+    member.calls.answer(clockMethod, () => [clock.wallMs(), logClock.nowMs()] as const);
   }
 
   /** False until the leader has compared its log time with the other clocks in this term. */
@@ -137,8 +137,7 @@ export class ClockSync {
     const { member, clock, logClock } = this.#parts;
     const askedAtMs = clock.monotonicMs();
     try {
-      const body = await member.calls.call(id, method, emptyBytes, answerTimeoutMs);
-      const [wallMs, logMs] = JSON.parse(Buffer.from(body).toString()) as [number, number];
+      const [wallMs, logMs] = await member.calls.call(id, clockMethod, undefined);
       const tripMs = clock.monotonicMs() - askedAtMs;
       // After a pause of this process, the answer can arrive before the timeout fires.
       if (tripMs > answerTimeoutMs) return undefined;

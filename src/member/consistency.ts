@@ -12,22 +12,23 @@ import { hexId, type MemberId, type Revision } from "../base/ids";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { HashAnswer } from "../state/mvcc/hash-kv";
 import { raiseAlarm } from "./operations";
-import { decodeJson, encodeJson } from "./requests/peer-json";
 import type { Peers } from "./ports";
 import type { Clock } from "../base/ports";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { PeerCalls } from "./requests/peer-calls";
+import { json, peerMethod } from "./requests/peer-method";
 import type { StateMachine } from "../state/state-machine";
 
-/** The method by which members request each other's hashes. */
-export const hashMethod = "hash-kv";
-const HashQuestion = Type.Object({ revision: Type.Integer({ minimum: 1 }) });
-export const HashAnswerShape = Type.Object({ hash: Type.Integer(), compactRevision: Type.Integer() });
+/** The timeout is long enough to hash a few million key versions. */
+export const hashMethod = peerMethod(
+  "hash-kv",
+  json(Type.Object({ revision: Type.Integer({ minimum: 1 }) })),
+  json(Type.Object({ hash: Type.Integer(), compactRevision: Type.Integer() })),
+  60_000,
+);
 /** When asked for the hash at a revision that it has not applied yet, a member waits up to this long to catch up. */
 const reachTimeoutMs = 3_000;
 const reachPollMs = 25;
-/** The timeout of a hash request. It is long enough to hash a few million key versions. */
-const answerTimeoutMs = 60_000;
 /** How long the startup check waits for the hashes of the other members. */
 const startTimeoutMs = 4_000;
 const startRetryMs = 500;
@@ -126,7 +127,7 @@ export class Consistency {
 
   constructor(parts: ConsistencyParts) {
     this.#parts = parts;
-    parts.member.calls.answer(hashMethod, (_from, body) => this.#answer(body));
+    parts.member.calls.answer(hashMethod, ({ revision }) => this.#answer(revision));
   }
 
   start(): void {
@@ -305,7 +306,7 @@ export class Consistency {
     const { member, report } = this.#parts;
     const others = member.state.cluster.members().filter(({ ID }) => ID !== member.id);
     const askOther = ({ ID }: { ID: MemberId }): Promise<MemberHash | undefined> =>
-      this.#ask(ID, revision, answerTimeoutMs).catch((error: unknown) => {
+      this.#ask(ID, revision).catch((error: unknown) => {
         if (isRefusal(error, "compacted")) return undefined;
         report("warn", "a member's data could not be compared", {
           member: hexId(ID),
@@ -319,19 +320,16 @@ export class Consistency {
     return [{ id: member.id, ...own }, ...answers.filter((answer) => answer !== undefined)];
   }
 
-  async #ask(id: MemberId, revision: Revision, timeoutMs: number): Promise<MemberHash> {
-    const { calls } = this.#parts.member;
-    const answer = await calls.call(id, hashMethod, encodeJson({ revision }), timeoutMs);
-    return { id, ...decodeJson(HashAnswerShape, answer) };
+  async #ask(id: MemberId, revision: Revision, timeoutMs?: number): Promise<MemberHash> {
+    return { id, ...(await this.#parts.member.calls.call(id, hashMethod, { revision }, timeoutMs)) };
   }
 
-  async #answer(body: Uint8Array): Promise<Uint8Array> {
+  async #answer(revision: Revision): Promise<Omit<MemberHash, "id">> {
     const { member, clock } = this.#parts;
-    const { revision } = decodeJson(HashQuestion, body);
     const deadlineMs = clock.monotonicMs() + reachTimeoutMs;
     while (member.revision < revision && clock.monotonicMs() < deadlineMs) await member.pause(reachPollMs);
     const { hash, compactRevision } = await this.#hash(revision);
-    return encodeJson({ hash, compactRevision });
+    return { hash, compactRevision };
   }
 
   /**

@@ -1,20 +1,20 @@
 /** Rotates the data keys of members on request, and waits until the old keys are gone from their key rings. */
-import { type Static, type TSchema, Type } from "@sinclair/typebox";
+import { Type } from "@sinclair/typebox";
 import { GrpcCode, messageOf, refuse, StoreError } from "../base/errors";
 import { accountingLevel } from "../base/feature-level";
 import type { MemberId } from "../base/ids";
 import type { Member } from "../member/member";
-import { decodeJson, encodeJson } from "../member/requests/peer-json";
+import { emptyObject, json, peerMethod, type PeerMethod } from "../member/requests/peer-method";
 import type { JobContext } from "./jobs";
 
-const rotateMethod = "rotate-data-key";
-const keysMethod = "data-keys";
 const Fingerprints = Type.Array(Type.String());
 const KeysShape = Type.Object({
   fingerprints: Fingerprints,
   isActive: Type.Boolean(),
   progress: Type.Number(),
 });
+export const rotateMethod = peerMethod("rotate-data-key", emptyObject, json(Fingerprints));
+export const keysMethod = peerMethod("data-keys", emptyObject, json(KeysShape));
 const pollMs = 250;
 
 export interface RotatingMember {
@@ -28,14 +28,12 @@ export class DataKeyRotation {
   constructor(member: Member) {
     const { calls, encryption } = member;
     this.#member = member;
-    calls.answer(rotateMethod, async () => encodeJson(await encryption.rotate()));
-    calls.answer(keysMethod, async () =>
-      encodeJson({
-        fingerprints: encryption.keys.all().map(({ fingerprint }) => fingerprint),
-        isActive: encryption.keys.active !== undefined,
-        progress: encryption.status().progress,
-      } satisfies Static<typeof KeysShape>),
-    );
+    calls.answer(rotateMethod, () => encryption.rotate());
+    calls.answer(keysMethod, () => ({
+      fingerprints: encryption.keys.all().map(({ fingerprint }) => fingerprint),
+      isActive: encryption.keys.active !== undefined,
+      progress: encryption.status().progress,
+    }));
   }
 
   /** The members that encrypt their data, of all or of `only`. Rejects unless all of those can be asked. */
@@ -50,7 +48,7 @@ export class DataKeyRotation {
     if (members.length === 0) throw refuse("memberNotFound");
     const answers = await Promise.all(
       members.map((member) =>
-        this.#ask(member, keysMethod, KeysShape).catch((error: unknown) => {
+        this.#ask(member, keysMethod).catch((error: unknown) => {
           const fix = "start it, or rotate the other members one at a time";
           throw new StoreError(GrpcCode.unavailable, `${messageOf(error)}; ${fix}`);
         }),
@@ -63,7 +61,7 @@ export class DataKeyRotation {
 
   /** Canceling only ends the wait. A member that restarts meanwhile continues on its own, so it is waited for. */
   async run(members: readonly RotatingMember[], job: JobContext): Promise<void> {
-    const oldKeys = await Promise.all(members.map((member) => this.#ask(member, rotateMethod, Fingerprints)));
+    const oldKeys = await Promise.all(members.map((member) => this.#ask(member, rotateMethod)));
     const shares = members.map(() => 0);
     while (shares.some((share) => share < 1)) {
       await this.#member.pause(pollMs);
@@ -71,7 +69,7 @@ export class DataKeyRotation {
       for (const [at, member] of members.entries()) {
         if (!this.#member.state.cluster.members().some(({ ID }) => ID === member.id))
           throw refusal(`member ${member.name} was removed, and may still have its old data keys`);
-        const keys = await this.#ask(member, keysMethod, KeysShape).catch(() => undefined);
+        const keys = await this.#ask(member, keysMethod).catch(() => undefined);
         if (keys === undefined) continue;
         const hasOld = keys.fingerprints.some((fingerprint) => oldKeys[at]!.includes(fingerprint));
         shares[at] = hasOld ? Math.min(keys.progress, 0.99) : 1;
@@ -80,16 +78,12 @@ export class DataKeyRotation {
     }
   }
 
-  async #ask<Shape extends TSchema>(
-    to: RotatingMember,
-    method: string,
-    shape: Shape,
-  ): Promise<Static<Shape>> {
+  async #ask<Response>(to: RotatingMember, method: PeerMethod<void, Response>): Promise<Response> {
     const { calls, requestTimeoutMs } = this.#member;
     if (to.id !== this.#member.id && this.#member.newestLevelOf(to.id) === undefined)
       throw new Error(`member ${to.name} is unreachable`);
     try {
-      return decodeJson(shape, await calls.call(to.id, method, encodeJson({}), requestTimeoutMs));
+      return await calls.call(to.id, method, undefined, requestTimeoutMs);
     } catch (error) {
       throw new Error(`the request to member ${to.name} failed: ${messageOf(error)}`, { cause: error });
     }

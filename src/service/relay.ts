@@ -2,13 +2,15 @@
  * Reaches what lives in the memory of one member: jobs, previews, and the console's plans and notices. Behind a load
  * balancer the next request may arrive at any member, so the id of each such item begins with that of its member.
  */
-import type { Static, TSchema } from "@sinclair/typebox";
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { hardeningLevel } from "../base/feature-level";
 import { hex16, type MemberId } from "../base/ids";
 import type { Member } from "../member/member";
 import { PeerCallError } from "../member/requests/peer-calls";
-import { decodeJson, encodeJson } from "../member/requests/peer-json";
+import type { PeerMethod } from "../member/requests/peer-method";
+
+// The console declares calls too, and may not import `member/`.
+export { json, peerMethod } from "../member/requests/peer-method";
 
 const prefixLength = 8;
 
@@ -20,12 +22,6 @@ export function ownerPrefixOf(id: MemberId): string {
 export interface OtherMember {
   readonly id: MemberId;
   readonly name: string;
-}
-
-export interface RelayMethod<Request extends TSchema, Response extends TSchema> {
-  readonly name: string;
-  readonly request: Request;
-  readonly response: Response;
 }
 
 export class Relay {
@@ -51,28 +47,26 @@ export class Relay {
     return this.others().find(({ id }) => itemId.startsWith(ownerPrefixOf(id)));
   }
 
-  answer<Request extends TSchema, Response extends TSchema>(
-    { name, request }: RelayMethod<Request, Response>,
-    handle: (request: Static<Request>) => Promise<Static<Response>> | Static<Response>,
+  answer<Request, Response>(
+    method: PeerMethod<Request, Response>,
+    handle: (request: Request) => NoInfer<Response | Promise<Response>>,
   ): void {
-    this.#member.calls.answer(name, async (_from, body) =>
-      encodeJson(await handle(decodeJson(request, body))),
-    );
+    this.#member.calls.answer(method, handle);
   }
 
   /** Rejects with a `StoreError` that names the member. It is definite if the request was not sent. */
-  async ask<Request extends TSchema, Response extends TSchema>(
+  async ask<Request, Response>(
     to: OtherMember,
-    { name, response }: RelayMethod<Request, Response>,
-    request: Static<Request>,
-    timeoutMs: number,
-  ): Promise<Static<Response>> {
+    method: PeerMethod<Request, Response, number>,
+    request: NoInfer<Request>,
+    timeoutMs?: number,
+  ): Promise<Response> {
     const member = this.#member;
     const text = `This operation was started on member ${to.name}, which`;
     if (member.newestLevelOf(to.id) === undefined)
       throw new StoreError(GrpcCode.unavailable, `${text} is unreachable.`);
     try {
-      return decodeJson(response, await member.calls.call(to.id, name, encodeJson(request), timeoutMs));
+      return await member.calls.call(to.id, method, request, timeoutMs);
     } catch (error) {
       if (!(error instanceof StoreError || error instanceof PeerCallError)) throw error;
       throw new StoreError(GrpcCode.unavailable, `${text} did not respond: ${messageOf(error)}`, false);

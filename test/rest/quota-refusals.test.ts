@@ -1,5 +1,5 @@
 /** How each API reports a quota, with users, and what a tenant may learn about others. */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import { join } from "node:path";
 import { noAudit } from "../../src/api/audit";
 import { ownCall, PlainCall } from "../../src/api/plain-call";
@@ -24,6 +24,8 @@ let quotas: QuotaService;
 beforeAll(async () => {
   member = await RestHarness.start(["--bcrypt-cost=4"]);
   client = new GrpcClient(member.url);
+  // The server's own service already answers the calls of other members.
+  spyOn(member.server.member.calls, "answer").mockImplementationOnce(() => {});
   quotas = new QuotaService(member.server.member, noAudit);
   await enableUsers(client, {
     alice: [Permission_Type.READWRITE, "t/a/"],

@@ -17,10 +17,7 @@ export function priorityOptions({ priorities }: SimulationOptions, position: num
 
 /** Older releases have no priority, but their server transfers leadership when another member asks for it. */
 export function answerMoveLeader(member: Member): void {
-  member.calls.answer(moveLeaderMethod, async (_from, body) => {
-    await member.transferLeader(BigInt(`0x${Buffer.from(body).toString()}`));
-    return new Uint8Array(0);
-  });
+  member.calls.answer(moveLeaderMethod, (to) => member.transferLeader(to));
 }
 
 export function priorityAt(level: number, { leaderPriority = 0 }: MemberOptions): number {

@@ -37,6 +37,8 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
     proposals,
     reads,
     featureLevel,
+    leader: () => view.leader,
+    members: () => state.cluster.members(),
     overloaded: () => loop.backlog > committedUnappliedMax,
     stuck: () => member.space.logIsFull,
   });

@@ -41,7 +41,7 @@ interface EncryptionParts {
     | "whyLogIsKept"
   >;
   readonly indexSaver: Pick<IndexSaver, "hasOtherForms">;
-  readonly calls: Pick<PeerCalls, "answer" | "call">;
+  readonly calls: Pick<PeerCalls, "answerLazily" | "call">;
   readonly databasePath: () => string;
   /** Whether a snapshot is being offered to other members. */
   readonly isSending: () => boolean;

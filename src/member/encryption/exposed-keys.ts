@@ -3,22 +3,24 @@
  * members, so that none of them encrypts new data with such a key.
  */
 import { Type } from "@sinclair/typebox";
-import { emptyBytes } from "../../base/bytes";
 import type { MemberId } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import type { PeerCalls } from "../requests/peer-calls";
-import { decodeJson, encodeJson } from "../requests/peer-json";
+import { json, noBody, peerMethod } from "../requests/peer-method";
 
 interface ExposedKeysParts {
   readonly keyRing: KeyRing;
   readonly state: Pick<StateMachine, "cluster">;
-  readonly calls: Pick<PeerCalls, "answer" | "call">;
+  readonly calls: Pick<PeerCalls, "answerLazily" | "call">;
 }
 
-const method = "exposed-data-keys";
-const Fingerprints = Type.Array(Type.String());
-const timeoutMs = 5_000;
+export const exposedKeysMethod = peerMethod(
+  "exposed-data-keys",
+  json(Type.Array(Type.String())),
+  noBody,
+  5_000,
+);
 
 export class ExposedKeys {
   readonly #parts: ExposedKeysParts;
@@ -29,11 +31,10 @@ export class ExposedKeys {
 
   constructor(parts: ExposedKeysParts, rotate: () => Promise<unknown>) {
     this.#parts = parts;
-    parts.calls.answer(method, async (_from, body) => {
+    parts.calls.answerLazily(exposedKeysMethod, async (fingerprints) => {
       const { active } = parts.keyRing.keys;
-      const isExposed = active !== undefined && decodeJson(Fingerprints, body).includes(active.fingerprint);
+      const isExposed = active !== undefined && fingerprints().includes(active.fingerprint);
       if (isExposed && parts.keyRing.canEncrypt) await rotate();
-      return emptyBytes;
     });
   }
 
@@ -45,10 +46,10 @@ export class ExposedKeys {
       this.#fingerprints.add(fingerprint);
     }
     if (this.#fingerprints.size === 0) return;
-    const body = encodeJson([...this.#fingerprints]);
+    const fingerprints = [...this.#fingerprints];
     const untold = state.cluster.members().filter(({ ID }) => !this.#told.has(ID));
     await Promise.allSettled(
-      untold.map(({ ID }) => calls.call(ID, method, body, timeoutMs).then(() => this.#told.add(ID))),
+      untold.map(({ ID }) => calls.call(ID, exposedKeysMethod, fingerprints).then(() => this.#told.add(ID))),
     );
   }
 }

@@ -10,6 +10,7 @@ import { type LeaseId, type MemberId, noMember, type Term } from "../../base/ids
 import type { StateMachine } from "../../state/state-machine";
 import type { Lessor, Renewal } from "./lessor";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
+import { type Codec, peerMethod } from "../requests/peer-method";
 import type { Clock } from "../../base/ports";
 
 /** The granted and the remaining TTL of a lease. Only the leader knows the remaining one. */
@@ -38,15 +39,13 @@ interface LeaseRenewalsParts {
   readonly electionTimeoutMs: number;
 }
 
-/**
- * Names of the requests that members send to the leader:
- * - `renewMany` renews a batch of leases.
- * - `renewOne` renews one lease, and may wait for log entries to be applied.
- * - `timeToLive` reads a lease's remaining TTL.
- */
-const renewMany = "renew-leases";
-const renewOne = "renew-lease";
-const timeToLive = "lease-time-to-live";
+const int64s: Codec<bigint[]> = { encode: encodeIds, decode: decodeIds };
+/** Renews a batch of leases. */
+export const renewMany = peerMethod("renew-leases", int64s, int64s);
+/** Renews one lease, and may wait for log entries to be applied. */
+export const renewOne = peerMethod("renew-lease", int64s, int64s);
+/** The response has the granted and the remaining TTL of one lease, or is empty if there is no such lease. */
+export const timeToLive = peerMethod("lease-time-to-live", int64s, int64s);
 /**
  * The leader answers `renewMany` with one TTL per lease. It sends this value instead if a lease is unknown, has
  * expired, or has a lease checkpoint. Handling such a lease would delay the whole batch, so the requesting member
@@ -77,11 +76,9 @@ export class LeaseRenewals {
   constructor(parts: LeaseRenewalsParts) {
     this.#parts = parts;
     const { calls } = parts;
-    calls.answer(renewMany, (_from, body) => this.#answerMany(body));
-    calls.answer(renewOne, async (_from, body) =>
-      encodeIds([BigInt(await this.#renewHere(decodeIds(body)[0]!))]),
-    );
-    calls.answer(timeToLive, (_from, body) => this.#answerTimeToLive(decodeIds(body)[0]!));
+    calls.answer(renewMany, (ids) => this.#answerMany(ids));
+    calls.answer(renewOne, async ([id]) => [BigInt(await this.#renewHere(id!))]);
+    calls.answer(timeToLive, ([id]) => this.#answerTimeToLive(id!));
   }
 
   /**
@@ -132,9 +129,9 @@ export class LeaseRenewals {
     this.#inFlight++;
     let again = false;
     try {
-      const body = encodeIds(batch.map(({ id }) => id));
+      const ids = batch.map(({ id }) => id);
       // The short timeout is safe: a renewal that is sent twice does no harm.
-      const answer = decodeIds(await calls.call(leader(), renewMany, body, electionTimeoutMs));
+      const answer = await calls.call(leader(), renewMany, ids, electionTimeoutMs);
       batch.forEach((one, i) => {
         const ttlSeconds = answer[i] ?? mustWait;
         if (ttlSeconds === mustWait) void this.#sendAlone(one);
@@ -166,7 +163,7 @@ export class LeaseRenewals {
     try {
       if (leader() === noMember) throw refuse("notLeader");
       const leftMs = Math.max(1, one.endMs - clock.monotonicMs());
-      const [ttlSeconds] = decodeIds(await calls.call(leader(), renewOne, encodeIds([one.id]), leftMs));
+      const [ttlSeconds] = await calls.call(leader(), renewOne, [one.id], leftMs);
       one.resolve(Number(ttlSeconds));
     } catch (error) {
       if (!this.#rejectOrRetry([one], error)) this.#scheduleFlush(retryMs);
@@ -177,17 +174,14 @@ export class LeaseRenewals {
    * Runs on the leader. Renews a batch of leases, and confirms leadership once for the whole batch. Answers
    * `mustWait` for each lease that cannot be renewed immediately.
    */
-  async #answerMany(body: Uint8Array): Promise<Uint8Array> {
+  async #answerMany(ids: readonly LeaseId[]): Promise<bigint[]> {
     const { lessor } = this.#parts;
     const { term } = lessor;
     if (term === undefined) throw refuse("notLeader");
-    const ids = decodeIds(body);
     const renewed = ids.map((id) => lessor.renew(id));
     const answer = () =>
-      encodeIds(
-        renewed.map((outcome, i) =>
-          typeof outcome === "number" ? (this.#ttlAfterConfirmation(ids[i]!, outcome) ?? mustWait) : mustWait,
-        ),
+      renewed.map((outcome, i) =>
+        typeof outcome === "number" ? (this.#ttlAfterConfirmation(ids[i]!, outcome) ?? mustWait) : mustWait,
       );
     return renewed.some((outcome) => typeof outcome === "number")
       ? this.#asConfirmedLeader(term, answer)
@@ -253,12 +247,10 @@ export class LeaseRenewals {
    * lease's keys can then be read from the local state. Rejects with `leaderChanged`, `noLeader` or `timeout`.
    */
   async timeToLive(id: LeaseId): Promise<LeaseTimeToLive | undefined> {
-    const { calls, leader, linearizable, requestTimeoutMs } = this.#parts;
+    const { calls, linearizable, requestTimeoutMs } = this.#parts;
     await linearizable();
-    const to = leader();
-    if (to === noMember) throw refuse("noLeader");
     try {
-      const answer = decodeIds(await calls.call(to, timeToLive, encodeIds([id]), requestTimeoutMs));
+      const answer = await calls.callLeader(timeToLive, [id], requestTimeoutMs);
       if (answer.length === 0) return undefined;
       return { grantedTtlSeconds: Number(answer[0]), remainingSeconds: Number(answer[1]) };
     } catch (error) {
@@ -268,15 +260,15 @@ export class LeaseRenewals {
     }
   }
 
-  async #answerTimeToLive(id: LeaseId): Promise<Uint8Array> {
+  async #answerTimeToLive(id: LeaseId): Promise<bigint[]> {
     const { lessor, state } = this.#parts;
     const { term } = lessor;
     if (term === undefined) throw refuse("notLeader");
     return this.#asConfirmedLeader(term, () => {
       const lease = state.leases.info(id);
       const remainingMs = lessor.remainingMs(id);
-      if (lease === undefined || remainingMs === undefined) return encodeIds([]);
-      return encodeIds([BigInt(lease.grantedTtlSeconds), BigInt(Math.floor(remainingMs / 1_000))]);
+      if (lease === undefined || remainingMs === undefined) return [];
+      return [BigInt(lease.grantedTtlSeconds), BigInt(Math.floor(remainingMs / 1_000))];
     });
   }
 

@@ -5,14 +5,13 @@ import { hexId, type MemberId, noMember } from "../../base/ids";
 import { managedKind, managedName, type ManagedRecord, type ManagedStep } from "../../state/managed-record";
 import type { ClusterView } from "../membership/cluster-view";
 import { PeerCallError } from "../requests/peer-calls";
-import { decodeJson, encodeJson } from "../requests/peer-json";
+import { json, noBody, peerMethod } from "../requests/peer-method";
 import type { PeerMessage } from "../requests/peer-message";
 import { printable } from "./admission";
 import { Controller, type ControllerParts } from "./controller";
 import { probeMethod } from "./probes";
 import {
   type Acknowledged,
-  AcknowledgedShape,
   clusterSizeMax,
   type JoinAnswer,
   JoinAnswerShape,
@@ -43,9 +42,13 @@ interface ManagedParts extends ControllerParts {
   readonly report: (level: "info" | "warn", message: string, fields: Record<string, unknown>) => void;
 }
 
-const requestMethod = "managed-request";
-const waitingMethod = "managed-waiting";
-const WaitingListShape = Type.Array(WaitingShape);
+/** The kind of the request determines the response, so each caller narrows the schema. */
+export const requestMethod = peerMethod(
+  "managed-request",
+  json(LeaderRequestShape),
+  json(Type.Union([JoinAnswerShape, VerdictShape])),
+);
+export const waitingMethod = peerMethod("managed-waiting", noBody, json(Type.Array(WaitingShape)));
 /** Time between two attempts while the leader changes. */
 const retryMs = 100;
 /** A member reports a lost quorum after this time without a leader. */
@@ -86,15 +89,13 @@ export class ManagedCluster {
     this.#parts = parts;
     const { calls, clock } = parts;
     this.#hadLeaderAtMs = clock.monotonicMs();
-    calls.answer(probeMethod, async (_from, body) =>
-      encodeJson(this.#probe(decodeJson(AcknowledgedShape, body))),
-    );
-    calls.answer(waitingMethod, async () =>
-      encodeJson([...this.#leading().waiting(), ...this.notices, ...this.#leading().staleFlags()]),
-    );
-    calls.answer(requestMethod, async (from, body) =>
-      encodeJson(await this.#leading().answer(from, decodeJson(LeaderRequestShape, body))),
-    );
+    calls.answer(probeMethod, (acknowledged) => this.#probe(acknowledged));
+    calls.answer(waitingMethod, () => [
+      ...this.#leading().waiting(),
+      ...this.notices,
+      ...this.#leading().staleFlags(),
+    ]);
+    calls.answerLazily(requestMethod, (request, from) => this.#leading().answer(from, request()));
   }
 
   /** Whether this member runs in managed mode. Its cluster is managed once {@link record} exists. */
@@ -147,8 +148,8 @@ export class ManagedCluster {
     if (view.isLeader || view.leader === noMember || !this.isEnabled)
       return [...this.waiting, ...(this.#controller?.staleFlags() ?? [])];
     try {
-      const answer = await calls.call(view.leader, waitingMethod, new Uint8Array(0), electionTimeoutMs);
-      return [...this.waiting, ...decodeJson(WaitingListShape, answer)];
+      const answer = await calls.callLeader(waitingMethod, undefined, electionTimeoutMs);
+      return [...this.waiting, ...answer];
     } catch (error) {
       if (error instanceof StoreError || error instanceof PeerCallError) return this.waiting;
       throw error;
@@ -338,7 +339,7 @@ export class ManagedCluster {
     for (let leftMs = requestTimeoutMs; leftMs > 0; leftMs = endMs - clock.monotonicMs()) {
       try {
         if (view.leader !== noMember)
-          return decodeJson(shape, await calls.call(view.leader, requestMethod, encodeJson(request), leftMs));
+          return await calls.callLeader({ ...requestMethod, response: json(shape) }, request, leftMs);
       } catch (error) {
         // A leader of an earlier release does not know the call.
         if (error instanceof PeerCallError)

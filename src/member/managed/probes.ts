@@ -6,11 +6,11 @@ import type { Peers } from "../ports";
 import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
-import { decodeJson, encodeJson } from "../requests/peer-json";
-import { type Probe, ProbeShape } from "./protocol";
+import { json, peerMethod } from "../requests/peer-method";
+import { AcknowledgedShape, type Probe, ProbeShape } from "./protocol";
 import { acknowledgedBy } from "./rollback";
 
-export const probeMethod = "managed-probe";
+export const probeMethod = peerMethod("managed-probe", json(AcknowledgedShape), json(ProbeShape));
 
 export interface ProbeParts {
   readonly self: MemberId;
@@ -78,9 +78,9 @@ export class Probes {
   async #ask(id: MemberId): Promise<Probe | undefined> {
     const { self, raft, calls, peers, electionTimeoutMs } = this.#parts;
     if (id !== self && peers.activeSinceMs(id) === undefined) return undefined;
-    const body = encodeJson(acknowledgedBy(raft, id) ?? { index: 0 });
+    const acknowledged = acknowledgedBy(raft, id) ?? { index: 0 };
     try {
-      return decodeJson(ProbeShape, await calls.call(id, probeMethod, body, electionTimeoutMs));
+      return await calls.call(id, probeMethod, acknowledged, electionTimeoutMs);
     } catch (error) {
       // Earlier releases do not know the call.
       if (error instanceof StoreError || error instanceof PeerCallError) return undefined;

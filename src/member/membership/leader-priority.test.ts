@@ -49,7 +49,10 @@ test.each([
   (priority, offersMax) => {
     const { cluster, member } = started([priority, priority, priority]);
     let offers = 0;
-    member(1).calls.answer("leader-offer", async () => (offers++, Buffer.from(JSON.stringify({ priority }))));
+    cluster.network.filter = (message) => {
+      if (message.kind === "call" && message.method === "leader-offer") offers++;
+      return true;
+    };
     const { term } = member(1);
     cluster.clock.run(25_000);
     expect([member(1).isLeader, member(1).term]).toEqual([true, term]);

@@ -10,7 +10,8 @@ import type { Raft } from "../../consensus/raft";
 import type { Peers } from "../ports";
 import type { Clock } from "../../base/ports";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
-import { decodeJson, encodeJson, PeerJsonError } from "../requests/peer-json";
+import { PeerJsonError } from "../requests/peer-json";
+import { type Codec, json, noBody, peerMethod } from "../requests/peer-method";
 import { Candidacy, type Condition } from "./candidacy";
 import type { LeaderTransfer } from "./leader-transfer";
 
@@ -22,18 +23,24 @@ const holdFactor = 60;
 const backOffFactorMax = 64;
 const forgetFactor = 180;
 
+const hexText: Codec<MemberId> = {
+  encode: (id) => Buffer.from(hexId(id)),
+  decode: (body) => BigInt(`0x${Buffer.from(body).toString()}`),
+};
 /** The call by which a follower asks the leader for a transfer. All releases answer it. */
-export const moveLeaderMethod = "move-leader";
-const offerMethod = "leader-offer";
-const holdMethod = "leader-hold";
+export const moveLeaderMethod = peerMethod("move-leader", hexText, noBody);
 const OfferShape = Type.Object({
   priority: Type.Integer(),
   isFit: Type.Boolean(),
   /** The number of voters that the member is connected to, itself included. */
   reaches: Type.Integer(),
 });
-const OfferAnswerShape = Type.Object({ priority: Type.Integer() });
-const HoldShape = Type.Object({ term: Type.Integer() });
+export const offerMethod = peerMethod(
+  "leader-offer",
+  json(OfferShape),
+  json(Type.Object({ priority: Type.Integer() })),
+);
+export const holdMethod = peerMethod("leader-hold", json(Type.Object({ term: Type.Integer() })), noBody);
 
 /** A member that outranks the leader repeats its offer every second, so this tolerates two lost ones. */
 const offerFreshMs = 3_500;
@@ -92,14 +99,11 @@ export class LeaderPriority {
     this.#parts = parts;
     this.#candidacy = new Candidacy(abstainFactor * parts.stableMs);
     const { calls, clock, priority } = parts;
-    calls.answer(offerMethod, async (from, body) => {
-      this.#offers.set(from, { ...decodeJson(OfferShape, body), atMs: clock.monotonicMs() });
-      return encodeJson({ priority });
+    calls.answer(offerMethod, (offer, from) => {
+      this.#offers.set(from, { ...offer, atMs: clock.monotonicMs() });
+      return { priority };
     });
-    calls.answer(holdMethod, async (_from, body) => {
-      this.#holdIn(decodeJson(HoldShape, body).term);
-      return new Uint8Array(0);
-    });
+    calls.answer(holdMethod, ({ term }) => this.#holdIn(term));
     parts.leaderTransfer.preferenceOf = (id, match) => {
       const offer = this.#offerOf(id, offerValidMs);
       return offer?.isFit === true && match >= this.#commits[0] ? offer.priority : 0;
@@ -172,12 +176,9 @@ export class LeaderPriority {
     const atMs = clock.monotonicMs();
     const isKnown = last?.term === term && last.isFit === isFit && atMs - last.atMs < reminderMs;
     if (isKnown && priority <= last.leaderPriority) return;
-    const body = encodeJson({ priority, isFit, reaches: this.#reaches() });
+    const offer = { priority, isFit, reaches: this.#reaches() };
     await failureOf(async () => {
-      const answer = decodeJson(
-        OfferAnswerShape,
-        await calls.call(leader, offerMethod, body, electionTimeoutMs),
-      );
+      const answer = await calls.call(leader, offerMethod, offer, electionTimeoutMs);
       this.#answered = { term, isFit, leaderPriority: answer.priority, atMs };
     });
   }
@@ -208,7 +209,7 @@ export class LeaderPriority {
     if (!this.#isDue(self)) return;
     void this.#move(self, priority, 0, async () => {
       await linearizable();
-      await calls.call(leader, moveLeaderMethod, Buffer.from(hexId(self)), 3 * electionTimeoutMs);
+      await calls.call(leader, moveLeaderMethod, self, 3 * electionTimeoutMs);
     });
   }
 
@@ -263,7 +264,7 @@ export class LeaderPriority {
       seconds: (holdFactor * stableMs) / 1_000,
     });
     const tell = async (id: MemberId): Promise<void> => {
-      const call = () => calls.call(id, holdMethod, encodeJson({ term }), electionTimeoutMs);
+      const call = () => calls.call(id, holdMethod, { term }, electionTimeoutMs);
       for (let attempt = 0; attempt < holdAttempts; attempt++)
         if ((await failureOf(call)) === undefined) return;
     };

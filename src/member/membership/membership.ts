@@ -24,6 +24,7 @@ import { memberIdOf } from "./identity";
 import { type MembershipChange, type MembershipLimits, membershipRefusal } from "./membership-rules";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";
 import { decodeJson, encodeJson, HexId } from "../requests/peer-json";
+import { type Codec, peerMethod } from "../requests/peer-method";
 import type { Peers } from "../ports";
 import type { Clock } from "../../base/ports";
 import type { Proposals } from "../requests/proposals";
@@ -60,29 +61,26 @@ interface MembershipParts {
 /** Returns why a change must not be proposed now. */
 type Check = () => RefusalName | undefined;
 
-/** The name of the peer call that asks the leader to make a membership change. */
-const method = "change-membership";
-/** The name of the peer call that asks the leader whether it would refuse a membership change. */
-const checkMethod = "judge-membership";
-const checkTimeoutMs = 1_000;
+const changeCodec: Codec<MembershipChange> = { encode: encodeChange, decode: decodeChange };
+/** Asks the leader to make a membership change. The response has the members after it. */
+export const changeMethod = peerMethod("change-membership", changeCodec, {
+  encode: (members: readonly MemberRecord[]) =>
+    toBinary(MemberListResponseSchema, create(MemberListResponseSchema, { members: [...members] })),
+  decode: (body): readonly MemberRecord[] => fromBinary(MemberListResponseSchema, body).members,
+});
+const refusalCodec: Codec<RefusalName | undefined> = {
+  encode: (name) => Buffer.from(name ?? ""),
+  decode(body) {
+    const name = Buffer.from(body).toString();
+    return name in refusals ? (name as RefusalName) : undefined;
+  },
+};
+/** Asks the leader for a dry run of a membership change. The response says why it would be refused, if it would. */
+export const judgeMethod = peerMethod("judge-membership", changeCodec, refusalCodec, 1_000);
 /** Time between two attempts while there is no leader, or while another change is in progress. */
 const retryMs = 20;
 /** The maximum length of the leader's queue of membership changes. */
 const queuedMax = 64;
-
-/**
- * Asks the leader for a dry run of a membership change. Resolves with the reason for refusing the change, or with
- * undefined if it would be accepted. Rejects if `leader` is not the leader or does not answer.
- */
-export async function refusalByLeader(
-  calls: PeerCalls,
-  leader: MemberId,
-  change: MembershipChange,
-): Promise<RefusalName | undefined> {
-  const answer = await calls.call(leader, checkMethod, encodeChange(change), checkTimeoutMs);
-  const name = Buffer.from(answer).toString();
-  return name in refusals ? (name as RefusalName) : undefined;
-}
 
 export class Membership {
   readonly #parts: MembershipParts;
@@ -97,13 +95,10 @@ export class Membership {
 
   constructor(parts: MembershipParts) {
     this.#parts = parts;
-    parts.calls.answer(method, async (_from, body) => {
-      const members = await this.#enqueue(decodeChange(body));
-      return toBinary(MemberListResponseSchema, create(MemberListResponseSchema, { members: [...members] }));
-    });
-    parts.calls.answer(checkMethod, (_from, body) => {
-      if (parts.raft.status().role !== "leader") return Promise.reject(refuse("notLeader"));
-      return Promise.resolve(Buffer.from(this.#refusal(decodeChange(body)) ?? ""));
+    parts.calls.answer(changeMethod, (change) => this.#enqueue(change));
+    parts.calls.answerLazily(judgeMethod, (change) => {
+      if (parts.raft.status().role !== "leader") throw refuse("notLeader");
+      return this.#refusal(change());
     });
   }
 
@@ -187,8 +182,7 @@ export class Membership {
       const { leader } = raft.status();
       if (leader !== noMember) {
         try {
-          const answer = await calls.call(leader, method, encodeChange(change), leftMs);
-          return fromBinary(MemberListResponseSchema, answer).members;
+          return await calls.call(leader, changeMethod, change, leftMs);
         } catch (error) {
           if (error instanceof PeerCallError) throw new StoreError(GrpcCode.unknown, error.message, false);
           if (!isLostLeader(error)) throw error;

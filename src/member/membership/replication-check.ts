@@ -7,9 +7,10 @@
  */
 import type { Raft, Status } from "../../consensus/raft";
 import { messageOf } from "../../base/errors";
-import { hexId, type MemberId, noMember } from "../../base/ids";
+import { hexId, noMember } from "../../base/ids";
 import type { Clock } from "../../base/ports";
 import type { PeerCalls } from "../requests/peer-calls";
+import { type Codec, noBody, peerMethod } from "../requests/peer-method";
 
 interface ReplicationCheckParts {
   readonly clock: Clock;
@@ -32,8 +33,11 @@ interface Stall {
   confirmations: number;
 }
 
-const method = "is-disk-idle";
-const callTimeoutMs = 400;
+const flag: Codec<boolean> = {
+  encode: (isSet) => Uint8Array.of(isSet ? 1 : 0),
+  decode: (body) => body[0] === 1,
+};
+export const diskIdleMethod = peerMethod("is-disk-idle", noBody, flag, 400);
 /** A follower that was paused may answer before it reads the entries that wait for it, so one answer is not enough. */
 const confirmationsNeeded = 2;
 /** Entries in flight extend the timeout as if they were sent at 500 kB/s, by at most `transferMsMax`. */
@@ -50,7 +54,7 @@ export class ReplicationCheck {
 
   constructor(parts: ReplicationCheckParts) {
     this.#parts = parts;
-    parts.calls.answer(method, async () => Uint8Array.of(parts.isDiskIdle() ? 1 : 0));
+    parts.calls.answer(diskIdleMethod, () => parts.isDiskIdle());
   }
 
   /** Must be called every 500 ms. */
@@ -87,11 +91,13 @@ export class ReplicationCheck {
   }
 
   async #resignIfOthersCanCommit(stall: Stall): Promise<void> {
-    const { raft, clock, wake, warn } = this.#parts;
+    const { raft, calls, clock, wake, warn } = this.#parts;
     const status = raft.status();
     // A voter that waits for a snapshot would have to get one from the next leader too.
     const asked = votersOf(status).filter(({ state }) => state !== "snapshot");
-    const answers = await Promise.allSettled(asked.map(({ id }) => this.#isDiskIdle(id)));
+    const answers = await Promise.allSettled(
+      asked.map(({ id }) => calls.call(id, diskIdleMethod, undefined)),
+    );
     const idle = asked.filter((_, at) => answers[at]!.status === "fulfilled" && answers[at]!.value);
     if (this.#currentStall() !== stall) return;
     stall.confirmations = idle.length > status.configuration.voters.length / 2 ? stall.confirmations + 1 : 0;
@@ -108,11 +114,6 @@ export class ReplicationCheck {
     raft.resign();
     this.#parts.resigned?.();
     wake();
-  }
-
-  async #isDiskIdle(id: MemberId): Promise<boolean> {
-    const answer = await this.#parts.calls.call(id, method, new Uint8Array(0), callTimeoutMs);
-    return answer[0] === 1;
   }
 }
 

@@ -2,10 +2,12 @@
  * RPCs between members, for example to promote a learner or to read a lease's remaining TTL. If a message is lost, the
  * call times out. The caller then does not know whether the call had an effect.
  */
+import { assert } from "../../base/assert";
 import { QuotaError, refuse, type RefusalName, refusals, StoreError } from "../../base/errors";
-import { hexId, type MemberId } from "../../base/ids";
+import { hexId, type MemberId, noMember } from "../../base/ids";
 import type { QuotaBreach } from "../../base/domain/quota";
 import type { MemberMessage } from "./peer-message";
+import type { PeerMethod } from "./peer-method";
 import type { CancelTimer, Clock } from "../../base/ports";
 import { DuplicateFilter } from "./duplicate-filter";
 
@@ -23,11 +25,8 @@ const breachPrefix = "quotaExceeded ";
 type CallRequest = Extract<MemberMessage, { kind: "call" }>;
 type CallReply = Extract<MemberMessage, { kind: "call-answer" }>;
 
-/**
- * Handles the calls of one method. If it rejects with a `StoreError` made by {@link refuse}, the caller gets
- * the same error. For any other error the caller gets a {@link PeerCallError}.
- */
-type AnswerMethod = (from: MemberId, body: Uint8Array) => Promise<Uint8Array>;
+type Handler<Request, Response> = (request: Request, from: MemberId) => Response | Promise<Response>;
+type TimeoutArgument<Timeout> = Timeout extends number ? [timeoutMs?: number] : [timeoutMs: number];
 
 /**
  * A call failed: it could not be sent, or the other member's handler failed. The text is meant for the log.
@@ -49,6 +48,8 @@ interface PeerCallsParts {
   readonly incarnation: bigint;
   readonly clock: Clock;
   readonly send: (message: MemberMessage) => void;
+  readonly leader: () => MemberId;
+  readonly members: () => readonly { readonly ID: MemberId; readonly name: string }[];
 }
 
 interface PendingCall {
@@ -60,7 +61,7 @@ interface PendingCall {
 
 export class PeerCalls {
   readonly #parts: PeerCallsParts;
-  readonly #methods = new Map<string, AnswerMethod>();
+  readonly #methods = new Map<string, Handler<Uint8Array, Uint8Array>>();
   readonly #pending = new Map<number, PendingCall>();
   readonly #received = new DuplicateFilter();
   #lastId = 0;
@@ -71,20 +72,75 @@ export class PeerCalls {
     this.#parts = parts;
   }
 
-  /** Registers the handler of a method. It runs at most once for each call. */
-  answer(method: string, handler: AnswerMethod): void {
-    this.#methods.set(method, handler);
+  /**
+   * Registers the handler of a method. It runs at most once for each call. If it throws a `StoreError` made by
+   * {@link refuse}, the caller gets the same error. For any other error the caller gets a {@link PeerCallError}.
+   */
+  answer<Request, Response>(
+    method: PeerMethod<Request, Response>,
+    handler: Handler<Request, NoInfer<Response>>,
+  ): void {
+    this.answerLazily(method, (decode, from) => handler(decode(), from));
+  }
+
+  /** Like {@link answer}, for a handler whose own state, such as not being the leader, counts before an invalid request. */
+  answerLazily<Request, Response>(
+    { name, request, response }: PeerMethod<Request, Response>,
+    handler: Handler<() => Request, NoInfer<Response>>,
+  ): void {
+    assert(!this.#methods.has(name), `the peer method "${name}" has two handlers`);
+    this.#methods.set(name, async (body, from) =>
+      response.encode(await handler(() => request.decode(body), from)),
+    );
   }
 
   /**
-   * Calls `method` on a member, and resolves with the response body. A call to this member itself sends no message. The
+   * Calls `method` on a member, and resolves with the response. A call to this member itself sends no message. The
    * promise rejects with one of these:
    * - the `StoreError` that the other member returned
    * - `timeout`, if no response arrived in time
    * - `stopped`, if this member stops
    * - a {@link PeerCallError}
+   * - the error of the codec, if the response is invalid
    */
-  call(to: MemberId, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  async call<Request, Response, Timeout extends number | undefined>(
+    to: MemberId,
+    method: PeerMethod<Request, Response, Timeout>,
+    request: NoInfer<Request>,
+    ...[timeoutMs]: TimeoutArgument<Timeout>
+  ): Promise<Response> {
+    const body = method.request.encode(request);
+    return method.response.decode(await this.#send(to, method.name, body, timeoutMs ?? method.timeoutMs!));
+  }
+
+  /** Like {@link call}, to the member that this one knows as the leader. Rejects with `noLeader` if there is none. */
+  callLeader<Request, Response, Timeout extends number | undefined>(
+    method: PeerMethod<Request, Response, Timeout>,
+    request: NoInfer<Request>,
+    ...timeout: TimeoutArgument<Timeout>
+  ): Promise<Response> {
+    const leader = this.#parts.leader();
+    return leader === noMember
+      ? Promise.reject(refuse("noLeader"))
+      : this.call(leader, method, request, ...timeout);
+  }
+
+  /**
+   * Calls all members at once. `response` is undefined for those whose call failed. If `own` is given, it provides the
+   * response of this member, and its errors are thrown.
+   */
+  callAll<Request, Response extends object>(
+    method: PeerMethod<Request, Response, number>,
+    request: NoInfer<Request>,
+    own?: () => Response | Promise<Response>,
+  ): Promise<{ id: MemberId; name: string; response: Response | undefined }[]> {
+    const { self, members } = this.#parts;
+    const ask = (id: MemberId) =>
+      own && id === self ? own() : this.call(id, method, request).catch(() => undefined);
+    return Promise.all(members().map(async ({ ID, name }) => ({ id: ID, name, response: await ask(ID) })));
+  }
+
+  #send(to: MemberId, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const { self, incarnation, clock, send } = this.#parts;
     if (this.#stopped) return Promise.reject(refuse("stopped"));
     if (to === self) return this.#handle(self, method, body);
@@ -132,7 +188,7 @@ export class PeerCalls {
   async #handle(from: MemberId, method: string, body: Uint8Array): Promise<Uint8Array> {
     const handler = this.#methods.get(method);
     if (handler === undefined) throw new PeerCallError(`unknown method ${JSON.stringify(method)}`, true);
-    return handler(from, body);
+    return handler(body, from);
   }
 
   #reply({ from, incarnation, id }: CallRequest, outcome: CallReply["outcome"], body: Uint8Array): void {

@@ -23,6 +23,8 @@ interface PeerRouterParts {
   readonly proposals: Proposals;
   readonly reads: Reads;
   readonly featureLevel: () => number;
+  readonly leader: () => MemberId;
+  readonly members: () => readonly { readonly ID: MemberId; readonly name: string }[];
   /** Whether this member, as the leader, accepts no more forwarded proposals for now. */
   readonly overloaded: () => boolean;
   /** Whether the disk of the log is full. This member then transfers leadership if it can. */
@@ -44,11 +46,10 @@ export class PeerRouter {
 
   constructor(parts: PeerRouterParts) {
     this.#parts = parts;
-    const { self, incarnation, clock, logClock, peers, raft, reads, overloaded, stuck, electionTimeoutMs } =
-      parts;
+    const { self, clock, logClock, peers, raft, reads, overloaded, stuck, electionTimeoutMs } = parts;
     const stuckMaxMs = stuckElectionTimeouts * electionTimeoutMs;
     const send = (message: PeerMessage) => peers.send([message]);
-    this.calls = new PeerCalls({ self, incarnation, clock, send });
+    this.calls = new PeerCalls({ ...parts, send });
     this.#forwarded = new ReceivedProposals({
       self,
       raft,

@@ -16,6 +16,7 @@ import { decodeCommand, encodeCommand, replaceTimestamp } from "./command-codec"
 import type { Author, Envelopes } from "./envelopes";
 import type { LogClock } from "../log-clock";
 import { PeerCallError, type PeerCalls } from "./peer-calls";
+import { peerMethod, rawBytes } from "./peer-method";
 import type { Trace } from "../../base/trace";
 import type { Clock } from "../../base/ports";
 import type { Proposals } from "./proposals";
@@ -45,10 +46,15 @@ interface WritesParts {
   readonly wake: () => void;
 }
 
-/**
- * The name of the RPC with which a follower asks the leader to perform a write. Used when the follower's disk is full.
- */
-const method = "write-for-me";
+/** A follower whose disk is full asks the leader to perform a write. The request is an encoded command. */
+export const writeMethod = peerMethod("write-for-me", rawBytes, {
+  encode(result: ApplyResult) {
+    const encoded = encodeResult(result);
+    assert(encoded !== undefined, `a result of kind ${result.kind} cannot be encoded`);
+    return encoded;
+  },
+  decode: decodeResult,
+});
 
 export class Writes {
   readonly #parts: WritesParts;
@@ -57,7 +63,7 @@ export class Writes {
     this.#parts = parts;
     // `replaceTimestamp` replaces the command's timestamp if it is far from the leader's clock. Otherwise a follower's
     // wrong clock would shift the expiry times that all members compute from the log.
-    parts.calls.answer(method, (_from, body) =>
+    parts.calls.answer(writeMethod, (body) =>
       this.#writeForFollower(decodeCommand(replaceTimestamp(body, parts.logClock.nowMs()))),
     );
   }
@@ -98,7 +104,7 @@ export class Writes {
   async #writeViaLeader(leader: MemberId, command: Command): Promise<ApplyResult> {
     const { calls, member } = this.#parts;
     try {
-      return decodeResult(await calls.call(leader, method, encodeCommand(command), member.requestTimeoutMs));
+      return await calls.call(leader, writeMethod, encodeCommand(command), member.requestTimeoutMs);
     } catch (error) {
       if (!(error instanceof PeerCallError)) throw error;
       throw refuse(error.sent ? "timeout" : "noSpace");
@@ -109,16 +115,14 @@ export class Writes {
    * Runs on the leader: proposes a write for a follower that cannot apply entries. The proposal is valid only in the
    * current term.
    */
-  async #writeForFollower(command: Command): Promise<Uint8Array> {
+  async #writeForFollower(command: Command): Promise<ApplyResult> {
     const { member } = this.#parts;
     if (!member.isLeader) throw refuse("leaderChanged");
     this.#refuseBacklog();
     member.space.admit(command.operation);
     const result = await this.#submit(command, member.term);
     if (result.kind === "refused") throw refuseApplied(result);
-    const encoded = encodeResult(result);
-    assert(encoded !== undefined, `a result of kind ${result.kind} cannot be encoded`);
-    return encoded;
+    return result;
   }
 }
 

@@ -2,13 +2,11 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import type { MemberId } from "../../base/ids";
-import { decodeJson, encodeJson } from "../requests/peer-json";
+import { json, peerMethod } from "../requests/peer-method";
 import { storedRestore } from "../../state/restore/restores";
 import type { RestoreCalls, RestoreHost } from "./host";
 import type { StagedFiles } from "./staged-files";
 
-const method = "restore";
-const timeoutMs = 3_000;
 /**
  * A member that is asked for its restore progress may still be downloading the staged file. It waits this long for
  * the download to finish before it replies.
@@ -27,6 +25,7 @@ const ProgressShape = Type.Object({
   firstLoggedIndex: Type.Number(),
 });
 type Progress = Static<typeof ProgressShape>;
+export const progressMethod = peerMethod("restore", json(QuestionShape), json(ProgressShape), 3_000);
 
 export class RestoreProgress {
   /** The ids of the restores that this member is coordinating. */
@@ -40,7 +39,7 @@ export class RestoreProgress {
     this.#member = member;
     this.#calls = calls;
     this.#files = files;
-    calls.answer(method, async (_from, body) => encodeJson(await this.#own(decodeJson(QuestionShape, body))));
+    calls.answer(progressMethod, (question) => this.#own(question));
   }
 
   /**
@@ -48,10 +47,7 @@ export class RestoreProgress {
    * staged file. Resolves with undefined if the member does not answer.
    */
   ask(to: MemberId, id: string, stage = false): Promise<Progress | undefined> {
-    return this.#calls
-      .call(to, method, encodeJson({ id, stage }), timeoutMs)
-      .then((answer) => decodeJson(ProgressShape, answer))
-      .catch(() => undefined);
+    return this.#calls.call(to, progressMethod, { id, stage }).catch(() => undefined);
   }
 
   async #own({ id, stage }: Static<typeof QuestionShape>): Promise<Progress> {

@@ -13,7 +13,8 @@ import { hexId, type MemberId, noMember } from "../../base/ids";
 import { type AlarmMember, AlarmMemberSchema, AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { LeaderTransfer } from "../membership/leader-transfer";
 import type { PeerCalls } from "../requests/peer-calls";
-import { decodeJson, encodeJson, HexId } from "../requests/peer-json";
+import { HexId } from "../requests/peer-json";
+import { json, noBody, peerMethod } from "../requests/peer-method";
 import type { Peers } from "../ports";
 import type { Clock } from "../../base/ports";
 
@@ -29,20 +30,17 @@ interface ShortageParts {
 }
 
 /** The call by which a member tells the leader that it is short of space. */
-const shortMethod = "short-of-room";
+export const shortMethod = peerMethod("short-of-room", noBody, noBody, 1_000);
 /**
  * The call by which the leader tells members to refuse writes. Its body lists the members that are short of space.
  * An empty list means that writes are allowed again.
  */
-const refuseMethod = "refuse-writes";
-const MemberIds = Type.Array(HexId);
+export const refuseMethod = peerMethod("refuse-writes", json(Type.Array(HexId)), noBody, 1_000);
 /**
  * How long a message about low disk space stays valid. The message is repeated every second, so this tolerates two lost
  * messages in a row.
  */
 const reportValidMs = 3_500;
-const callTimeoutMs = 1_000;
-const nothing = new Uint8Array(0);
 
 export class Shortage {
   readonly #parts: ShortageParts;
@@ -56,14 +54,8 @@ export class Shortage {
   constructor(parts: ShortageParts) {
     this.#parts = parts;
     const { calls, clock } = parts;
-    calls.answer(shortMethod, async (from) => {
-      this.#reportedAtMs.set(from, clock.monotonicMs());
-      return nothing;
-    });
-    calls.answer(refuseMethod, async (_from, body) => {
-      this.#refuseFor(decodeJson(MemberIds, body).map((id) => BigInt(`0x${id}`)));
-      return nothing;
-    });
+    calls.answer(shortMethod, (_, from) => void this.#reportedAtMs.set(from, clock.monotonicMs()));
+    calls.answer(refuseMethod, (ids) => this.#refuseFor(ids.map((id) => BigInt(`0x${id}`))));
   }
 
   #refuseFor(members: readonly MemberId[]): void {
@@ -98,8 +90,7 @@ export class Shortage {
     }
     if (role === "leader") return this.#decide(configuration.voters);
     if (clock.monotonicMs() - this.#refusedAtMs >= reportValidMs) this.#refusedFor = [];
-    if (isShort() && leader !== noMember)
-      calls.call(leader, shortMethod, nothing, callTimeoutMs).catch(() => {});
+    if (isShort() && leader !== noMember) calls.call(leader, shortMethod, undefined).catch(() => {});
   }
 
   #decide(voters: readonly MemberId[]): void {
@@ -127,10 +118,9 @@ export class Shortage {
   #broadcast(): void {
     const { self, raft, calls } = this.#parts;
     const { voters, learners } = raft.briefStatus().configuration;
-    const body = encodeJson(this.#refusedFor.map(hexId));
+    const short = this.#refusedFor.map(hexId);
     for (const id of [...voters, ...learners]) {
-      if (id !== self && this.#isReachable(id))
-        calls.call(id, refuseMethod, body, callTimeoutMs).catch(() => {});
+      if (id !== self && this.#isReachable(id)) calls.call(id, refuseMethod, short).catch(() => {});
     }
   }
 

@@ -3,14 +3,29 @@ import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import { hex16 } from "../../base/ids";
 import type { Member } from "../../member/member";
-import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { decodeJson } from "../../member/requests/peer-json";
+import { json, peerMethod } from "../../member/requests/peer-method";
 import { readTail } from "../../base/files/outside-files";
 import { checkRoot } from "../auth/permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
 import { type AuditEntry, auditEntryShape } from "./entry";
 
-const method = "audit-entries";
-const answerTimeoutMs = 2_000;
+const [required, added] = [Type.String(), Type.Optional(Type.String())];
+export const entriesMethod = peerMethod(
+  "audit-entries",
+  json(
+    Type.Object({
+      kind: required,
+      text: required,
+      before: required,
+      since: added,
+      user: added,
+      result: added,
+    }),
+  ),
+  json(Type.Array(auditEntryShape())),
+  2_000,
+);
 export const pageEntriesMax = 100;
 const sliceLines = 250;
 /** How many bytes at the end of the audit file are read to find entries from before the last restart. */
@@ -53,11 +68,7 @@ export class AuditReader {
   ) {
     this.#member = member;
     this.#log = log;
-    member.calls.answer(method, async (_from, body) => {
-      const [text, added] = [Type.String(), Type.Optional(Type.String())];
-      const shape = Type.Object({ kind: text, text, before: text, since: added, user: added, result: added });
-      return encodeJson(await this.#own(decodeJson(shape, body)));
-    });
+    member.calls.answer(entriesMethod, (question) => this.#own(question));
   }
 
   /**
@@ -67,22 +78,12 @@ export class AuditReader {
   async entries(question: AuditQuestion, call: Call, limit = pageEntriesMax) {
     const member = this.#member;
     checkRoot(member, call);
-    const silent: string[] = [];
-    const lists = await Promise.all(
-      member.state.cluster.members().map(async ({ ID, name }) => {
-        if (ID === member.id) return this.#own(question);
-        try {
-          const answer = await member.calls.call(ID, method, encodeJson(question), answerTimeoutMs);
-          return decodeJson(Type.Array(auditEntryShape()), answer);
-        } catch {
-          silent.push(name || hex16(ID));
-          return [];
-        }
-      }),
-    );
+    const answers = await member.calls.callAll(entriesMethod, question, () => this.#own(question));
+    const silent = answers.flatMap(({ id, name, response }) => (response ? [] : [name || hex16(id)]));
+    const entries = answers.flatMap(({ response }) => response ?? []);
     // Older members ignore some filters, so their entries are filtered here. The cursor is computed before that,
     // because otherwise the next page could skip entries that those members have not sent yet.
-    const page = firstPage(lists.flat(), limit);
+    const page = firstPage(entries, limit);
     const last = page[limit - 1]?.time;
     const before = last !== undefined && last > (question.since ?? "") ? last : undefined;
     return { entries: page.filter(filterOf(question)), silent, before };

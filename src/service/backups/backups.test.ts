@@ -6,8 +6,8 @@ import { ownCall } from "../../api/plain-call";
 import type { RestorePoint } from "../../backup/restore-plan";
 import { TestCluster } from "../../backup/test-support";
 import { noKeys } from "../../base/crypto/data-keys";
+import { refuse } from "../../base/errors";
 import { noMember } from "../../base/ids";
-import { encodeJson } from "../../member/requests/peer-json";
 import { backupProgressKind } from "../../state/backup-records";
 import { Backups } from "./backups";
 import type { SchedulerParts } from "./scheduler";
@@ -49,7 +49,13 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
     state: { namedRecords: { get, versionOf: () => 0 }, onRecordChange() {} },
     encryption: { keys: noKeys },
     housekeeping: { checkpointBytes },
-    calls: { answer() {}, call: async () => encodeJson([{ destination, error: archiveError }]) },
+    calls: {
+      answerLazily() {},
+      async callLeader() {
+        if (leader === noMember) throw refuse("noLeader");
+        return [{ destination, error: archiveError }];
+      },
+    },
   };
   const backups = new Backups({ member } as unknown as SchedulerParts, {
     backupSchedule: undefined,

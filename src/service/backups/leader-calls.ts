@@ -1,12 +1,11 @@
 /** Peer calls to the leader about backups. Only the leader takes backups and archives the log. */
 import { type Static, Type } from "@sinclair/typebox";
 import { refuse } from "../../base/errors";
-import { noMember } from "../../base/ids";
 import type { Member } from "../../member/member";
-import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
+import { oneOf } from "../../member/requests/peer-json";
+import { json, peerMethod } from "../../member/requests/peer-method";
 import { answerOf } from "../status/other-member";
 
-const method = "backups";
 const QuestionShape = Type.Object({ ask: oneOf("activity", "back-up", "archive", "check") });
 export type Ask = Static<typeof QuestionShape>["ask"];
 
@@ -28,18 +27,15 @@ const ActivityShape = Type.Object({
 });
 /** The state of the leader's backup and log archiving at one destination. */
 export type Activity = Readonly<Static<typeof ActivityShape>>;
+export const backupsMethod = peerMethod("backups", json(QuestionShape), json(Type.Array(ActivityShape)));
 
-export async function askLeader(member: Member, ask: Ask): Promise<Activity[]> {
-  if (member.leader === noMember) throw refuse("noLeader");
-  const answer = await answerOf(
-    member.calls.call(member.leader, method, encodeJson({ ask }), timeoutsMs[ask]),
-  );
-  return decodeJson(Type.Array(ActivityShape), answer);
+export function askLeader(member: Member, ask: Ask): Promise<Activity[]> {
+  return answerOf(member.calls.callLeader(backupsMethod, { ask }, timeoutsMs[ask]));
 }
 
 export function answerAsLeader(member: Member, answer: (ask: Ask) => Promise<Activity[]>): void {
-  member.calls.answer(method, async (_from, body) => {
+  member.calls.answerLazily(backupsMethod, (question) => {
     if (!member.isLeader) throw refuse("leaderChanged");
-    return encodeJson(await answer(decodeJson(QuestionShape, body).ask));
+    return answer(question().ask);
   });
 }

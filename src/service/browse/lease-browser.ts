@@ -4,19 +4,19 @@ import type { Call } from "../../api/call";
 import { Gate } from "../../api/gate";
 import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { hex16, hexId, type LeaseId, noMember } from "../../base/ids";
+import { hex16, hexId, type LeaseId } from "../../base/ids";
 import type { Member } from "../../member/member";
-import { decodeJson, encodeJson, HexId } from "../../member/requests/peer-json";
+import { HexId } from "../../member/requests/peer-json";
+import { json, peerMethod } from "../../member/requests/peer-method";
 import { type Candidate, SortedRuns } from "../../state/mvcc/sorted-runs";
 import { checkLease } from "../auth/permissions";
 import { remember } from "../auth/remember";
 import { filterOf } from "./key-search";
 
-const timesMethod = "lease-times";
-const timesWaitMs = 800;
 const timesMax = 1_000;
 const TimesQuestion = Type.Array(HexId, { maxItems: timesMax });
 const TimesAnswer = Type.Array(Type.Union([Type.Number(), Type.Null()]));
+export const timesMethod = peerMethod("lease-times", json(TimesQuestion), json(TimesAnswer), 800);
 /** Number of leases and keys to visit before yielding to the event loop. */
 const sliceVisits = 10_000;
 /** Number of names to sort, or to check permissions for, before yielding to the event loop. */
@@ -61,12 +61,8 @@ export class LeaseBrowser {
 
   constructor(member: Member) {
     this.#member = member;
-    member.calls.answer(timesMethod, async (_from, body) =>
-      encodeJson(
-        decodeJson(TimesQuestion, body).map(
-          (id) => member.leases.remainingMs(BigInt.asIntN(64, BigInt(`0x${id}`))) ?? null,
-        ),
-      ),
+    member.calls.answer(timesMethod, (ids) =>
+      ids.map((id) => member.leases.remainingMs(BigInt.asIntN(64, BigInt(`0x${id}`))) ?? null),
     );
   }
 
@@ -169,16 +165,12 @@ export class LeaseBrowser {
 
   /** Asks the leader for the remaining time of each lease. The map is empty if the leader does not answer. */
   async remainingMs(ids: readonly LeaseId[]): Promise<ReadonlyMap<LeaseId, number | undefined>> {
-    const { leader, calls } = this.#member;
-    if (leader === noMember || ids.length === 0) return new Map();
+    if (ids.length === 0) return new Map();
     try {
-      const times = decodeJson(
-        TimesAnswer,
-        await calls.call(leader, timesMethod, encodeJson(ids.map(hexId)), timesWaitMs),
-      );
+      const times = await this.#member.calls.callLeader(timesMethod, ids.map(hexId));
       return new Map(ids.map((id, at) => [id, times[at] ?? undefined]));
     } catch {
-      // The leader is unreachable, or runs an older release without this call.
+      // There is no leader, or it is unreachable or runs an older release without this call.
       return new Map();
     }
   }

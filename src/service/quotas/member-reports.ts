@@ -1,16 +1,11 @@
 /** Collects what each member has measured for the quotas: rates, watches and refusals. */
 import { type Static, Type } from "@sinclair/typebox";
-import { StoreError } from "../../base/errors";
 import { hexId } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { quotaStates } from "../../member/quotas/monitor";
-import { PeerCallError } from "../../member/requests/peer-calls";
-import { decodeJson, encodeJson, oneOf, PeerJsonError } from "../../member/requests/peer-json";
+import { oneOf } from "../../member/requests/peer-json";
+import { emptyObject, json, peerMethod } from "../../member/requests/peer-method";
 import { recordNameOf } from "../../state/quotas/quota-records";
-
-const method = "quota-usage";
-/** The timeout is short, because a console page waits for the answers. */
-const timeoutMs = 500;
 
 const RowShape = Type.Object({
   name: Type.String(),
@@ -30,6 +25,8 @@ const RowShape = Type.Object({
   ),
 });
 export type ReportRow = Readonly<Static<typeof RowShape>>;
+/** The timeout is short, because a console page waits for the answers. */
+export const usageMethod = peerMethod("quota-usage", emptyObject, json(Type.Array(RowShape)), 500);
 
 export interface MemberReport {
   readonly member: string;
@@ -43,34 +40,20 @@ export class MemberReports {
 
   constructor(member: Member) {
     this.#member = member;
-    member.calls.answer(method, () => Promise.resolve(encodeJson(this.#own())));
+    member.calls.answer(usageMethod, () => this.#own());
   }
 
   /** Asks all members for their reports. Concurrent callers share one round of requests. */
   ask(): Promise<MemberReport[]> {
-    const reports = () =>
-      this.#member.state.cluster.members().map(async ({ ID, name }) => ({
-        member: name || hexId(ID),
-        rows: await this.#rowsOf(ID),
-      }));
-    return (this.#running ??= Promise.all(reports()).finally(() => (this.#running = undefined)));
+    return (this.#running ??= this.#collect().finally(() => (this.#running = undefined)));
   }
 
-  async #rowsOf(id: bigint): Promise<MemberReport["rows"]> {
-    try {
-      const rows =
-        id === this.#member.id
-          ? this.#own()
-          : decodeJson(
-              Type.Array(RowShape),
-              await this.#member.calls.call(id, method, encodeJson({}), timeoutMs),
-            );
-      return new Map(rows.map((row) => [row.name, row]));
-    } catch (error) {
-      if (error instanceof StoreError || error instanceof PeerCallError || error instanceof PeerJsonError)
-        return undefined;
-      throw error;
-    }
+  async #collect(): Promise<MemberReport[]> {
+    const answers = await this.#member.calls.callAll(usageMethod, undefined, () => this.#own());
+    return answers.map(({ id, name, response }) => ({
+      member: name || hexId(id),
+      rows: response && new Map(response.map((row) => [row.name, row])),
+    }));
   }
 
   #own(): ReportRow[] {

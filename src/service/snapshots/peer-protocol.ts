@@ -5,6 +5,7 @@ import { PlainCall } from "../../api/plain-call";
 import type { MemberId } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson, HexId, oneOf } from "../../member/requests/peer-json";
+import { json, peerMethod, rawBytes } from "../../member/requests/peer-method";
 import type { JobContext } from "../jobs";
 import { answerOf } from "../status/other-member";
 import type { LocalSnapshots } from "./local-snapshots";
@@ -12,8 +13,6 @@ import { InfoShape, type SnapshotInfo, type SnapshotVerdict, VerdictShape } from
 
 /** Timeout for taking or checking a snapshot on another member, which takes minutes for many gigabytes. */
 const longCallTimeoutMs = 30 * 60_000;
-const shortCallTimeoutMs = 10_000;
-const method = "snapshots";
 /** Interval between two requests for another member's progress. */
 const progressEveryMs = 100;
 
@@ -40,6 +39,8 @@ const QuestionShape = Type.Union([
   }),
 ]);
 type Question = Static<typeof QuestionShape>;
+/** The response to "read" is a piece of the file. The others are JSON, with a schema for each question. */
+export const snapshotsMethod = peerMethod("snapshots", json(QuestionShape), rawBytes, 10_000);
 
 const ProgressShape = Type.Object({ done: Type.Number(), total: Type.Number() });
 type Progress = Static<typeof ProgressShape>;
@@ -96,8 +97,7 @@ export function answerSnapshotCalls(member: Member, local: LocalSnapshots): void
         return local.remove(question.name);
     }
   };
-  member.calls.answer(method, async (_from, body) => {
-    const question = decodeJson(QuestionShape, body);
+  member.calls.answer(snapshotsMethod, async (question) => {
     if (question.ask === "read") return local.read(question.name, question.offset, question.length);
     return encodeJson((await answer(question)) ?? null);
   });
@@ -138,8 +138,8 @@ export class PeerSnapshots {
     return this.#ask(Type.Boolean(), { ask: "remove", name });
   }
 
-  #call(question: Question, timeoutMs = shortCallTimeoutMs): Promise<Uint8Array> {
-    return answerOf(this.#member.calls.call(this.#to, method, encodeJson(question), timeoutMs));
+  #call(question: Question, timeoutMs?: number): Promise<Uint8Array> {
+    return answerOf(this.#member.calls.call(this.#to, snapshotsMethod, question, timeoutMs));
   }
 
   async #ask<Shape extends TSchema>(

@@ -9,6 +9,7 @@ import type { OnCancel } from "../../base/ports";
 import type { Member } from "../../member/member";
 import { type JobContext, Jobs } from "../jobs";
 import { StoredSnapshots } from "./stored-snapshots";
+import type { PeerMethod } from "../../member/requests/peer-method";
 
 /** A job whose progress nobody reads. */
 const work: JobContext = { ...ownCall, progress() {} };
@@ -17,7 +18,7 @@ afterAll(() => rmSync(root, { recursive: true }));
 let count = 0;
 
 type TakeSnapshotFile = (path: string, onCancel: OnCancel) => Promise<{ bytes: number; digest: Uint8Array }>;
-type Answer = (from: bigint, body: Uint8Array) => Promise<Uint8Array>;
+type Answer = (request: unknown) => Promise<Uint8Array>;
 
 /** Creates members that can call each other. Their snapshots are written by `takeSnapshotFile`. */
 function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): StoredSnapshots[] {
@@ -29,8 +30,9 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): St
       options: { dataDirectory: join(root, `${count++}`) },
       state: { cluster: { members: () => ids.map((ID) => ({ ID })) } },
       calls: {
-        answer: (_method: string, answer: Answer) => answers.set(id, answer),
-        call: (to: bigint, _method: string, body: Uint8Array) => answers.get(to)!(id, body),
+        answer: (_method: unknown, answer: Answer) => answers.set(id, answer),
+        call: (to: bigint, { request }: PeerMethod<unknown, Uint8Array>, question: unknown) =>
+          answers.get(to)!(request.decode(request.encode(question))),
       },
       encryption: { keys: noKeys },
       housekeeping: { checkpointBytes: 0 },

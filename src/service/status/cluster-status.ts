@@ -10,7 +10,7 @@ import { hex16, type MemberId } from "../../base/ids";
 import { isLoopbackUrl } from "../../base/net/loopback";
 import { RightsService } from "../auth/rights";
 import type { Member } from "../../member/member";
-import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { json, noBody, peerMethod } from "../../member/requests/peer-method";
 import type { Clock } from "../../base/ports";
 import { labelIn } from "../../state/label-record";
 import {
@@ -60,14 +60,15 @@ export interface ClusterView {
   readonly events: readonly ClusterEvent[];
 }
 
-export const statusMethod = "console-status";
-const seriesMethods = { hour: "console-series", day: "console-day" } as const;
-const machineMethod = "console-machine";
-const settingsMethod = "console-settings";
+export const statusMethod = peerMethod("console-status", noBody, json(MemberStatusShape), 1_500);
+export const machineMethod = peerMethod("console-machine", noBody, json(MachineShape), 1_500);
+export const settingsMethod = peerMethod("console-settings", noBody, json(SettingsShape), 3_000);
 const SeriesQuestion = Type.Object({ after: Type.Integer() });
+export const seriesMethods = {
+  hour: peerMethod("console-series", json(SeriesQuestion), json(SeriesPieceShape), 3_000),
+  day: peerMethod("console-day", json(SeriesQuestion), json(SeriesPieceShape), 3_000),
+};
 const askEveryMs = 1_000;
-const answerTimeoutMs = 1_500;
-const longAnswerTimeoutMs = 3_000;
 /** Two members' statuses count as simultaneous if they were requested within this time of each other. */
 const sameRoundMs = 100;
 const snapshotLookMs = 15_000;
@@ -97,8 +98,6 @@ interface Copy {
   askedAtMs: number;
   fetched: Promise<void>;
 }
-
-const nothing = new Uint8Array(0);
 
 /** What managed mode waits for. Of the other followers, only what concerns a particular member counts. */
 function waitingOf(members: readonly MemberView[], self: string, leader: string | undefined): Wait[] {
@@ -135,16 +134,12 @@ export class ClusterStatus {
     this.clusterId = hex16(member.clusterId);
     member.calls.answer(statusMethod, async () => {
       await this.#lookForSnapshots();
-      return encodeJson(this.#own.read());
+      return this.#own.read();
     });
-    for (const ring of ["hour", "day"] as const) {
-      member.calls.answer(seriesMethods[ring], (_from, body) => {
-        const { after } = decodeJson(SeriesQuestion, body);
-        return Promise.resolve(encodeJson(this.#ownSeries(ring).after(after)));
-      });
-    }
-    member.calls.answer(machineMethod, async () => encodeJson(await measures.machine()));
-    member.calls.answer(settingsMethod, () => Promise.resolve(encodeJson(measures.settings)));
+    for (const ring of ["hour", "day"] as const)
+      member.calls.answer(seriesMethods[ring], ({ after }) => this.#ownSeries(ring).after(after));
+    member.calls.answer(machineMethod, () => measures.machine());
+    member.calls.answer(settingsMethod, () => [...measures.settings]);
     member.onStop(() => this.#cancel?.());
     this.#tick();
   }
@@ -309,13 +304,11 @@ export class ClusterStatus {
   async machines(call: Call): Promise<ReadonlyMap<string, Machine>> {
     const found = new Map<string, Machine>();
     const isRoot = this.#isRoot(call);
-    await Promise.allSettled(
-      this.#member.state.cluster.members().map(async ({ ID }) => {
-        const answer = await this.#member.calls.call(ID, machineMethod, nothing, answerTimeoutMs);
-        const { settings, ...machine } = decodeJson(MachineShape, answer);
-        found.set(hex16(ID), { ...machine, ...(isRoot && settings && { settings }) });
-      }),
-    );
+    for (const { id, response } of await this.#member.calls.callAll(machineMethod, undefined)) {
+      if (response === undefined) continue;
+      const { settings, ...machine } = response;
+      found.set(hex16(id), { ...machine, ...(isRoot && settings && { settings }) });
+    }
     return found;
   }
 
@@ -362,9 +355,8 @@ export class ClusterStatus {
     const wasConnected = this.#isConnected(id);
     const { commit } = this.#member.status();
     const asking = this.#member.calls
-      .call(id, statusMethod, nothing, answerTimeoutMs)
-      .then((body) => {
-        const status = decodeJson(MemberStatusShape, body);
+      .call(id, statusMethod, undefined)
+      .then((status) => {
         const tripMs = this.#clock.monotonicMs() - askedAtMs;
         // The peer read its clock up to `tripMs` ago. So even an exact clock may seem up to `tripMs` behind ours.
         const aheadMs = status.wallMs - this.#clock.wallMs();
@@ -437,8 +429,8 @@ export class ClusterStatus {
       return copy;
     copy.askedAtMs = nowMs;
     copy.fetched = this.#member.calls
-      .call(id, seriesMethods[ring], encodeJson({ after: series.last }), longAnswerTimeoutMs)
-      .then((body) => series.take(decodeJson(SeriesPieceShape, body)))
+      .call(id, seriesMethods[ring], { after: series.last })
+      .then((piece) => series.take(piece))
       .catch(() => {});
     return copy;
   }
@@ -460,9 +452,8 @@ export class ClusterStatus {
     );
   }
 
-  /** Returns the settings of a member. Rejects like {@link Member.call}. */
-  async settings(id: MemberId): Promise<readonly Setting[]> {
-    const answer = await this.#member.calls.call(id, settingsMethod, nothing, longAnswerTimeoutMs);
-    return decodeJson(SettingsShape, answer);
+  /** Returns the settings of a member. Rejects like `PeerCalls.call`. */
+  settings(id: MemberId): Promise<readonly Setting[]> {
+    return this.#member.calls.call(id, settingsMethod, undefined);
   }
 }

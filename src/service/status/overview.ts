@@ -2,22 +2,21 @@
  * Answers operators' questions about the cluster: which members answer, what a membership change would do,
  * and whether all members have the same data.
  */
+import { emptyBytes } from "../../base/bytes";
 import { messageOf, type RefusalName, refusals, refuse } from "../../base/errors";
-import { hex16, hexId, type MemberId, noMember } from "../../base/ids";
+import { hex16, type MemberId, noMember } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
-import { HashAnswerShape, hashMethod } from "../../member/consistency";
+import { hashMethod } from "../../member/consistency";
 import type { Member } from "../../member/member";
 import { moveLeaderMethod } from "../../member/membership/leader-priority";
-import { refusalByLeader } from "../../member/membership/membership";
+import { judgeMethod } from "../../member/membership/membership";
 import type { MembershipChange } from "../../member/membership/membership-rules";
-import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { noBody, peerMethod, rawBytes } from "../../member/requests/peer-method";
 import type { JobContext } from "../jobs";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import { answerOf } from "./other-member";
 
-const pingMethod = "ping";
-const pingTimeoutMs = 1_000;
-const hashTimeoutMs = 60_000;
+export const pingMethod = peerMethod("ping", noBody, rawBytes, 1_000);
 
 /** A membership change that an operator considers. */
 export type PlannedChange =
@@ -185,11 +184,8 @@ export class Overview {
 
   constructor(member: Member) {
     this.#member = member;
-    member.calls.answer(pingMethod, () => Promise.resolve(new Uint8Array(0)));
-    member.calls.answer(moveLeaderMethod, async (_from, body) => {
-      await member.transferLeader(BigInt(`0x${Buffer.from(body).toString()}`));
-      return new Uint8Array(0);
-    });
+    member.calls.answer(pingMethod, () => emptyBytes);
+    member.calls.answer(moveLeaderMethod, (to) => member.transferLeader(to));
   }
 
   /**
@@ -199,10 +195,9 @@ export class Overview {
   async moveLeader(to: MemberId): Promise<void> {
     const { leader, id, options } = this.#member;
     if (leader === to) return;
-    if (leader === noMember) throw refuse("noLeader");
     if (leader === id) return this.#member.transferLeader(to);
-    const timeoutMs = 2 * options.electionTimeoutMs + pingTimeoutMs;
-    await answerOf(this.#member.calls.call(leader, moveLeaderMethod, Buffer.from(hexId(to)), timeoutMs));
+    const timeoutMs = 2 * options.electionTimeoutMs + pingMethod.timeoutMs;
+    await answerOf(this.#member.calls.callLeader(moveLeaderMethod, to, timeoutMs));
   }
 
   /** The members with this id or name, as far as this member has applied the membership changes. */
@@ -212,16 +207,8 @@ export class Overview {
 
   /** Returns the members that answer within a second. */
   async reachable(): Promise<ReadonlySet<MemberId>> {
-    const ids = this.#member.state.cluster.members().map(({ ID }) => ID);
-    const answers = await Promise.all(
-      ids.map((id) =>
-        this.#member.calls.call(id, pingMethod, new Uint8Array(0), pingTimeoutMs).then(
-          () => true,
-          () => false,
-        ),
-      ),
-    );
-    return new Set(ids.filter((_, at) => answers[at]));
+    const answers = await this.#member.calls.callAll(pingMethod, undefined);
+    return new Set(answers.filter(({ response }) => response !== undefined).map(({ id }) => id));
   }
 
   async preview(change: PlannedChange): Promise<Preview> {
@@ -236,10 +223,8 @@ export class Overview {
 
   /** Why the leader would refuse the change. Undefined if the change is acceptable or the leader cannot be asked. */
   async #refusal(change: PlannedChange): Promise<RefusalName | undefined> {
-    const { calls, leader } = this.#member;
     const judged = judgedChange(change);
-    if (judged === undefined || leader === noMember) return undefined;
-    return refusalByLeader(calls, leader, judged).catch(() => undefined);
+    return judged && this.#member.calls.callLeader(judgeMethod, judged).catch(() => undefined);
   }
 
   /**
@@ -247,7 +232,6 @@ export class Overview {
    * Rejects if the job is canceled.
    */
   async hashes(revision: number, job: JobContext): Promise<HashOfMember[]> {
-    const question = encodeJson({ revision });
     const { promise: givenUp, reject } = Promise.withResolvers<never>();
     givenUp.catch(() => {});
     job.onCancel(() => reject(refuse("canceled")));
@@ -257,8 +241,7 @@ export class Overview {
     const all = Promise.all(
       members.map(async ({ ID }) => {
         try {
-          const answer = await this.#member.calls.call(ID, hashMethod, question, hashTimeoutMs);
-          const { hash, compactRevision } = decodeJson(HashAnswerShape, answer);
+          const { hash, compactRevision } = await this.#member.calls.call(ID, hashMethod, { revision });
           return { member: hex16(ID), hash, compactRevision, problem: undefined };
         } catch (error) {
           const problem = messageOf(error);

@@ -1,19 +1,17 @@
 /** The last lines of each member's log, for its page in the console. */
 import { type Static, Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
-import { emptyBytes } from "../../base/bytes";
 import { shortened } from "../../base/text/format";
 import { messageOf } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
 import { fieldsText, type LogFields, type Logger } from "../../base/log";
 import type { Member } from "../../member/member";
-import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
+import { oneOf } from "../../member/requests/peer-json";
+import { json, noBody, peerMethod } from "../../member/requests/peer-method";
 import { checkRoot } from "../auth/permissions";
 
-const method = "console-log";
 const linesMax = 16;
 const charactersMax = 300;
-const answerTimeoutMs = 1_500;
 
 const LineShape = Type.Object({
   atMs: Type.Number(),
@@ -24,6 +22,7 @@ const LineShape = Type.Object({
   count: Type.Integer(),
 });
 export type LogLine = Static<typeof LineShape>;
+export const logMethod = peerMethod("console-log", noBody, json(Type.Array(LineShape)), 1_500);
 
 /** Lines that differ in one of these fields are about different things. Other fields vary between repetitions. */
 const subjectFields = ["member", "remote-peer-id", "quota", "file"];
@@ -52,8 +51,7 @@ export function withRecentLines(
     info: keeping("info"),
     warn: keeping("warn"),
     error: keeping("error"),
-    answerFor: (member) =>
-      member.calls.answer(method, () => Promise.resolve(encodeJson([...lines.values()].toReversed()))),
+    answerFor: (member) => member.calls.answer(logMethod, () => [...lines.values()].toReversed()),
   };
 }
 
@@ -64,8 +62,8 @@ export class MemberLogs {
   of(id: MemberId, call: Call): Promise<readonly LogLine[] | undefined> {
     checkRoot(this.member, call);
     return this.member.calls
-      .call(id, method, emptyBytes, answerTimeoutMs)
-      .then((body) => decodeJson(Type.Array(LineShape), body).map((line) => this.#withNames(line)))
+      .call(id, logMethod, undefined)
+      .then((lines) => lines.map((line) => this.#withNames(line)))
       .catch(() => undefined);
   }
 

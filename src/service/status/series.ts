@@ -48,7 +48,7 @@ type SeriesPoint = readonly (number | null)[];
 interface SeriesPiece {
   /** The step number of the first point: its Unix time in milliseconds, divided by `stepMs`. */
   readonly from: number;
-  readonly points: readonly unknown[];
+  readonly points: unknown[];
 }
 /**
  * This schema does not validate the items of `points`, because that is slow for thousands of numbers. {@link

@@ -4,12 +4,10 @@ import { hex16, type MemberId, noMember } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
 import type { Member } from "../../member/member";
 import { PeerCallError } from "../../member/requests/peer-calls";
-import { decodeJson } from "../../member/requests/peer-json";
 import { statusMethod } from "./cluster-status";
-import { MemberStatusShape } from "./member-status";
 import { judgeStop, type StopVerdict, unknownVerdict, type VoterReport } from "./stop-verdict";
 
-const answerTimeoutMs = 1_500;
+const confirmTimeoutMs = 1_500;
 /** Under load a healthy voter is some milliseconds behind, so it is asked again for this long. */
 const catchUpMs = 500;
 const retryMs = 50;
@@ -69,16 +67,13 @@ export class StopCheck {
     const member = this.#member;
     if (member.leader === noMember) return false;
     const confirmed = member.linearizable().then(() => true);
-    return (await unlessExpected(Promise.race([confirmed, member.pause(answerTimeoutMs)]))) === true;
+    return (await unlessExpected(Promise.race([confirmed, member.pause(confirmTimeoutMs)]))) === true;
   }
 
   async #ask(id: MemberId): Promise<VoterReport | undefined> {
     const member = this.#member;
     if (member.newestLevelOf(id) === undefined) return undefined;
-    const answer = await unlessExpected(
-      member.calls.call(id, statusMethod, new Uint8Array(0), answerTimeoutMs),
-    );
-    return answer && decodeJson(MemberStatusShape, answer);
+    return unlessExpected(member.calls.call(id, statusMethod, undefined));
   }
 }
 

@@ -4,21 +4,20 @@ import type { Call } from "../../api/call";
 import { toBinaryString } from "../../base/bytes";
 import { hexId, type Revision } from "../../base/ids";
 import type { Member } from "../../member/member";
-import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { json, peerMethod } from "../../member/requests/peer-method";
 import { wantsKey } from "../../watch/interest";
 import { type Watcher } from "../../watch/stream";
 import { checkRead, checkRoot } from "../auth/permissions";
 import type { WatchService } from "./watch";
 
-const method = "watchers";
-/** The timeout is short, because a console page waits for the answers. */
-const timeoutMs = 500;
 const clientsMax = 50;
 const sliceWatchers = 10_000;
 
 const Question = Type.Object({ key: Type.Optional(Type.String()), behind: Type.Optional(Type.Number()) });
 const Client = Type.Object({ user: Type.String(), address: Type.String(), watches: Type.Number() });
 const Reply = Type.Object({ watches: Type.Number(), clients: Type.Array(Client) });
+/** The timeout is short, because a console page waits for the answers. */
+export const watchersMethod = peerMethod("watchers", json(Question), json(Reply), 500);
 
 export interface FoundWatchers {
   readonly watches: number;
@@ -35,9 +34,7 @@ export class WatcherService {
   constructor(member: Member, watch: Pick<WatchService, "streams">) {
     this.#member = member;
     this.#watch = watch;
-    member.calls.answer(method, async (_from, body) =>
-      encodeJson(await this.#own(decodeJson(Question, body))),
-    );
+    member.calls.answer(watchersMethod, (question) => this.#own(question));
   }
 
   /** Finds the watches, on all members, whose range contains this key. */
@@ -55,15 +52,8 @@ export class WatcherService {
   }
 
   async #ask(question: Static<typeof Question>): Promise<FoundWatchers> {
-    const replies = await Promise.all(
-      this.#member.state.cluster.members().map(async ({ ID, name }) => ({
-        member: name || hexId(ID),
-        reply: await this.#member.calls
-          .call(ID, method, encodeJson(question), timeoutMs)
-          .then((body) => decodeJson(Reply, body))
-          .catch(() => undefined),
-      })),
-    );
+    const answers = await this.#member.calls.callAll(watchersMethod, question);
+    const replies = answers.map(({ id, name, response }) => ({ member: name || hexId(id), reply: response }));
     return {
       watches: replies.reduce((sum, { reply }) => sum + (reply?.watches ?? 0), 0),
       clients: replies.flatMap(

@@ -4,16 +4,15 @@ import type { Call } from "../../../api/call";
 import { refuse } from "../../../base/errors";
 import { hex16, type MemberId } from "../../../base/ids";
 import type { Member } from "../../../member/member";
-import { decodeJson, encodeJson } from "../../../member/requests/peer-json";
+import { json, peerMethod } from "../../../member/requests/peer-method";
 import { type ActivitySources, ownReport } from "./own-report";
 import { type Report, reportRowsMax, ReportShape, type Row, type Subject, type TableName } from "./report";
 import { type Visibility, visibilityOf } from "./visibility";
 import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
 import { type WindowName, windowsMs } from "./windows";
 
-const activityMethod = "activity";
 const Question = Type.Object({ windowMs: Type.Number({ minimum: 0 }) });
-const answerTimeoutMs = 1_500;
+export const activityMethod = peerMethod("activity", json(Question), json(ReportShape), 1_500);
 
 export interface ActivityRow extends Row {
   perSecond: number;
@@ -45,9 +44,7 @@ export class Activity {
   constructor(member: Member, sources: ActivitySources) {
     this.#member = member;
     this.#sources = sources;
-    member.calls.answer(activityMethod, (_from, body) =>
-      Promise.resolve(encodeJson(this.#own(decodeJson(Question, body).windowMs))),
-    );
+    member.calls.answer(activityMethod, ({ windowMs }) => this.#own(windowMs));
   }
 
   #own(windowMs: number): Report {
@@ -106,14 +103,9 @@ export class Activity {
   async #ask(id: MemberId, windowMs: number): Promise<Report | undefined> {
     if (id === this.#member.id) return this.#own(windowMs);
     try {
-      const answer = await this.#member.calls.call(
-        id,
-        activityMethod,
-        encodeJson({ windowMs }),
-        answerTimeoutMs,
-      );
+      const report = await this.#member.calls.call(id, activityMethod, { windowMs });
       this.#silent.delete(id);
-      return decodeJson(ReportShape, answer);
+      return report;
     } catch {
       // The member is unreachable, or runs an older release without this call.
       this.#silent.add(id);
