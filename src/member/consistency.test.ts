@@ -195,7 +195,7 @@ describe("the comparison before serving", () => {
     cluster.until(() => again.every(({ revision }) => revision === again[0]!.revision && revision > 20));
     let runs = 0;
     for (const { state } of again) {
-      const hashKV = state.keys.hashKV.bind(state);
+      const hashKV = state.keys.hashKV.bind(state.keys);
       state.keys.hashKV = (revision) => {
         runs++;
         const run = hashKV(revision);
