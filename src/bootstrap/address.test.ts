@@ -32,7 +32,7 @@ async function settled(place: Place) {
   const fake = {
     id: 10n,
     stopping: false,
-    isRemoved: false,
+    view: { isRemoved: false },
     state: {
       cluster: {
         members: () => [member(10n, known), ...others.map((url, at) => member(BigInt(at + 1), [url]))],

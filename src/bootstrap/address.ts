@@ -23,7 +23,7 @@ const settleMs = 3_000;
 /** An address can only be changed while there is a leader. A failed attempt is repeated after this time. */
 const retryMs = 5_000;
 
-type Self = Pick<Member, "id" | "state" | "stopping" | "isRemoved" | "pause" | "updateMember">;
+type Self = Pick<Member, "id" | "state" | "stopping" | "view" | "pause" | "updateMember">;
 
 /**
  * Checks the peer URLs after a start, and corrects them if necessary. `given` are the peer URLs that the user
@@ -40,7 +40,7 @@ export async function keepAddress(
     isWarned ||= level === "warn";
   };
   await member.pause(settleMs);
-  while (!member.stopping && !member.isRemoved && !(await isSettled(member, given, { ...io, report }))) {
+  while (!member.stopping && !member.view.isRemoved && !(await isSettled(member, given, { ...io, report }))) {
     await member.pause(retryMs);
   }
 }
@@ -97,7 +97,7 @@ async function isSettled(
     io.report("info", "updated this member's peer URLs in the cluster", { known, given });
     return true;
   } catch (error) {
-    if (member.stopping || member.isRemoved) return true;
+    if (member.stopping || member.view.isRemoved) return true;
     const reason = messageOf(error);
     io.report("warn", message, { known, reason, toChange: update(given) });
     return !(error instanceof StoreError && error.code === GrpcCode.unavailable);

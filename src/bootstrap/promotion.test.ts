@@ -15,16 +15,18 @@ async function linesOf(refusal: RefusalName, minutes: number): Promise<string[]>
       id: 7n,
       state: { cluster: { members: () => [own as Member] } } as never,
       stopping: false,
-      isRemoved: false,
+      view: { isRemoved: false } as never,
       monotonicMs: () => nowMs,
       async pause(durationMs) {
         nowMs += durationMs;
       },
-      async promoteMember() {
-        if (nowMs < minutes * 60_000) throw refuse(refusal);
-        own.isLearner = false;
-        return [];
-      },
+      membership: {
+        async promote() {
+          if (nowMs < minutes * 60_000) throw refuse(refusal);
+          own.isLearner = false;
+          return [];
+        },
+      } as never,
     },
     { promoted: async () => {}, report: (_level, message) => lines.push(message) },
   );

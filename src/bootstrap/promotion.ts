@@ -23,13 +23,13 @@ const expected: ReadonlySet<string> = new Set<string>([
 
 /** Resolves when this member is a voter or stops. */
 export async function becomeVoter(
-  member: Pick<Member, "id" | "state" | "stopping" | "isRemoved" | "promoteMember" | "pause" | "monotonicMs">,
+  member: Pick<Member, "id" | "state" | "stopping" | "view" | "membership" | "pause" | "monotonicMs">,
   io: PromotionIo,
 ): Promise<void> {
   let reportedAtMs = member.monotonicMs();
   let reported = "";
   for (;;) {
-    if (member.stopping || member.isRemoved) return;
+    if (member.stopping || member.view.isRemoved) return;
     const own = member.state.cluster.members().find(({ ID }) => ID === member.id);
     if (own !== undefined && !own.isLearner) {
       await io.promoted();
@@ -40,7 +40,7 @@ export async function becomeVoter(
     // to be promoted.
     if (own !== undefined) {
       try {
-        await member.promoteMember(member.id);
+        await member.membership.promote(member.id);
         continue;
       } catch (error) {
         const text = error instanceof StoreError ? error.message : String(error);

@@ -77,7 +77,7 @@ test("a member that starts with a wrong clock uses the cluster's time as leader"
   const { cluster, clock, write, protect, pending } = started(3, [0, 0, 8 * dayMs]);
   const first = protect();
   const wrong = cluster.running()[2]!;
-  if (!wrong.isLeader) clock.settle(cluster.leader().transferLeader(wrong.id));
+  if (!wrong.view.isLeader) clock.settle(cluster.leader().priority.moveForOperator(wrong.id));
   expect(write(put, once, wrong)).toBe(first);
   clock.run(2 * minuteMs);
   write(put);
@@ -92,7 +92,7 @@ test.each([
   const { cluster, clock, write } = started(3);
   const [next] = cluster.followers();
   spyOn(next!.calls, "call").mockImplementation(() => Promise.reject(error));
-  clock.settle(cluster.leader().transferLeader(next!.id));
+  clock.settle(cluster.leader().priority.moveForOperator(next!.id));
   write(put);
   cluster.until(() => next!.isLogTimeChecked, 1_000);
   expect(storedClockJumps(next!.state.namedRecords)).toHaveLength(openJumps);

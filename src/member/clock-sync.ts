@@ -6,7 +6,7 @@
 import { Type } from "@sinclair/typebox";
 import type { BriefStatus } from "../consensus/raft";
 import { recordsLevel } from "../base/feature-level";
-import { type MemberId, noMember, type Term } from "../base/ids";
+import { type MemberId, noMember } from "../base/ids";
 import { idempotencyRetentionMs } from "../base/limits";
 import type { Clock } from "../base/ports";
 import type { Command } from "../proto/gen/keelson/command_pb";
@@ -21,6 +21,7 @@ import { type LogClock, toleranceMs } from "./log-clock";
 import type { MemberEvents } from "./options";
 import { PeerCallError, type PeerCalls } from "./requests/peer-calls";
 import { json, noBody, peerMethod } from "./requests/peer-method";
+import type { ViewReader } from "./membership/cluster-view";
 
 const answerTimeoutMs = 500;
 const ClocksShape = Type.Unsafe<readonly [wallMs: number, logMs: number]>(Type.Any());
@@ -40,12 +41,10 @@ const recordedJumpsMax = 64;
 interface ClockSyncParts {
   readonly member: {
     readonly id: MemberId;
-    readonly leader: MemberId;
-    readonly isLeader: boolean;
-    readonly term: Term;
+    readonly view: ViewReader;
     readonly state: StateMachine;
     readonly calls: PeerCalls;
-    briefStatus(): BriefStatus;
+    readonly raft: { briefStatus(): BriefStatus };
   };
   readonly clock: Clock;
   readonly logClock: LogClock;
@@ -97,38 +96,39 @@ export class ClockSync {
 
   /** False until the leader has compared its log time with the other clocks in this term. */
   get isChecked(): boolean {
-    return this.#asked.term === this.#parts.member.term && !this.#asking;
+    return this.#asked.term === this.#parts.member.view.term && !this.#asking;
   }
 
   /** True once the leader's log time is confirmed in this term, or the replicated record says that it is uncertain. */
   get isRecorded(): boolean {
-    return this.#recordedTerm === this.#parts.member.term;
+    return this.#recordedTerm === this.#parts.member.view.term;
   }
 
   /** Call this several times per second, and when the leader changes. */
   check(): void {
     const { member, clock, logClock, report } = this.#parts;
     const offsetMs = logClock.offsetMs();
-    if (!member.isLeader) this.#open = undefined;
+    if (!member.view.isLeader) this.#open = undefined;
     if (offsetMs === 0) this.#agreedAtMs = logClock.nowMs();
-    if (member.leader === noMember || this.#asking) return;
-    if (member.isLeader && this.isChecked) this.#record();
+    if (member.view.leader === noMember || this.#asking) return;
+    if (member.view.isLeader && this.isChecked) this.#record();
     const asked = this.#asked;
     const atMs = clock.monotonicMs();
-    const hasChanged = asked.term !== member.term || Math.abs(offsetMs - asked.offsetMs) > toleranceMs;
+    const hasChanged = asked.term !== member.view.term || Math.abs(offsetMs - asked.offsetMs) > toleranceMs;
     const isSettled = offsetMs === 0 && this.#open === undefined;
     if (!hasChanged && (isSettled || atMs - asked.atMs < this.#intervalMs)) return;
     if (offsetMs !== 0 && asked.offsetMs === 0)
       report("warn", "the system clock differs from the cluster's time; check NTP on this host", {
         offsetMs,
       });
-    if (asked.term !== member.term) this.#led = { sinceMs: logClock.nowMs(), loggedMs: member.state.timeMs };
-    this.#asked = { term: member.term, atMs, offsetMs };
+    if (asked.term !== member.view.term)
+      this.#led = { sinceMs: logClock.nowMs(), loggedMs: member.state.timeMs };
+    this.#asked = { term: member.view.term, atMs, offsetMs };
     this.#asking = true;
     this.#intervalMs = askIntervalMs;
-    void (member.isLeader ? this.#lead() : this.#follow()).finally(() => {
+    void (member.view.isLeader ? this.#lead() : this.#follow()).finally(() => {
       this.#asking = false;
-      if (member.isLeader && this.isChecked) this.#record();
+      if (member.view.isLeader && this.isChecked) this.#record();
     });
   }
 
@@ -150,8 +150,8 @@ export class ClockSync {
 
   async #follow(): Promise<void> {
     const { member, logClock } = this.#parts;
-    const reading = await this.#read(member.leader);
-    if (typeof reading !== "object" || member.isLeader) return;
+    const reading = await this.#read(member.view.leader);
+    if (typeof reading !== "object" || member.view.isLeader) return;
     if (!isNear(reading.logOffsetMs, 0)) logClock.step(reading.logOffsetMs);
     this.#agreedAtMs = logClock.nowMs();
     this.#confirm();
@@ -159,10 +159,10 @@ export class ClockSync {
 
   async #lead(): Promise<void> {
     const { member, clock, logClock } = this.#parts;
-    const { term } = member;
-    const { voters } = member.briefStatus().configuration;
+    const { term } = member.view;
+    const { voters } = member.raft.briefStatus().configuration;
     const readings = await Promise.all(voters.filter((id) => id !== member.id).map((id) => this.#read(id)));
-    if (!member.isLeader || member.term !== term) return;
+    if (!member.view.isLeader || member.view.term !== term) return;
     const others = readings.flatMap((reading) => (typeof reading === "object" ? reading.wallOffsetMs : []));
     const ownMs = logClock.offsetMs();
     const all = [ownMs, ...others];
@@ -232,7 +232,8 @@ export class ClockSync {
   }
 
   #jumpBy(offsetMs: number): ClockJump {
-    const { state, term } = this.#parts.member;
+    const { state } = this.#parts.member;
+    const { term } = this.#parts.member.view;
     const setAtMs = this.#unconfirmedSinceMs ?? -Infinity;
     const isNewLeader = this.#recordedTerm !== term;
     const agreedAtMs = Math.min(this.#agreedAtMs, isNewLeader ? this.#led.sinceMs : Infinity);
@@ -260,7 +261,7 @@ export class ClockSync {
     const ifVersion = namedRecords.versionOf(clockJumpsKind, clockJumpsName);
     const hasNews = this.#open !== undefined || this.#ended.length > 0;
     if (this.#proposing || (hasNews && featureLevel < recordsLevel)) return;
-    if (ifVersion === 0 && !hasNews) return void (this.#recordedTerm = member.term);
+    if (ifVersion === 0 && !hasNews) return void (this.#recordedTerm = member.view.term);
     const stored = storedClockJumps(namedRecords);
     this.#ended = this.#ended.filter((jump) => !stored.some((other) => Bun.deepEquals(jump, other)));
     // An open jump of this member is replaced, or dropped if log time has proved right. The outcome of an earlier
@@ -275,7 +276,7 @@ export class ClockSync {
       -recordedJumpsMax,
     );
     const { codec } = clockJumpsKind;
-    if (codec.encode(wanted) === codec.encode(stored)) return void (this.#recordedTerm = member.term);
+    if (codec.encode(wanted) === codec.encode(stored)) return void (this.#recordedTerm = member.view.term);
     if (this.#open !== undefined) this.#opened.add(this.#open.jump.fromMs);
     const value = wanted.length > 0 ? wanted : undefined;
     const change = namedRecords.changeOf(clockJumpsKind, clockJumpsName, value, {

@@ -76,7 +76,7 @@ describe("when the leader is lost", () => {
     const cluster = new Cluster(3).start();
     const followers = cluster.followers();
     cluster.crash(cluster.node(cluster.leader().id));
-    cluster.until(() => followers.every(({ leader }) => leader === 0n));
+    cluster.until(() => followers.every(({ view }) => view.leader === 0n));
     const outcomes = followers.map((member, i) => told(member.write(put(`k${i}`))));
     const reads = followers.map((member) => told(member.linearizable()));
     cluster.clock.run(4_000);
@@ -92,7 +92,7 @@ describe("when the leader is lost", () => {
     for (const follower of followers) cluster.network.cutOneWay(leader.id, follower.id);
     const outcomes = followers.map((member, i) => told(member.write(put(`k${i}`))));
     cluster.clock.run(20);
-    expect(leader.status().lastIndex).toBeGreaterThan(followers[0]!.status().lastIndex);
+    expect(leader.raft.status().lastIndex).toBeGreaterThan(followers[0]!.raft.status().lastIndex);
     cluster.crash(cluster.node(leader.id));
     cluster.clock.run(4_000);
     expect(outcomes.map(({ what }) => what)).toEqual(["done", "done"]);
@@ -105,7 +105,7 @@ describe("when the leader is lost", () => {
     const [asked, other] = cluster.followers();
     const release = cluster.node(leader.id).world.holdSyncs();
     const outcome = told(asked!.write(put("a")));
-    cluster.until(() => other!.status().lastIndex === leader.status().lastIndex);
+    cluster.until(() => other!.raft.status().lastIndex === leader.raft.status().lastIndex);
     cluster.crash(cluster.node(leader.id));
     release();
     cluster.clock.run(4_000);
@@ -118,7 +118,9 @@ describe("when the leader is lost", () => {
     const old = cluster.leader();
     isolate(cluster, old);
     const outcomes = [0, 1, 2].map((i) => told(old.write(put(`old-${i}`))));
-    const next = cluster.until(() => cluster.running().find((member) => member !== old && member.isLeader));
+    const next = cluster.until(() =>
+      cluster.running().find((member) => member !== old && member.view.isLeader),
+    );
     const beside = told(next.write(put("new")));
     cluster.clock.run(1_000);
     expect([beside.what, ...outcomes.map(({ what }) => what)]).toEqual([
@@ -138,8 +140,8 @@ describe("when the leader is lost", () => {
     const old = cluster.leader();
     isolate(cluster, old);
     const appended = told(old.write(put("appended")));
-    cluster.until(() => !old.isLeader);
-    cluster.until(() => old.leader === 0n);
+    cluster.until(() => !old.view.isLeader);
+    cluster.until(() => old.view.leader === 0n);
     const queued = told(old.write(put("queued")));
     cluster.clock.run(old.requestTimeoutMs + 600);
     expect([appended.what, queued.what]).toEqual([unknown("timeout"), never("timeout")]);
@@ -153,7 +155,9 @@ describe("when the leader is lost", () => {
     const cluster = new Cluster(3).start();
     const old = cluster.leader();
     isolate(cluster, old);
-    const next = cluster.until(() => cluster.running().find((member) => member !== old && member.isLeader));
+    const next = cluster.until(() =>
+      cluster.running().find((member) => member !== old && member.view.isLeader),
+    );
     cluster.clock.settle(next.write(put("new")));
     const read = told(old.linearizable().then(() => expect(keys(old)).toBe(1)));
     cluster.clock.run(1_000);
@@ -217,7 +221,7 @@ test("a restarted member does not match old entries to new requests", () => {
   const revisions = cluster.clock.settle(Promise.all(after)).map(({ revision }) => revision);
   cluster.clock.settle(again.linearizable());
   expect(new Set(revisions).size).toBe(5);
-  expect(Math.min(...revisions)).toBe(again.revision - 4);
+  expect(Math.min(...revisions)).toBe(again.state.revision - 4);
   expect(before.every(({ what }) => what === "waiting")).toBeTrue();
 });
 
@@ -238,7 +242,7 @@ test("duplicated, delayed and reordered batches are applied once", () => {
   }
   cluster.clock.settle(Promise.all(written));
   sameKeys(cluster, 100);
-  expect(cluster.running().map(({ revision }) => revision)).toEqual([101, 101, 101]);
+  expect(cluster.running().map(({ state }) => state.revision)).toEqual([101, 101, 101]);
 });
 
 test("a thousand reads on a follower share a few ReadIndex requests", () => {
@@ -269,7 +273,7 @@ test("a leader that cannot write holds forwarded writes for its successor, or re
   const kept = told(asked!.write(put("b")));
   cluster.clock.run(1_000);
   expect(kept.what).toBe("waiting");
-  cluster.clock.settle(leader.transferLeader(heir!.id));
+  cluster.clock.settle(leader.priority.moveForOperator(heir!.id));
   cluster.clock.run(100);
   expect(kept.what).toBe("done");
   sameKeys(cluster, 1);
@@ -280,16 +284,16 @@ test("[P6] a member that starts alone replays its committed entries before servi
   const { id } = cluster.leader();
   for (let i = 0; i < 500; i++) cluster.clock.settle(cluster.leader().write(put(`k${i}`)));
   const node = cluster.node(id);
-  const { revision } = cluster.leader();
+  const { revision } = cluster.leader().state;
   for (const one of cluster.nodes) cluster.crash(one);
   const member = cluster.open(node);
-  const { commit } = member.status();
+  const { commit } = member.raft.status();
   expect(member.state.appliedIndex).toBeLessThan(commit);
   cluster.clock.settle(replayed(member, commit));
   expect(member.state.appliedIndex).toBeGreaterThanOrEqual(commit);
   // The last commit index may be missing on disk, because it is only written with the next batch.
-  expect(member.revision).toBeGreaterThanOrEqual(revision - 2);
-  expect(member.leader).toBe(0n);
+  expect(member.state.revision).toBeGreaterThanOrEqual(revision - 2);
+  expect(member.view.leader).toBe(0n);
 });
 
 describe("a founding member that lost its data", () => {
@@ -324,7 +328,7 @@ describe("a founding member that lost its data", () => {
     cluster.clock.settle(Promise.all(others.map((member) => member.ready())));
     slow.member!.ready().catch(() => {});
     cluster.clock.run(3_000);
-    expect(slow.member!.leader).not.toBe(0n);
+    expect(slow.member!.view.leader).not.toBe(0n);
     for (const { state } of others) {
       expect(state.cluster.members().find(({ ID }) => ID === id)?.clientURLs).toEqual([]);
     }

@@ -12,6 +12,7 @@ import type { StagedFiles } from "./restore/staged-files";
 import type { StateMachine } from "../state/state-machine";
 import { readKeyPiece } from "./encryption/key-exchange";
 import type { DataKeys } from "../base/crypto/data-keys";
+import type { ViewReader } from "./membership/cluster-view";
 
 /** What the transport needs from its member. */
 export interface ConnectedMember {
@@ -19,12 +20,13 @@ export interface ConnectedMember {
   readonly id: MemberId;
   readonly options: Pick<MemberOptions, "newestLevel">;
   readonly state: Pick<StateMachine, "featureLevel" | "cluster">;
-  readonly transfers: { readonly sender: Pick<PeerHandler, "readPiece"> };
-  readonly encryption: { readonly keys: DataKeys };
-  readonly restore: { readonly files: Pick<StagedFiles, "readPiece"> };
-  /** The leader that this member knows, or `noMember`. */
-  readonly leader: MemberId;
-  briefStatus(): Pick<BriefStatus, "lastTerm">;
+  readonly storage: {
+    readonly transfers: { readonly sender: Pick<PeerHandler, "readPiece"> };
+    readonly encryption: { readonly keys: DataKeys };
+    readonly restore: { readonly files: Pick<StagedFiles, "readPiece"> };
+  };
+  readonly view: ViewReader;
+  readonly raft: { briefStatus(): Pick<BriefStatus, "lastTerm"> };
 }
 
 interface ConnectParts {
@@ -54,8 +56,9 @@ export function connect(
   peers: Peers,
   { member, incarnation, opened, directory, managed, receive, removed, fatal }: ConnectParts,
 ): void {
-  const { clusterId, id: memberId, state, transfers, restore } = member;
-  const isFresh = () => member.briefStatus().lastTerm <= foundingTerm;
+  const { clusterId, id: memberId, state } = member;
+  const { transfers, restore } = member.storage;
+  const isFresh = () => member.raft.briefStatus().lastTerm <= foundingTerm;
   peers.start(
     {
       clusterId,
@@ -71,15 +74,15 @@ export function connect(
       readPiece: async (from, name, offset, bytesMax) =>
         directory.isUnknown(from)
           ? new Uint8Array(0)
-          : (readKeyPiece(member.encryption.keys, name, offset) ??
+          : (readKeyPiece(member.storage.encryption.keys, name, offset) ??
             restore.files.readPiece(name, offset, bytesMax) ??
             transfers.sender.readPiece(from, name, offset, bytesMax)),
       isRemoved: (id) => state.cluster.isRemoved(id),
       removed(by) {
         // A peer that was forced into a cluster of its own says the same, while this cluster still works.
-        if (by === member.leader) removed();
+        if (by === member.view.leader) removed();
         else if (managed.isEnabled) managed.isReportedRemoved = true;
-        else if (member.leader === noMember) removed();
+        else if (member.view.leader === noMember) removed();
       },
       hasLived: (id) =>
         state.cluster.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0),
@@ -102,7 +105,7 @@ export function connect(
         );
       },
       stranger(address) {
-        if (directory.introduce(address, member.leader)) peers.setMembers(directory.addresses());
+        if (directory.introduce(address, member.view.leader)) peers.setMembers(directory.addresses());
       },
     },
   );

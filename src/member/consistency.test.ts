@@ -95,8 +95,8 @@ describe("the periodic comparison", () => {
       }
       cluster.clock.run(2_000);
     }
-    expect(leader.consistency.checks).toBeGreaterThan(5);
-    expect(leader.consistency.mismatches).toBe(0);
+    expect(leader.health.consistency.checks).toBeGreaterThan(5);
+    expect(leader.health.consistency.mismatches).toBe(0);
     expect(corruptAlarms(leader)).toEqual([]);
   });
 
@@ -104,9 +104,9 @@ describe("the periodic comparison", () => {
     const { cluster, leader, node } = clusterOf(3);
     const value = { $typeName: "etcdserverpb.CompactionRequest", revision: 15n, physical: false } as const;
     cluster.clock.settle(leader.write({ case: "compaction", value }));
-    expect(cluster.clock.settle(leader.consistency.compare(10))).toBe(false);
+    expect(cluster.clock.settle(leader.health.consistency.compare(10))).toBe(false);
     expect(lines(node(leader), "skipped a hash check: the revision has been compacted")).toBe(1);
-    expect(cluster.clock.settle(leader.consistency.compare(15))).toBe(true);
+    expect(cluster.clock.settle(leader.health.consistency.compare(15))).toBe(true);
     expect(cluster.fatal()).toEqual([]);
   });
 
@@ -118,7 +118,7 @@ describe("the periodic comparison", () => {
     expect(corruptAlarms(leader)).toEqual([wrong.id]);
     expect(() => cluster.clock.settle(leader.write(put("k")))).toThrow("etcdserver: corrupt cluster");
     cluster.clock.run(1_000);
-    expect(cluster.running().map(({ consistency }) => consistency.damaged)).toEqual(
+    expect(cluster.running().map(({ health }) => health.consistency.damaged)).toEqual(
       cluster.running().map((member) => member === wrong),
     );
     cluster.clock.run(30_000);
@@ -142,7 +142,7 @@ describe("the periodic comparison", () => {
   test("a compaction is compared once, when all members have it", () => {
     const { cluster, leader } = clusterOf(3, { compactHashCheckIntervalMs: 1_000 });
     cluster.clock.run(5_000);
-    expect(leader.consistency.checks).toBe(0);
+    expect(leader.health.consistency.checks).toBe(0);
     const [wrong] = cluster.followers();
     cluster.clock.settle(
       leader.write({
@@ -151,7 +151,7 @@ describe("the periodic comparison", () => {
       }),
     );
     cluster.clock.run(5_000);
-    expect(leader.consistency.checks).toBe(1);
+    expect(leader.health.consistency.checks).toBe(1);
     cluster.clock.settle(leader.write(put("k")));
     cluster.clock.run(100);
     falsify(wrong!);
@@ -176,7 +176,7 @@ describe("the comparison before serving", () => {
     const { cluster, node } = clusterOf(3);
     const place = node(cluster.followers()[0]!);
     const again = restart(cluster, place);
-    cluster.clock.settle(again.consistency.checkBeforeServing());
+    cluster.clock.settle(again.health.consistency.checkBeforeServing());
     expect(lines(place, compared)).toBe(1);
   });
 
@@ -185,14 +185,16 @@ describe("the comparison before serving", () => {
     const wrong = cluster.followers()[0]!;
     falsify(wrong);
     const again = restart(cluster, node(wrong));
-    expect(() => cluster.clock.settle(again.consistency.checkBeforeServing())).toThrow("cannot serve");
-    cluster.clock.settle(leader.consistency.checkBeforeServing());
+    expect(() => cluster.clock.settle(again.health.consistency.checkBeforeServing())).toThrow("cannot serve");
+    cluster.clock.settle(leader.health.consistency.checkBeforeServing());
   });
 
   test("when all members start together, each hashes its data only once", () => {
     const { cluster, node } = clusterOf(3);
     const again = cluster.running().map((member) => restart(cluster, node(member)));
-    cluster.until(() => again.every(({ revision }) => revision === again[0]!.revision && revision > 20));
+    cluster.until(() =>
+      again.every(({ state }) => state.revision === again[0]!.state.revision && state.revision > 20),
+    );
     let runs = 0;
     for (const { state } of again) {
       const hashKV = state.keys.hashKV.bind(state.keys);
@@ -206,7 +208,7 @@ describe("the comparison before serving", () => {
         return run;
       };
     }
-    cluster.clock.settle(Promise.all(again.map(({ consistency }) => consistency.checkBeforeServing())));
+    cluster.clock.settle(Promise.all(again.map(({ health }) => health.consistency.checkBeforeServing())));
     expect(runs).toBe(3);
   });
 
@@ -215,7 +217,7 @@ describe("the comparison before serving", () => {
     const { cluster, leader } = clusterOf(3);
     lose(cluster, cluster.followers(), leader);
     const startedAtMs = cluster.clock.monotonicMs();
-    cluster.clock.settle(leader.consistency.checkBeforeServing());
+    cluster.clock.settle(leader.health.consistency.checkBeforeServing());
     return cluster.clock.monotonicMs() - startedAtMs;
   }
 
@@ -238,14 +240,14 @@ describe("the comparison before serving", () => {
     for (const one of cluster.nodes) cluster.crash(one);
     const alone = place.world.open({ ...place.options, forceNewCluster: true });
     const startedAtMs = cluster.clock.monotonicMs();
-    cluster.clock.settle(alone.consistency.checkBeforeServing());
+    cluster.clock.settle(alone.health.consistency.checkBeforeServing());
     expect(cluster.clock.monotonicMs() - startedAtMs).toBeLessThan(200);
   });
 
   test("a CORRUPT alarm marks the member as damaged, and disarming it allows writes again", () => {
     const { cluster, leader } = clusterOf(3);
     cluster.clock.settle(leader.propose(raiseAlarm(leader.id, AlarmType.CORRUPT)));
-    expect(leader.consistency.damaged).toBe(true);
+    expect(leader.health.consistency.damaged).toBe(true);
     cluster.clock.settle(
       leader.write({
         case: "alarm",
@@ -257,7 +259,7 @@ describe("the comparison before serving", () => {
         },
       }),
     );
-    expect(leader.consistency.damaged).toBe(false);
+    expect(leader.health.consistency.damaged).toBe(false);
     cluster.clock.settle(leader.write(put("k")));
   });
 });

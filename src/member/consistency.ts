@@ -18,6 +18,7 @@ import type { Command } from "../proto/gen/keelson/command_pb";
 import type { PeerCalls } from "./requests/peer-calls";
 import { json, peerMethod } from "./requests/peer-method";
 import type { StateMachine } from "../state/state-machine";
+import type { ViewReader } from "./membership/cluster-view";
 
 /** The timeout is long enough to hash a few million key versions. */
 export const hashMethod = peerMethod(
@@ -41,8 +42,7 @@ interface ConsistencyHost {
   readonly id: MemberId;
   readonly state: Pick<StateMachine, "cluster" | "appliedIndex" | "compactedRevision" | "keys" | "revision">;
   readonly calls: PeerCalls;
-  readonly revision: Revision;
-  readonly isLeader: boolean;
+  readonly view: ViewReader;
   readonly stopping: boolean;
   propose(operation: Command["operation"]): Promise<unknown>;
   linearizable(): Promise<void>;
@@ -151,7 +151,7 @@ export class Consistency {
     clock.after(intervalMs, () => {
       if (member.stopping) return;
       this.#every(intervalMs, work);
-      if (!member.isLeader || this.#checking) return;
+      if (!member.view.isLeader || this.#checking) return;
       this.#checking = true;
       work()
         .catch((error: unknown) => {
@@ -202,11 +202,11 @@ export class Consistency {
     const members = member.state.cluster.members().length;
     if (members < 2) return true;
     await member.linearizable();
-    const first = await this.#hashes(revision ?? member.revision);
+    const first = await this.#hashes(revision ?? member.state.revision);
     let verdict = compareHashes(first, members);
     // A mismatch must show twice before an alarm is raised. Real corruption is still there in a second
     // comparison.
-    if (verdict.kind !== "equal") verdict = compareHashes(await this.#hashes(member.revision), members);
+    if (verdict.kind !== "equal") verdict = compareHashes(await this.#hashes(member.state.revision), members);
     this.checks++;
     if (verdict.kind === "equal") {
       const comparable = new Set(first.map(({ compactRevision }) => compactRevision)).size === 1;
@@ -327,7 +327,8 @@ export class Consistency {
   async #answer(revision: Revision): Promise<Omit<MemberHash, "id">> {
     const { member, clock } = this.#parts;
     const deadlineMs = clock.monotonicMs() + reachTimeoutMs;
-    while (member.revision < revision && clock.monotonicMs() < deadlineMs) await member.pause(reachPollMs);
+    while (member.state.revision < revision && clock.monotonicMs() < deadlineMs)
+      await member.pause(reachPollMs);
     const { hash, compactRevision } = await this.#hash(revision);
     return { hash, compactRevision };
   }

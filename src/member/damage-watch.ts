@@ -5,13 +5,14 @@
  */
 import { type MemberId, noMember } from "../base/ids";
 import type { StateMachine } from "../state/state-machine";
+import type { ViewReader } from "./membership/cluster-view";
 import { DatabaseDamagedError } from "../storage/jobs/job-thread";
 
 /** Writes wait during a transfer. If all members are damaged, they must not spend their time on transfers. */
 const transferPauseSeconds = 10;
 
 interface DamageWatchParts {
-  readonly member: { readonly id: MemberId; readonly leader: MemberId; readonly state: StateMachine };
+  readonly member: { readonly id: MemberId; readonly view: ViewReader; readonly state: StateMachine };
   readonly stepDown: (mayLead: (id: MemberId) => boolean) => Promise<boolean>;
   readonly report: (message: string, fields: Record<string, unknown>) => void;
 }
@@ -50,8 +51,9 @@ export class DamageWatch {
       );
     }
     this.#isReported = error !== undefined;
-    if (member.leader !== member.id && member.leader !== noMember) this.#otherLeader = member.leader;
-    if (--this.#pauseSeconds > 0 || error === undefined || member.leader !== member.id) return;
+    if (member.view.leader !== member.id && member.view.leader !== noMember)
+      this.#otherLeader = member.view.leader;
+    if (--this.#pauseSeconds > 0 || error === undefined || member.view.leader !== member.id) return;
     this.#pauseSeconds = transferPauseSeconds;
     void this.#stepDown();
   }

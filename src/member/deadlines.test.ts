@@ -37,9 +37,9 @@ test("a new leader runs rollbacks and expires moments on time, not earlier", () 
     ["good", 0, false],
     ["good", 0, false],
   ]);
-  expect([cluster.leader().revision, cluster.leader().state.keys.writerOf(4)?.by, cluster.fatal()]).toEqual([
-    4,
-    "rollback",
-    [],
-  ]);
+  expect([
+    cluster.leader().state.revision,
+    cluster.leader().state.keys.writerOf(4)?.by,
+    cluster.fatal(),
+  ]).toEqual([4, "rollback", []]);
 });

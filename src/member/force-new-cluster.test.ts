@@ -123,7 +123,7 @@ test("works after an uncommitted attempt to remove the lost member", () => {
   cluster.clock.settle(leader.write(put("before")));
   cluster.clock.run(6_000);
   cluster.crash(cluster.node(lost.id));
-  const [removal] = cluster.clock.settle(Promise.allSettled([leader.removeMember(lost.id)]));
+  const [removal] = cluster.clock.settle(Promise.allSettled([leader.membership.remove(lost.id)]));
   expect(removal.status).toBe("rejected");
   const survivor = cluster.node(leader.id);
   cluster.crash(survivor);

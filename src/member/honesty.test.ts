@@ -112,9 +112,9 @@ class Run {
         return;
       }
       case 5: {
-        const leader = cluster.running().find(({ isLeader }) => isLeader);
+        const leader = cluster.running().find(({ view }) => view.isLeader);
         const to = ids[rng.below(ids.length)]!;
-        if (leader !== undefined) void leader.transferLeader(to).catch(() => {});
+        if (leader !== undefined) void leader.priority.moveForOperator(to).catch(() => {});
         return;
       }
       default:

@@ -81,8 +81,8 @@ describe("a member performs I/O only through its ports", () => {
   test("starts, writes, reads linearizably and stops without using the real clock or file system", () => {
     const world = new World();
     const member = world.start();
-    expect(member.isLeader).toBeTrue();
-    expect(member.revision).toBe(1);
+    expect(member.view.isLeader).toBeTrue();
+    expect(member.state.revision).toBe(1);
     const result = world.clock.settle(member.write(put("a"), "put"));
     expect(result.revision).toBe(2);
     world.clock.settle(member.linearizable());
@@ -101,7 +101,7 @@ describe("a member performs I/O only through its ports", () => {
       let highest = 0;
       for (let life = 0; life < 4; life++) {
         const member = world.start();
-        expect(member.revision).toBeGreaterThanOrEqual(highest);
+        expect(member.state.revision).toBeGreaterThanOrEqual(highest);
         expect(keys(member)).toBeGreaterThanOrEqual(acknowledged);
         for (let i = 0; i < 30; i++) {
           const key = `${life}-${i}`;
@@ -119,7 +119,7 @@ describe("a member performs I/O only through its ports", () => {
       }
       const member = world.start();
       expect(keys(member)).toBeGreaterThanOrEqual(acknowledged);
-      expect(member.revision).toBeGreaterThanOrEqual(highest);
+      expect(member.state.revision).toBeGreaterThanOrEqual(highest);
       expect(acknowledged).toBeGreaterThan(20);
       expect(world.fatal).toEqual([]);
     }
@@ -182,7 +182,7 @@ describe("a member performs I/O only through its ports", () => {
       }),
     );
     for (const key of ["a", "b", "c"]) world.clock.settle(member.write(put(key, "value", 7n)));
-    const before = member.revision;
+    const before = member.state.revision;
     for (let i = 0; i < 10; i++) {
       world.clock.run(4_000);
       expect(member.leases.renew(7n)).toBe(5);
@@ -191,7 +191,7 @@ describe("a member performs I/O only through its ports", () => {
     expect(keys(member)).toBe(3);
     world.clock.run(1_500);
     expect(keys(member)).toBe(0);
-    expect(member.revision).toBe(before + 1);
+    expect(member.state.revision).toBe(before + 1);
     expect(member.state.leases.info(7n)).toBeUndefined();
   });
 
@@ -430,7 +430,7 @@ describe("a member performs I/O only through its ports", () => {
     world.crash();
     const second = world.start();
     expect(keys(second)).toBe(200);
-    expect(second.revision).toBe(201);
+    expect(second.state.revision).toBe(201);
   });
 
   test("a lease that expires during an apply backlog is revoked later, and the member keeps running", () => {
@@ -522,14 +522,14 @@ describe("a member performs I/O only through its ports", () => {
     for (let i = 0; i < 3_000; i++) member.write(put(`key-${i}`)).catch(() => {});
     world.clock.run(100);
     member.state.keys.pin(1);
-    const revision = BigInt(member.revision);
+    const revision = BigInt(member.state.revision);
     const value = { $typeName: "etcdserverpb.CompactionRequest", revision, physical: true } as const;
     world.clock.settle(member.write({ case: "compaction", value }));
     const deleted = outcomeOf(member.write(deleteAll()));
     while (!member.state.pending) world.clock.run(0.001);
     const waiting = [
-      outcomeOf(member.housekeeping.compaction.finished()),
-      outcomeOf(member.housekeeping.defragmentation.run()),
+      outcomeOf(member.storage.housekeeping.compaction.finished()),
+      outcomeOf(member.storage.housekeeping.defragmentation.run()),
       deleted,
     ];
     world.clock.settle(member.stop());
@@ -542,7 +542,7 @@ describe("a member performs I/O only through its ports", () => {
     const world = new World();
     const member = world.start();
     world.clock.run(1_000);
-    const taken = () => member.housekeeping.holdImage();
+    const taken = () => member.storage.housekeeping.holdImage();
     expect(world.clock.settle(taken()).appliedIndex).toBe(member.state.appliedIndex);
     expect(world.fatal).toEqual([]);
     spyOn(member.state, "flush").mockImplementation(() => {

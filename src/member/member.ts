@@ -5,9 +5,8 @@
  */
 import { refuse, refuseApplied, type RefusalName } from "../base/errors";
 import { newestLevel } from "../base/feature-level";
-import { type ClusterId, type LeaseId, type MemberId, noMember, type Revision, type Term } from "../base/ids";
+import { type ClusterId, type MemberId, noMember, type Term } from "../base/ids";
 import { OncePerMinute } from "../base/log";
-import type { BriefStatus, Status } from "../consensus/raft";
 import type { Ports } from "./ports";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
@@ -18,42 +17,31 @@ import type { DurableLog } from "../storage/wal/types";
 import type { WatchHub } from "../watch/hub";
 import { assembleCluster } from "./assembly/cluster";
 import { assembleCore, type AuthListener, type Core } from "./assembly/core";
-import { assembleHealth } from "./assembly/health";
+import { assembleHealth, type HealthParts } from "./assembly/health";
 import { assembleLeases } from "./assembly/leases";
 import { assembleManaged, refuseUnusableData } from "./assembly/managed";
 import { assemblePriority } from "./assembly/priority";
 import { assembleRequests } from "./assembly/requests";
 import { type MemberParts, startParts, stopParts } from "./assembly/run";
 import { assembleSpace } from "./assembly/space";
-import { assembleStorage } from "./assembly/storage";
+import { assembleStorage, type StorageParts } from "./assembly/storage";
 import { assembleTime } from "./assembly/time";
-import type { Consistency } from "./consistency";
-import type { DamageWatch } from "./damage-watch";
 import { openMemberData } from "./data-directory";
-import type { Encryption } from "./encryption/encryption";
 import { Headers } from "./headers";
-import type { Housekeeping } from "./housekeeping/housekeeping";
-import type { LeaseTimeToLive } from "./leases/lease-renewals";
 import type { Lessor } from "./leases/lessor";
 import type { ManagedCluster } from "./managed/managed-cluster";
 import type { LeaderPriority } from "./membership/leader-priority";
-import type { AddedMember, NewMember } from "./membership/membership";
+import type { ViewReader } from "./membership/cluster-view";
 import { isPublished, isSeeded, publish, publishOnStart } from "./membership/publication";
 import type { MemberCounters, MemberEvents, MemberOptions } from "./options";
 import { QuotaLimiter } from "./quotas/limiter";
 import { QuotaMonitor } from "./quotas/monitor";
 import type { Author } from "./requests/envelopes";
 import type { PeerCalls } from "./requests/peer-calls";
-import type { IndexSaver } from "./integrity/index-saver";
 import { pausedJobsOf } from "./paused-jobs";
-import type { Scrub } from "./integrity/scrub";
-import type { OnlineRestore } from "./restore/online-restore";
 import type { Scheduler } from "./scheduling/scheduler";
-import type { PinnedSnapshots } from "./snapshots/pinned";
-import type { SnapshotTransfers } from "./snapshots/transfers";
 import type { QuotaHealer } from "./space/quota-healer";
 import type { SpaceGuard } from "./space/space-guard";
-import type { StallDetector } from "./stall-detector";
 import { watchHubOf } from "./watch-feed";
 
 /** How long `reachesLevel` waits for the cluster to reach a feature level, and how often it checks. */
@@ -67,26 +55,24 @@ export class Member {
   readonly id: MemberId;
   readonly options: MemberOptions;
   readonly state: StateMachine;
+  /** The term, the leader and this member's role. */
+  readonly view: ViewReader;
+  readonly raft: Pick<Core["raft"], "status" | "briefStatus">;
+  readonly membership: Pick<MemberParts["membership"], "add" | "promote" | "remove">;
+  /** What writes, copies or replaces the database. */
+  readonly storage: Omit<StorageParts, "applier" | "database" | "logScrub">;
+  readonly health: Pick<HealthParts, "damage" | "consistency" | "stalls">;
   readonly hub: WatchHub;
   readonly scheduler: Scheduler;
   readonly leases: Lessor;
+  readonly renewals: Pick<MemberParts["renewals"], "renew" | "timeToLive">;
   readonly headers: Headers;
   readonly space: SpaceGuard;
   readonly healer: QuotaHealer;
-  readonly housekeeping: Housekeeping;
-  readonly snapshots: PinnedSnapshots;
-  readonly transfers: SnapshotTransfers;
-  readonly restore: OnlineRestore;
-  readonly encryption: Encryption;
-  readonly consistency: Consistency;
   /** Sends and answers requests between members. This member's components register their handlers here. */
   readonly calls: PeerCalls;
   /** Timeout of proposals and linearizable reads (E1). */
   readonly requestTimeoutMs: number;
-  readonly damage: DamageWatch;
-  readonly indexSaver: IndexSaver;
-  readonly scrub: Scrub;
-  readonly stalls: StallDetector;
   readonly managed: ManagedCluster;
   readonly priority: LeaderPriority;
   readonly quotas: QuotaLimiter;
@@ -103,6 +89,8 @@ export class Member {
     this.clusterId = core.opened.clusterId;
     this.id = core.self;
     this.state = core.state;
+    this.view = core.view;
+    this.raft = core.raft;
     this.#hasData = isSeeded(core.state);
     this.requestTimeoutMs = core.requestTimeoutMs;
     this.headers = new Headers(this.clusterId, this.id, () => core.view.term);
@@ -115,23 +103,17 @@ export class Member {
     this.calls = requests.calls;
     const time = assembleTime(this, core, requests);
     const cluster = assembleCluster(core, requests);
+    this.membership = cluster.membership;
     const leases = assembleLeases(this, core, requests);
     this.leases = leases.lessor;
+    this.renewals = leases.renewals;
     const space = assembleSpace(this, core, { ...requests, ...cluster });
     this.space = space.space;
     this.healer = space.healer;
     const health = assembleHealth(this, core, { ...requests, ...cluster, ...space });
-    this.damage = health.damage;
-    this.consistency = health.consistency;
-    this.stalls = health.stalls;
+    this.health = health;
     const storage = assembleStorage(this, core, { ...requests, ...cluster, ...leases, ...health });
-    this.housekeeping = storage.housekeeping;
-    this.snapshots = storage.snapshots;
-    this.transfers = storage.transfers;
-    this.restore = storage.restore;
-    this.encryption = storage.encryption;
-    this.indexSaver = storage.indexSaver;
-    this.scrub = storage.scrub;
+    this.storage = storage;
     this.managed = assembleManaged(this, core, { ...requests, ...cluster }).managed;
     const others = { ...requests, ...cluster, ...space, ...health, managed: this.managed };
     this.priority = assemblePriority(this, core, others).priority;
@@ -240,14 +222,15 @@ export class Member {
 
   /** True if this member cannot apply entries because a disk is full. */
   get isStuck(): boolean {
-    return this.#core.loop.logIsFull || this.housekeeping.waitsForSpace || this.restore.needsSpace;
+    const { housekeeping, restore } = this.storage;
+    return this.#core.loop.logIsFull || housekeeping.waitsForSpace || restore.needsSpace;
   }
   /**
    * False if there is no leader, or if this member is a follower that is stuck on a full disk. Clients with open
    * streams should then switch to another member.
    */
   get keepsUp(): boolean {
-    return this.#core.view.leader !== noMember && (this.isLeader || !this.isStuck);
+    return this.view.leader !== noMember && (this.view.isLeader || !this.isStuck);
   }
 
   /** Resolves when the local state contains every write that was acknowledged before this call. */
@@ -259,31 +242,6 @@ export class Member {
   }
 
   /**
-   * Adds a voter or a learner. Can be called on any member. Rejects with etcd's refusals: `memberNotEnoughStarted`,
-   * `unhealthy`, `memberExist`, `peerURLExist`, `tooManyLearners`. If it rejects with `timeout`, the outcome is
-   * unknown.
-   */
-  addMember(member: NewMember): Promise<AddedMember> {
-    return this.#parts.membership.add(member);
-  }
-
-  /**
-   * Promotes a learner to voter. Resolves with the updated member list. Refusals: `memberNotFound`, `memberNotLearner`,
-   * `learnerNotReady`, `memberNotEnoughStarted`.
-   */
-  promoteMember(id: MemberId): Promise<readonly MemberRecord[]> {
-    return this.#parts.membership.change({ type: "promote", id });
-  }
-
-  /**
-   * Removes a member permanently. Resolves with the updated member list. Refusals: `memberNotFound`,
-   * `memberNotEnoughStarted`, `unhealthy`. A leader steps down before it removes itself.
-   */
-  removeMember(id: MemberId): Promise<readonly MemberRecord[]> {
-    return this.#parts.membership.change({ type: "remove", id });
-  }
-
-  /**
    * Changes a member's peer URLs. Resolves with the updated member list. Refusals: `memberNotFound`, `peerURLExist`.
    */
   async updateMember(memberId: MemberId, peerUrls: readonly string[]): Promise<readonly MemberRecord[]> {
@@ -292,41 +250,6 @@ export class Member {
       value: { $typeName: "keelson.UpdateMember", memberId, peerUrls: [...peerUrls] },
     });
     return this.state.cluster.members();
-  }
-
-  /**
-   * Transfers leadership to `to` for an operator. Resolves when this member sees that `to` leads. Refusals: `notLeader` if this
-   * member does not lead, `badLeaderTransferee` if `to` is no voter, and etcd's timeout error if the transfer
-   * took too long.
-   */
-  transferLeader(to: MemberId): Promise<void> {
-    return this.priority.moveForOperator(to);
-  }
-
-  /**
-   * Renews a lease through the leader. Returns its TTL in seconds, or 0 if it is unknown or expired. The result
-   * can be synchronous if this is the only member of its cluster. Rejects with `noLeader`, `timeout` or
-   * `leaderChanged`.
-   */
-  renewLease(id: LeaseId): number | Promise<number> {
-    return this.#parts.renewals.renew(id);
-  }
-
-  /**
-   * Asks the leader for the remaining TTL of a lease. Undefined if there is no such lease. Includes a
-   * linearizable read, so the lease's keys can then be read from the local state. Rejects like
-   * {@link renewLease}.
-   */
-  leaseTimeToLive(id: LeaseId): Promise<LeaseTimeToLive | undefined> {
-    return this.#parts.renewals.timeToLive(id);
-  }
-
-  /**
-   * True once this member knows that it was removed from the cluster.
-   * {@link MemberEvents.removed} is called then.
-   */
-  get isRemoved(): boolean {
-    return this.#core.view.isRemoved;
   }
 
   /**
@@ -356,35 +279,9 @@ export class Member {
   get log(): Pick<DurableLog, "firstIndex" | "read" | "sizeBytes"> {
     return this.#core.opened.log;
   }
-  get term(): Term {
-    return this.#core.view.term;
-  }
-  /** The leader that this member knows, or `noMember`. */
-  get leader(): MemberId {
-    return this.#core.view.leader;
-  }
-  get isLeader(): boolean {
-    return this.#core.view.isLeader;
-  }
-  /** Counted for metrics. */
-  get leaderChanges(): number {
-    return this.#core.view.leaderChanges;
-  }
-  get isLearner(): boolean {
-    return this.#core.view.isLearner;
-  }
   /** The newest feature level that a member's release supports. Undefined if that member is not connected. */
   newestLevelOf(id: MemberId): number | undefined {
     return id === this.id ? (this.options.newestLevel ?? newestLevel) : this.#core.peers.newestLevel(id);
-  }
-  get revision(): Revision {
-    return this.state.revision;
-  }
-  status(): Status {
-    return this.#core.raft.status();
-  }
-  briefStatus(): BriefStatus {
-    return this.#core.raft.briefStatus();
   }
   /** One sentence for each background job that is not advancing, with the reason. */
   pausedJobs(): string[] {

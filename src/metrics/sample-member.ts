@@ -108,7 +108,7 @@ export function sampleMember(metrics: Metrics, member: Member): void {
     server.authRevision.set(Number(member.state.auth.revision));
     const { state, hub } = member;
     const counters = member.counters();
-    const status = member.status();
+    const status = member.raft.status();
     const sizes = state.sizes();
     mvcc.databaseBytes.set(sizes.totalBytes);
     mvcc.databaseBytesInUse.set(sizes.inUseBytes);
@@ -123,9 +123,9 @@ export function sampleMember(metrics: Metrics, member: Member): void {
     watch.events.inc(eventsSent - eventsSeen);
     eventsSeen = eventsSent;
     server.hasLeader.set(status.leader === 0n ? 0 : 1);
-    server.isLeader.set(member.isLeader ? 1 : 0);
-    server.isLearner.set(member.isLearner ? 1 : 0);
-    server.leaderChanges.value = member.leaderChanges;
+    server.isLeader.set(member.view.isLeader ? 1 : 0);
+    server.isLearner.set(member.view.isLearner ? 1 : 0);
+    server.leaderChanges.value = member.view.leaderChanges;
     server.proposalsApplied.set(state.appliedIndex);
     server.proposalsCommitted.set(status.commit);
     server.proposalsPending.set(counters.proposalsPending);
@@ -161,7 +161,7 @@ function sampleWritability({ catalogue }: Metrics, member: Member): void {
     }).map(([reason, holds]) => ({ labels: { reason }, value: Number(holds) }));
   });
   exportSamples(catalogue, "keelson_write_stall_seconds", () => {
-    const stall = member.stalls.current;
+    const stall = member.health.stalls.current;
     return stallCauses.map((cause) => ({
       labels: { cause },
       value: stall?.cause === cause ? stall.seconds : 0,
@@ -175,19 +175,19 @@ function sampleVoters({ catalogue }: Metrics, member: Member): void {
   exportValue(catalogue, "keelson_cluster_reachable_voters", () => {
     // A peer's level is known only while its messages arrive.
     const reachable = voters().filter(({ ID }) => member.newestLevelOf(ID) !== undefined);
-    return member.isLeader ? reachable.length : undefined;
+    return member.view.isLeader ? reachable.length : undefined;
   });
 }
 
 function sampleStorage({ catalogue }: Metrics, member: Member): void {
-  exportValue(catalogue, "keelson_database_damaged", () => member.damage.current !== undefined);
-  exportValue(catalogue, "keelson_scrub_progress_ratio", () => member.scrub.share ?? 0);
+  exportValue(catalogue, "keelson_database_damaged", () => member.health.damage.current !== undefined);
+  exportValue(catalogue, "keelson_scrub_progress_ratio", () => member.storage.scrub.share ?? 0);
   exportValue(
     catalogue,
     "keelson_scrub_last_success_timestamp_seconds",
-    () => (member.scrub.verifiedAtMs ?? 0) / 1_000,
+    () => (member.storage.scrub.verifiedAtMs ?? 0) / 1_000,
   );
-  exportValue(catalogue, "keelson_key_index_saved", () => member.indexSaver.isSaved);
+  exportValue(catalogue, "keelson_key_index_saved", () => member.storage.indexSaver.isSaved);
   const directories = member.options.logDirectory === undefined ? ["data"] : ["data", "wal"];
   for (const [name, field] of [
     ["keelson_disk_free_bytes", "freeBytes"],
@@ -202,7 +202,9 @@ function sampleStorage({ catalogue }: Metrics, member: Member): void {
   }
 }
 
-function sampleSnapshots({ keelson, server }: Metrics, { transfers, consistency }: Member): void {
+function sampleSnapshots({ keelson, server }: Metrics, member: Member): void {
+  const { transfers } = member.storage;
+  const { consistency } = member.health;
   const { sender, receiver } = transfers;
   server.snapshotApplyInProgress.set(receiver.status === undefined ? 0 : 1);
   keelson.snapshotBytes.of("sent").value = sender.sentBytes;

@@ -173,7 +173,7 @@ function memberView(member: Member, access: Access, audit: AuditLog): MemberView
   return {
     leaderKnown: () => member.keepsUp,
     hasData: () => member.hasData,
-    isLearner: () => member.isLearner,
+    isLearner: () => member.view.isLearner,
     awaitCurrentState: (withoutQuorum) => awaitCurrentState(member, withoutQuorum),
     callers: access,
     denied: (method, call, error, request) => audit.record(call, { ...rpcEvent(method, request), error }),

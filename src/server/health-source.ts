@@ -21,14 +21,14 @@ export function healthSource(member: Member): HealthSource {
     isMigrationTarget: () => member.state.migration.isRunning,
     writeStall() {
       // The other stalls fail the linearizable read, or raise NOSPACE.
-      const cause = member.stalls.current?.cause;
+      const cause = member.health.stalls.current?.cause;
       if (cause === "log-sync") return "an fsync of the Raft log is not completing";
       return cause === "commit" ? "the leader cannot commit" : undefined;
     },
     notServing: () => (member.hasData ? undefined : "this member has not received the cluster's data yet"),
-    damage: () => member.damage.current,
-    hasLeader: () => member.leader !== 0n,
-    isLearner: () => member.isLearner,
+    damage: () => member.health.damage.current,
+    hasLeader: () => member.view.leader !== 0n,
+    isLearner: () => member.view.isLearner,
     serializableRead: async () => readKey(),
     async linearizableRead() {
       await member.linearizable();

@@ -19,7 +19,7 @@ export class RuntimeMonitor {
       reportMs: heartbeatIntervalMs,
       onStall: (lastedMs) => {
         this.#stallMs = Math.max(this.#stallMs, lastedMs);
-        if (member.isLeader) metrics.server.heartbeatSendFailures.inc();
+        if (member.view.isLeader) metrics.server.heartbeatSendFailures.inc();
       },
     });
     return () => {

@@ -208,8 +208,11 @@ test("a member joins over Unix sockets, and is a voter once it serves", async ()
   expect(await mistyped.catch(String)).toContain("cannot listen on");
   expect(first.member.state.cluster.members()).toHaveLength(1);
   const second = await startAt("m2", joining);
-  expect(second.member.isLearner).toBeTrue();
-  while (second.member.isLearner || first.member.state.cluster.members().some(({ isLearner }) => isLearner))
+  expect(second.member.view.isLearner).toBeTrue();
+  while (
+    second.member.view.isLearner ||
+    first.member.state.cluster.members().some(({ isLearner }) => isLearner)
+  )
     await Bun.sleep(20);
   expect(first.member.state.cluster.members()).toHaveLength(2);
   await Promise.all([first.stop(), second.stop()]);

@@ -193,19 +193,19 @@ export async function serveMember(
   { member, peers, metrics, onReady }: StartedMember,
 ): Promise<Server> {
   const latency = latencyHistogram();
-  const committed = member.status().commit;
+  const committed = member.raft.status().commit;
   try {
     sampleMember(metrics, member);
     showFeatures(metrics, options);
     showManaged(metrics, member.managed);
-    showEncryption(metrics, member.encryption);
+    showEncryption(metrics, member.storage.encryption);
     showQuotas(metrics, member);
     showScheduling(metrics, member.scheduler);
     tls.showIn(metrics);
     openMetricsPort({ options, log, member, metrics }, ports);
     const ready = member.ready(options.advertiseClientUrls).then(onReady);
     using _replay = watchReplay(member, committed, () => ends.progressed?.());
-    const compared = options.initialCorruptCheck ? member.consistency.checkBeforeServing() : undefined;
+    const compared = options.initialCorruptCheck ? member.health.consistency.checkBeforeServing() : undefined;
     const [known] = await Promise.all([
       inTime(ready, options.clusterReadyTimeoutMs),
       replayed(member, committed),

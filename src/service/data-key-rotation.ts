@@ -26,7 +26,8 @@ export class DataKeyRotation {
   readonly #member: Member;
 
   constructor(member: Member) {
-    const { calls, encryption } = member;
+    const { calls } = member;
+    const { encryption } = member.storage;
     this.#member = member;
     calls.answer(rotateMethod, () => encryption.rotate());
     calls.answer(keysMethod, () => ({

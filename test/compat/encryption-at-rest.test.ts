@@ -84,7 +84,7 @@ async function restart(flags: readonly string[], directory = data): Promise<void
   api = new RestoreClient(store.url, { "keelson-identity": /AGE-SECRET-KEY-\w+/.exec(identity.text)![0] });
 }
 
-const status = () => store!.server.member.encryption.status();
+const status = () => store!.server.member.storage.encryption.status();
 
 async function untilState(state: EncryptionStatus["state"]): Promise<void> {
   await until("the state is reached", () => status().state === state).catch(() =>

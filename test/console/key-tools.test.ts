@@ -41,7 +41,7 @@ afterAll(async () => {
 });
 
 const coded = (key: string): string => Buffer.from(key).toString("base64url");
-const revision = (): number => server.server.member.revision;
+const revision = (): number => server.server.member.state.revision;
 const grant = async (): Promise<bigint> => (await client.call(Lease.method.leaseGrant, { TTL: 600n })).ID;
 const remove = (key: string) => client.call(KV.method.deleteRange, { key: Buffer.from(key) });
 const compact = () => client.call(KV.method.compact, { revision: BigInt(revision()), physical: true });

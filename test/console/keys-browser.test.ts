@@ -49,11 +49,11 @@ test.each([true, false])(
     const page = await browser.page([server.url], { scripts });
     for (const value of values) {
       await put("text/real", value);
-      const before = server.server.member.revision;
+      const before = server.server.member.state.revision;
       await visit(page, `${server.url}/ui/key/edit?k=text/real`);
       await clickThrough(page.locator("text=Review change").first());
       expect(await page.textContent("h1")).toBe("Nothing to save");
-      expect(server.server.member.revision).toBe(before);
+      expect(server.server.member.state.revision).toBe(before);
       await visit(page, `${server.url}/ui/key/edit?k=text/real`);
       await page.focus("#value");
       await page.keyboard.press("Control+End");

@@ -25,7 +25,7 @@ async function get(key: string | Uint8Array): Promise<string | undefined> {
   const { status, bytes } = await server.ask("GET", `/kv64/${coded(key)}`);
   return status === 404 ? undefined : Buffer.from(bytes).toString("latin1");
 }
-const revision = (): number => server.server.member.revision;
+const revision = (): number => server.server.member.state.revision;
 
 test("the tree shows levels with their counts, opens them in place, and pages through ten thousand children", async () => {
   const { member } = server.server;

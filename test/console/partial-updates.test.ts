@@ -77,7 +77,7 @@ test("a history follows its key, and selects the two newest versions", async () 
   for (const value of ["1", "2"]) await put("versions", value);
   await open("/key/history?k=versions");
   await put("versions", "3");
-  const { revision } = server.server.member;
+  const { revision } = server.server.member.state;
   await page.getByLabel(`To revision ${revision}`).waitFor();
   const selected = await page.locator(".history :checked").all();
   expect(await Promise.all(selected.map((radio) => radio.getAttribute("aria-label")))).toEqual([

@@ -23,8 +23,8 @@ const snapshotsOn = ({ links }: Visited) => links.filter((href) => /^\/ui\/snaps
 async function startHeldSnapshot() {
   const released = Promise.withResolvers<void>();
   const { member } = members[1]!.server;
-  const pin = member.snapshots.pin.bind(member.snapshots);
-  spyOn(member.snapshots, "pin").mockImplementationOnce(async (onCancel) => {
+  const pin = member.storage.snapshots.pin.bind(member.storage.snapshots);
+  spyOn(member.storage.snapshots, "pin").mockImplementationOnce(async (onCancel) => {
     const snapshot = await pin(onCancel);
     const writeFile = snapshot.writeFile.bind(snapshot);
     spyOn(snapshot, "writeFile").mockImplementationOnce(async (path, progress) => {

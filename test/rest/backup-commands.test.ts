@@ -77,7 +77,7 @@ async function fails(line: string, ...more: string[]): Promise<string> {
 /** Returns the revision after the writes. */
 async function put(values: Readonly<Record<string, string>>): Promise<string> {
   for (const [key, value] of Object.entries(values)) await ask("PUT", `/kv/${encodeURI(key)}`, value);
-  return String(member.server.member.revision);
+  return String(member.server.member.state.revision);
 }
 
 async function values(prefix: string): Promise<Record<string, string>> {
@@ -105,7 +105,7 @@ test("a point in time is restored from retained history, without a backup", asyn
     "ACTION     KEY\ndelete     app/\\x1b\noverwrite  app/a\nrecreate   app/b\n",
   );
   expect(await ok(`restore --to ${time} --only-key app/a --print-value`)).toBe("old");
-  expect(String(member.server.member.revision)).toBe(before);
+  expect(String(member.server.member.state.revision)).toBe(before);
 
   await ok(`restore --to ${time} --only-key app/a --yes`);
   expect(await values("")).toEqual({ "app/a": "old", "app/\x1b": "new", other: "new" });

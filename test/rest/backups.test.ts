@@ -58,7 +58,7 @@ test("a clock that is eight days ahead for a while deletes no moment and hides n
 
 test("a relative time counts back from the cluster's time, not from the system clock", async () => {
   expect(await preview("time=now")).toMatchObject({
-    holds: { revision: String(store.server.member.revision) },
+    holds: { revision: String(store.server.member.state.revision) },
   });
   const now = Date.now;
   const clock = spyOn(Date, "now").mockImplementation(() => now() + 8 * dayMs);
@@ -73,7 +73,7 @@ test("a verification compares the end of the log, and reports a damaged backup t
   await api.run("/backups");
   await api.put({ last: "1" });
   await untilArchived(store.url);
-  const revision = String(store.server.member.revision);
+  const revision = String(store.server.member.state.revision);
   expect(await api.run("/backups/verify")).toMatchObject({
     sound: true,
     revision,

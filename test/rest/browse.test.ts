@@ -13,7 +13,7 @@ beforeAll(
 afterAll(() => server.stop());
 
 type Listed = { readonly key: string; readonly value: string };
-const revision = (): string => String(server.server.member.revision);
+const revision = (): string => String(server.server.member.state.revision);
 const get = async (path: string) => (await server.ask("GET", path)).json;
 const post = (path: string, body: object, headers = {}) => server.ask("POST", path, { body, headers });
 

@@ -24,7 +24,7 @@ beforeAll(async () => {
     "a write succeeds",
     async () => (await members[0]!.ask("PUT", "/kv/ready", { body: "1" })).status < 300,
   );
-  follower = members.find(({ server: { member } }) => member.leader !== member.id)!;
+  follower = members.find(({ server: { member } }) => member.view.leader !== member.id)!;
 });
 afterAll(() => Promise.all(members.map((member) => member.stop())));
 

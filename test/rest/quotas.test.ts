@@ -20,7 +20,7 @@ beforeAll(async () => {
     async () => (await set(members[0]!, "user=a", { watches: 1 })).status < 300,
   );
   await apply("quotas: []", "--prune");
-  follower = members.find(({ server }) => !server.member.isLeader)!;
+  follower = members.find(({ server }) => !server.member.view.isLeader)!;
 });
 afterEach(() => apply("quotas: []", "--prune"));
 afterAll(() => Promise.all(members.map((member) => member.stop())));

@@ -8,12 +8,13 @@ test("a hash check that an online restore overtakes raises no alarm and stops no
   try {
     const api = new RestoreClient(stores[0]!.url);
     const members = stores.map(({ server }) => server.member);
-    await until("there is a leader", () => members.some(({ isLeader }) => isLeader));
+    await until("there is a leader", () => members.some(({ view }) => view.isLeader));
     await api.put({ key: "old" });
     await api.run("/snapshots");
     await api.put({ key: "new" });
     const preview = await api.open();
-    const { consistency, revision } = members.find(({ isLeader }) => isLeader)!;
+    const { consistency } = members.find(({ view }) => view.isLeader)!.health;
+    const { revision } = members.find(({ view }) => view.isLeader)!.state;
 
     // Each member starts its hash before the restore, and continues it afterwards.
     let isHeld = true;

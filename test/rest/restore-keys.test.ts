@@ -26,7 +26,7 @@ const ok = async (line: string) => expect(await run(line)).toMatchObject({ code:
 async function mark() {
   const moment = `before-${histories}`;
   await ok(`moment create ${moment} --prefix ${prefix}`);
-  return { moment, revision: store.server.member.revision };
+  return { moment, revision: store.server.member.state.revision };
 }
 type Point = Awaited<ReturnType<typeof mark>>;
 
@@ -190,7 +190,7 @@ describe.each(["ctl restore --rev", "restore --yes --to-revision"])("%s with one
   test("recreates the key with its lease, or warns that the lease has expired", async () => {
     const lease = await grant();
     await put("a", "1", lease);
-    const { revision } = store.server.member;
+    const { revision } = store.server.member.state;
     await remove("a");
     expect([(await restore(revision)).code, await contents()]).toEqual([0, { a: `1 ${lease}` }]);
     await revoke(lease);
@@ -204,7 +204,7 @@ describe.each(["ctl restore --rev", "restore --yes --to-revision"])("%s with one
 
 test("ctl restore of one key warns that it keeps a lease that the key has gained", async () => {
   await put("a", "1");
-  const { revision } = store.server.member;
+  const { revision } = store.server.member.state;
   await put("a", "1", await grant());
   expect((await run(`ctl restore ${prefix}a --rev ${revision}`)).error).toContain(`--rev ${revision}..`);
   await ok(`ctl restore ${prefix}a --rev ${revision}..`);

@@ -69,7 +69,7 @@ test("a transfer by priority is logged, audited, counted and shown with its reas
   await until("leadership has moved", () => causer() !== undefined, 60_000);
   const { url, log } = causer()!;
   const reason = "its leader priority is 10, while m";
-  expect(members[2]!.server.member.isLeader).toBe(true);
+  expect(members[2]!.server.member.view.isLeader).toBe(true);
   expect(JSON.stringify(log.lines)).toContain(reason);
   expect(await textOf(`${url}/metrics`)).toContain("\nkeelson_leader_priority_transfers_total 1\n");
   const visitor = new Visitor(members[2]!.url);

@@ -85,10 +85,10 @@ test("a frozen source is not called corrupt", async () => {
 
 test("a member that applies nothing is reported as stalled", async () => {
   member = await RestHarness.start();
-  const { housekeeping } = member.server.member;
+  const { housekeeping } = member.server.member.storage;
   Object.defineProperty(housekeeping, "holding", { value: true, configurable: true });
   const held = member.ask("PUT", "/kv/a", { body: "1" });
-  await until("the stall is detected", () => member.server.member.stalls.current !== undefined);
+  await until("the stall is detected", () => member.server.member.health.stalls.current !== undefined);
   const stalled = await status();
   expect(stalled.canWrite).toBe(false);
   expect(stalled.text).toMatch(/^Writes stalled: default has not applied any committed entries for \d+ s/);
@@ -101,7 +101,7 @@ test("a member that applies nothing is reported as stalled", async () => {
 
 test("a log that does not sync fails /health and /readyz, but not the liveness probes", async () => {
   member = await RestHarness.start();
-  Object.defineProperty(member.server.member.stalls, "current", {
+  Object.defineProperty(member.server.member.health.stalls, "current", {
     get: () => ({ cause: "log-sync", seconds: 5 }),
     set() {},
   });

@@ -48,9 +48,9 @@ interface Simulation {
 
 /** An image of the database stands in for a snapshot in etcd's format. Like that, it does not depend on data keys. */
 async function snapshotOf(member: Member): Promise<SnapshotSource> {
-  const keysNow = () => member.encryption.keys.all().map((key) => key.reveal());
+  const keysNow = () => member.storage.encryption.keys.all().map((key) => key.reveal());
   const keysBefore = keysNow();
-  const image = await member.housekeeping.holdImage();
+  const image = await member.storage.housekeeping.holdImage();
   const keys = new Map([...keysBefore, ...keysNow()].map((key) => [key.toHex(), key]));
   if (keys.size === 0) return { ...image, alarms: [] };
   const encrypted = await image.read(0, image.bytes).finally(() => image.close());
@@ -97,7 +97,7 @@ export class SimulatedBackups {
   /** Does what a server does when its member has started. */
   attach(host: SimulatedHost, member: Member): void {
     const { life, clock } = host;
-    if (host.wallSkewMs !== 0 && member.briefStatus().configuration.voters.length === 1) {
+    if (host.wallSkewMs !== 0 && member.raft.briefStatus().configuration.voters.length === 1) {
       const fromMs = Math.min(clock!.wallMs(), this.simulation.clock.wallMs());
       this.judge.trustedUntilMs = Math.min(this.judge.trustedUntilMs, fromMs);
     }
@@ -116,7 +116,7 @@ export class SimulatedBackups {
         count: (work, result) => {
           if (result !== "success") return;
           this.counts[work === "backup" ? "backups" : "segments"]++;
-          if (work === "backup" && member.encryption.keys.active !== undefined)
+          if (work === "backup" && member.storage.encryption.keys.active !== undefined)
             this.counts["backups of an encrypted member"]++;
         },
       },
@@ -259,8 +259,8 @@ export class SimulatedBackups {
       if (member === undefined) return false;
       const [health] = healthByDestination(member.state.namedRecords, simulation.clock.wallMs());
       if (health === undefined) return false;
-      if (ask !== undefined && askedTerm !== member.term) {
-        askedTerm = member.term;
+      if (ask !== undefined && askedTerm !== member.view.term) {
+        askedTerm = member.view.term;
         const asked = async () => {
           const [answer] = await this.#schedulers.get(member)!.answer(ask);
           if (answer !== undefined && answer.error === undefined) isAnswered = true;

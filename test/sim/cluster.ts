@@ -109,11 +109,12 @@ export class Cluster {
    */
   leader(followers = this.running().length - 1): Member {
     return this.until(() => {
-      const leading = this.running().filter((member) => member.status().role === "leader");
-      const newest = leading.sort((a, b) => b.term - a.term)[0];
+      const leading = this.running().filter((member) => member.raft.status().role === "leader");
+      const newest = leading.sort((a, b) => b.view.term - a.view.term)[0];
       if (newest === undefined) return undefined;
       const following = this.running().filter(
-        (member) => member !== newest && member.leader === newest.id && member.term === newest.term,
+        (member) =>
+          member !== newest && member.view.leader === newest.id && member.view.term === newest.view.term,
       );
       return following.length >= followers ? newest : undefined;
     });

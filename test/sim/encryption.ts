@@ -140,7 +140,7 @@ export class SimulatedEncryption {
     clock.after(lookMs, () => {
       for (const host of belonging()) {
         if (host.member === undefined || host.isDying || host.paused) continue;
-        const { state } = host.member.encryption.status();
+        const { state } = host.member.storage.encryption.status();
         this.#guarded(() => this.#verify(host, host.member!));
         if (this.#stopped) continue;
         if (rng.below(meanMs / lookMs) === 0) this.#operate(host, host.member);
@@ -157,7 +157,7 @@ export class SimulatedEncryption {
   #operate(host: SimulatedHost, member: Member): void {
     const { rng, trace } = this.#context;
     const flags = this.#flags.get(host)!;
-    const { masterKeyId, state } = member.encryption.status();
+    const { masterKeyId, state } = member.storage.encryption.status();
     const needed = this.#masterKeyIds.get(masterKeyId ?? "");
     // The status of a member that is about to rewrap its keys does not show the new master key yet.
     const isRewrapping = flags.key !== undefined && needed !== flags.key;
@@ -179,7 +179,7 @@ export class SimulatedEncryption {
 
   /** A member that says that it is done has no row and no log entry in another form. */
   #verify(host: SimulatedHost, member: Member): void {
-    const { state, dataKey, masterKeyId } = member.encryption.status();
+    const { state, dataKey, masterKeyId } = member.storage.encryption.status();
     const flags = this.#flags.get(host)!;
     if (flags.life === host.life && this.#masterKeyIds.get(masterKeyId ?? "") !== flags.oldKey)
       flags.oldKey = undefined;
@@ -208,7 +208,9 @@ export class SimulatedEncryption {
   }
 
   get areDone(): boolean {
-    return this.#context.belonging().every(({ member }) => member?.encryption.status().progress === 1);
+    return this.#context
+      .belonging()
+      .every(({ member }) => member?.storage.encryption.status().progress === 1);
   }
 
   #count(name: string): void {

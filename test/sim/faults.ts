@@ -79,7 +79,7 @@ export class Faults {
     this.#context.clock.after(10, () => {
       if (this.#stopped) return;
       for (const host of this.#running()) {
-        const status = host.member?.transfers.receiver.status;
+        const status = host.member?.storage.transfers.receiver.status;
         if (status?.stage !== "fetching" || status.doneBytes <= status.totalBytes / 2 || rng.below(4) > 0)
           continue;
         this.#count("powerCut during a download");
@@ -421,7 +421,8 @@ export class Faults {
     const rng = this.#staleLeaderRng;
     const leader = this.#context.leader();
     if (leader?.member === undefined || this.#partitioned) return;
-    const { id, term } = leader.member;
+    const { id } = leader.member;
+    const { term } = leader.member.view;
     const followers = shuffled(this.#context.voters(), rng).filter((voter) => voter !== id);
     if (followers.length < 2) return;
     const quorum = ((followers.length + 1) >> 1) + 1;
@@ -432,7 +433,7 @@ export class Faults {
     const untilMs = clock.monotonicMs() + this.#context.options.electionTimeoutMs;
     const split = (): void => {
       if (this.#stopped || this.#partitioned || clock.monotonicMs() > untilMs) return;
-      if ((successor.member?.term ?? term) <= term) return void clock.after(shortestDelayMs, split);
+      if ((successor.member?.view.term ?? term) <= term) return void clock.after(shortestDelayMs, split);
       this.#count("staleLeader");
       trace(leader, `is cut off with ${behind.length} more, while ${successor.name} campaigns`);
       this.#partitioned = true;

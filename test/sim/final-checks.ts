@@ -31,7 +31,7 @@ export function hashesAgree(hosts: readonly SimulatedHost[]): void {
   if (first === undefined) return;
   const { compactedRevision } = first.member!.state;
   const alike = able.filter(({ member }) => member!.state.compactedRevision === compactedRevision);
-  const revision = Math.min(...alike.map(({ member }) => member!.revision));
+  const revision = Math.min(...alike.map(({ member }) => member!.state.revision));
   if (revision < compactedRevision || revision < 1) return;
   const expected = hashOf(first, revision);
   for (const host of alike) {

@@ -24,7 +24,8 @@ export class HashChecks {
   }
 
   disturb(member: Member): void {
-    const { consistency, state } = member;
+    const { state } = member;
+    const { consistency } = member.health;
     const compare = consistency.compare.bind(consistency);
     consistency.compare = async (revision) => {
       this.counts.started++;
@@ -45,7 +46,7 @@ export class HashChecks {
   }
 
   async #compact(member: Member): Promise<void> {
-    const revision = BigInt(Math.max(1, member.revision - this.#rng.below(20)));
+    const revision = BigInt(Math.max(1, member.state.revision - this.#rng.below(20)));
     const value = { $typeName: "etcdserverpb.CompactionRequest", revision, physical: false } as const;
     try {
       await member.write({ case: "compaction", value }, "compaction", { caller: nobody });

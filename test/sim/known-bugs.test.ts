@@ -159,7 +159,7 @@ test("[#14685] a crash during defragmentation does not apply any entry twice", (
   play((simulation, leader) => {
     for (let round = 0; round < 8; round++) {
       for (let i = 0; i < 10; i++) simulation.settle(leader, put(`k${i}`, "x".repeat(3_000)));
-      const { revision } = leader.member!;
+      const { revision } = leader.member!.state;
       const compact = create(CompactionRequestSchema, { revision: BigInt(revision) });
       simulation.settle(leader, (host) => host.services!.kv.compact(compact, call));
       const victim = simulation.hosts[round % 3]!;

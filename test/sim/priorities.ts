@@ -17,7 +17,7 @@ export function priorityOptions({ priorities }: SimulationOptions, position: num
 
 /** Older releases have no priority, but their server transfers leadership when another member asks for it. */
 export function answerMoveLeader(member: Member): void {
-  member.calls.answer(moveLeaderMethod, (to) => member.transferLeader(to));
+  member.calls.answer(moveLeaderMethod, (to) => member.priority.moveForOperator(to));
 }
 
 export function priorityAt(level: number, { leaderPriority = 0 }: MemberOptions): number {
@@ -25,7 +25,7 @@ export function priorityAt(level: number, { leaderPriority = 0 }: MemberOptions)
 }
 
 export function leadsWithHighestPriority(members: readonly (Member | undefined)[]): boolean {
-  const voters = members.filter((member) => member !== undefined && !member.isLearner);
+  const voters = members.filter((member) => member !== undefined && !member.view.isLearner);
   const highest = Math.max(...voters.map((voter) => voter!.options.leaderPriority ?? 0));
-  return voters.some((voter) => voter!.isLeader && (voter!.options.leaderPriority ?? 0) === highest);
+  return voters.some((voter) => voter!.view.isLeader && (voter!.options.leaderPriority ?? 0) === highest);
 }

@@ -259,12 +259,12 @@ export class Referee {
     switch (message.kind) {
       case "append":
       case "heartbeat":
-        if (message.term >= (host.member?.briefStatus().term ?? 0))
+        if (message.term >= (host.member?.raft.briefStatus().term ?? 0))
           this.#standing(host).heardLeaderMs = host.monotonicMs();
         return;
       case "pre-vote":
       case "vote":
-        this.#statusBefore = host.member?.briefStatus();
+        this.#statusBefore = host.member?.raft.briefStatus();
         return;
       default:
     }
@@ -277,7 +277,7 @@ export class Referee {
     const { member } = host;
     const before = this.#statusBefore;
     if (member === undefined || before === undefined) return;
-    const { term } = member.briefStatus();
+    const { term } = member.raft.briefStatus();
     if (message.kind === "pre-vote") {
       claim(term === before.term, () => `R11: a pre-vote moved ${host.name} to term ${term}`);
       return;
@@ -298,11 +298,12 @@ export class Referee {
     const { member } = host;
     if (member === undefined) return;
     const standing = this.#standing(host);
-    const status = member.briefStatus();
+    const status = member.raft.briefStatus();
     const before = standing.life === host.life ? standing.status : undefined;
     if (before === undefined) this.#began(standing, status);
     standing.status = status;
-    const { revision, state } = member;
+    const { state } = member;
+    const { revision } = state;
     if (
       before !== undefined &&
       before.commit === status.commit &&

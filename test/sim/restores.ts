@@ -144,7 +144,8 @@ export class SimulatedRestores {
     const host = this.#running().find(({ member }) => member!.state.appliedIndex === truth.appliedIndex);
     if (this.#stopped || host === undefined || host.paused || host.databases.full) return;
     host.enter(host.life, () => {
-      const { state, housekeeping } = host.member!;
+      const { state } = host.member!;
+      const { housekeeping } = host.member!.storage;
       if (state.pending || housekeeping.holding || host.member!.stopping) return;
       state.flush();
       if (state.journal.flushable) return;
@@ -211,9 +212,11 @@ export class SimulatedRestores {
     };
     this.#count("started");
     trace(host, `restores ${source} of revision ${contents.revision}`);
-    const outcome = await member.restore.coordinator.replace(path, request, job).catch((error: unknown) => ({
-      error,
-    }));
+    const outcome = await member.storage.restore.coordinator
+      .replace(path, request, job)
+      .catch((error: unknown) => ({
+        error,
+      }));
     if (!isAlive(attempt)) return;
     const done = this.#modelOf(source)?.done;
     if ("error" in outcome) {
@@ -247,7 +250,7 @@ export class SimulatedRestores {
 
   #confirm(id: string): void {
     this.#ask(this.#oneOf(this.#running()), async (member) => {
-      await member.restore.coordinator.confirm(id, nobody);
+      await member.storage.restore.coordinator.confirm(id, nobody);
       claim(this.#context.truth.restores.all.get(id)!.confirmed, () => `P1: ${id} is not confirmed`);
     });
   }
@@ -281,7 +284,7 @@ export class SimulatedRestores {
   /** The revision after the last entry that Raft knows to be applied on this member. */
   #revisionOf({ member }: SimulatedHost): number {
     const { steps } = this.#context.truth;
-    const applied = member?.briefStatus().applied ?? 0;
+    const applied = member?.raft.briefStatus().applied ?? 0;
     return steps.findLast((step) => step !== undefined && step.index <= applied)?.outcome.revision ?? 0;
   }
 
@@ -313,7 +316,7 @@ export class SimulatedRestores {
     const host = this.#oneOf(this.#running());
     const restore = [...truth.restores.all.values()].at(-1);
     if (changesMembers || restore === undefined || host === this.#attempts.get(restore.source)!.host) return;
-    if (host?.member?.restore.files.isDurable(restore.id) !== true) return;
+    if (host?.member?.storage.restore.files.isDurable(restore.id) !== true) return;
     this.#count("staged files damaged");
     this.#damaged.add(`${host.name} ${restore.id}`);
     host.disk.damage(`${stagedFolder}/${restore.id}.db`, (content) => content.fill(0xff, 5_000, 5_100));
@@ -328,7 +331,7 @@ export class SimulatedRestores {
       if (call.startsWith("remove") && dirname(path) === stagedFolder)
         this.#checkRemoval(host, basename(path));
       if (this.#stopped || this.#crashEvery === 0 || host.member === undefined) return;
-      const isApplying = host.member.restore.restorer.attempt !== undefined;
+      const isApplying = host.member.storage.restore.restorer.attempt !== undefined;
       if (!path.startsWith(stagedFolder) && !(isApplying && path.startsWith("/data/state-"))) return;
       // Staging makes many more calls than applying, and they are all alike.
       if (rng.below(isApplying ? this.#crashEvery : 8 * this.#crashEvery) > 0) return;
@@ -353,7 +356,7 @@ export class SimulatedRestores {
       if (done === undefined)
         return claim(deleted, () => `${host.name} removes the staged file of the pending restore ${id}`);
       const needing = this.#running().find(({ member }) => {
-        return member!.log.firstIndex <= done.index && done.index <= member!.briefStatus().lastIndex;
+        return member!.log.firstIndex <= done.index && done.index <= member!.raft.briefStatus().lastIndex;
       });
       claim(
         needing === undefined,
@@ -404,7 +407,7 @@ function isAlive({ host, life }: Attempt): boolean {
 
 /** The state database that `coordinator` makes from a snapshot. */
 function stagedFileOf({ bytes, keys, bump }: Snapshot, coordinator: Member) {
-  using database = convertedCopy(bytes, keys, coordinator.encryption.keys);
+  using database = convertedCopy(bytes, keys, coordinator.storage.encryption.keys);
   if (bump > 0)
     rebaseState(database, { founders: [], index: 1, term: 1, bumpRevision: bump, markCompacted: false });
   return { bytes: database.serialize(), dataKeys: neededKeysOf(database) };

@@ -22,7 +22,7 @@ export class SavedIndexes {
   constructor(private readonly fail: (error: unknown) => void) {}
 
   /** Call this before the member has applied an entry. */
-  started({ state, damage, options }: Member): void {
+  started({ state, health: { damage }, options }: Member): void {
     const note = damage.note.bind(damage);
     damage.note = (error) => {
       if (error instanceof DatabaseDamagedError)

@@ -199,11 +199,11 @@ export class ManagedNode {
     };
     if (member === undefined)
       return { ...hello, isStarting: hello.volume !== "empty" && !this.#waiting && !this.#trouble };
-    const { lastIndex: index, lastTerm: term } = member.briefStatus();
+    const { lastIndex: index, lastTerm: term } = member.raft.briefStatus();
     const acknowledged = about === undefined ? undefined : member.managed.acknowledgedBy(idOf(about));
     const cluster = {
       id: hexId(member.clusterId),
-      isLeader: member.isLeader,
+      isLeader: member.view.isLeader,
       voterUrls: member.state.cluster
         .members()
         .flatMap(({ isLearner, peerURLs }) => (isLearner ? [] : peerURLs.slice(0, 1))),

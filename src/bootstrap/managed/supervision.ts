@@ -82,7 +82,7 @@ export async function supervise(
 
   /** Fails on a member that was really removed, because no leader answers it. */
   async function hasQuorum(): Promise<boolean> {
-    if (member.leader === noMember) return false;
+    if (member.view.leader === noMember) return false;
     try {
       await member.linearizable();
       return true;
@@ -108,7 +108,8 @@ export async function supervise(
           warn("cannot record that the cluster is split", { error: messageOf(error) }),
         );
       await stored;
-    } else if (isForeign ? member.managed.isLeaderless : member.leader === noMember) ended.resolve(removed);
+    } else if (isForeign ? member.managed.isLeaderless : member.view.leader === noMember)
+      ended.resolve(removed);
   }
 
   /** A member that was removed or rolled back may have no connection over which it could learn that. */
@@ -161,8 +162,8 @@ export async function supervise(
   async function deleteSetAside(): Promise<void> {
     const folders = volume.setAside().filter((path) => !isKept(path));
     const isVoter = member.state.cluster.configuration().voters.includes(member.id);
-    if (folders.length === 0 || !isVoter || member.damage.current !== undefined) return;
-    if (member.scrub.verifiedAtMs === undefined) return;
+    if (folders.length === 0 || !isVoter || member.health.damage.current !== undefined) return;
+    if (member.storage.scrub.verifiedAtMs === undefined) return;
     if (!(await member.managed.mayDeleteSetAside()) || isOver) return;
     for (const folder of folders) await io.disk.removeTree(folder);
     io.log("info", "managed mode: deleted the old data that was retained during the repair", { folders });
@@ -173,8 +174,8 @@ export async function supervise(
 
   function showNotices(): void {
     const folders = setAside.filter(isKept);
-    const { requiredBytes } = member.transfers.receiver;
-    const isVoter = member.briefStatus().configuration.voters.includes(member.id);
+    const { requiredBytes } = member.storage.transfers.receiver;
+    const isVoter = member.raft.briefStatus().configuration.voters.includes(member.id);
     const isFull = !isVoter && (requiredBytes !== undefined || member.isStuck);
     member.managed.notices = [
       ...(isFull ? [lacksSpace(name, dataDirectory, requiredBytes)] : []),

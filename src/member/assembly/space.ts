@@ -9,8 +9,10 @@ import type { Core, HostOf } from "./core";
 import type { RequestParts } from "./requests";
 
 type Host = HostOf<typeof QuotaHealer> & {
-  readonly housekeeping: { readonly checkpointBytes: number };
-  readonly restore: { readonly needsSpace: boolean };
+  readonly storage: {
+    readonly housekeeping: { readonly checkpointBytes: number };
+    readonly restore: { readonly needsSpace: boolean };
+  };
 };
 
 export interface SpaceParts {
@@ -29,7 +31,7 @@ export interface SpaceParts {
 export function assembleSpace(member: Host, core: Core, parts: RequestParts & ClusterParts): SpaceParts {
   const { self, options, state, loop, view, report } = core;
   const { quotaBytes, dataDirectory } = options;
-  const restoreNeedsSpace = () => member.restore.needsSpace;
+  const restoreNeedsSpace = () => member.storage.restore.needsSpace;
   const shortage: Shortage = new Shortage({
     ...core,
     ...parts,
@@ -39,7 +41,7 @@ export function assembleSpace(member: Host, core: Core, parts: RequestParts & Cl
     ...core,
     disk: core.ports.disk,
     directories: [dataDirectory, options.logDirectory ?? dataDirectory],
-    checkpointBytes: () => member.housekeeping.checkpointBytes,
+    checkpointBytes: () => member.storage.housekeeping.checkpointBytes,
     quotaBytes,
     compression: options.compression ?? true,
     memberId: self,

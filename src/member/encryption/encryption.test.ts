@@ -16,7 +16,7 @@ function open(cluster: Cluster, node: Node, keys: MasterKeys, more: Partial<Memb
   return (node.member = node.world.open({ ...node.options, keyRing, ...more }));
 }
 
-const stateOf = (member: Member) => member.encryption.status().state;
+const stateOf = (member: Member) => member.storage.encryption.status().state;
 const logHasMark = ({ world: { disk } }: Node) =>
   disk.list("/data/log").some((name) => marksIn(disk.content(`/data/log/${name}`), [mark]).length > 0);
 
@@ -35,17 +35,17 @@ test.each([
   cluster.crash(last);
   const leader = cluster.leader();
   outrun(cluster, leader, mark);
-  const sentKey = leader.encryption.keys.active;
+  const sentKey = leader.storage.encryption.keys.active;
   const follower = open(cluster, last, keysOf(ofFollower));
   cluster.until(() => lines(last, installed) === 1);
   expect(stateOf(follower)).toBe(ofFollower === undefined ? "decrypting" : "encrypting");
-  cluster.until(() => follower.encryption.status().progress === 1);
-  expect(follower.encryption.status()).toMatchObject(
+  cluster.until(() => follower.storage.encryption.status().progress === 1);
+  expect(follower.storage.encryption.status()).toMatchObject(
     ofFollower === undefined ? { state: "off", dataKeyCount: 0 } : { state: "encrypted", dataKeyCount: 1 },
   );
   expect(lines(last, "the received snapshot was stored unencrypted")).toBe(Number(ofLeader === undefined));
   // A key that was stored without a master key must not encrypt new data.
-  expect(leader.encryption.keys.active !== sentKey).toBe(ofFollower === undefined);
+  expect(leader.storage.encryption.keys.active !== sentKey).toBe(ofFollower === undefined);
   cluster.crash(last);
   const again = open(cluster, last, keysOf(ofFollower));
   cluster.until(() => again.state.appliedIndex === leader.state.appliedIndex);
@@ -61,9 +61,9 @@ test("after encryption is enabled, the status lists rows and log until they are 
   cluster.clock.run(1_000);
   const member = open(cluster, node, { masterKey: testMasterKey(1) });
   cluster.until(() => stateOf(member) === "encrypting");
-  expect(member.encryption.status().pending).toEqual(expect.arrayContaining(["rows", "log"]));
+  expect(member.storage.encryption.status().pending).toEqual(expect.arrayContaining(["rows", "log"]));
   cluster.until(() => stateOf(member) === "encrypted");
-  expect([member.encryption.status().pending, logHasMark(node)]).toEqual([[], false]);
+  expect([member.storage.encryption.status().pending, logHasMark(node)]).toEqual([[], false]);
 });
 
 test("a new directory is encrypted from its first entry, and an existing one waits for the feature level", () => {
@@ -99,7 +99,7 @@ test("the data key rotates by use and by age while the source of master keys han
     { masterKey },
     { bounds: { dataKeyUsesMax: 200 }, dataKeyRotationMs: 100_000 },
   );
-  const current = () => member.encryption.status().dataKey!.fingerprint;
+  const current = () => member.storage.encryption.status().dataKey!.fingerprint;
   const settled = (before: string) => () => current() !== before && stateOf(member) === "encrypted";
   cluster.leader();
   hangs = true;
@@ -110,7 +110,7 @@ test("the data key rotates by use and by age while the source of master keys han
   cluster.clock.run(80_000);
   expect(current()).toBe(second);
   cluster.until(settled(second));
-  expect(member.encryption.status()).toMatchObject({ dataKeyCount: 1, dataKey: { id: 130 } });
+  expect(member.storage.encryption.status()).toMatchObject({ dataKeyCount: 1, dataKey: { id: 130 } });
   cluster.clock.settle(member.stop());
 });
 
@@ -144,7 +144,7 @@ test("a short rotation period waits until the previous data key is gone", () => 
   const completed = new Set<string>();
   for (let step = 0; step < 300; step++) {
     cluster.clock.run(100);
-    const { state, dataKey, dataKeyCount } = member.encryption.status();
+    const { state, dataKey, dataKeyCount } = member.storage.encryption.status();
     expect(dataKeyCount).toBeLessThanOrEqual(2);
     if (state === "encrypted") completed.add(dataKey!.fingerprint);
   }
@@ -154,7 +154,7 @@ test("a short rotation period waits until the previous data key is gone", () => 
 test("the status reports why an old data key is still in use", () => {
   const { cluster, node, member } = single();
   node.world.disk.makeDirectory("/data/previews/open");
-  cluster.clock.settle(member.encryption.rotate());
+  cluster.clock.settle(member.storage.encryption.rotate());
   cluster.clock.run(15_000);
   expect(member.pausedJobs()).toEqual([expect.stringContaining("snapshots are open")]);
   node.world.disk.removeDirectory("/data/previews/open");

@@ -3,6 +3,7 @@ import { isRefusal } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { CancelTimer, Clock } from "../../base/ports";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import type { ViewReader } from "../membership/cluster-view";
 
 export type AutoCompaction =
   | { readonly mode: "periodic"; readonly periodMs: number }
@@ -19,8 +20,8 @@ interface CompactionTarget {
 }
 
 export interface CompactingMember {
-  readonly revision: Revision;
-  readonly isLeader: boolean;
+  readonly state: { readonly revision: Revision };
+  readonly view: ViewReader;
   write(operation: Command["operation"]): Promise<unknown>;
 }
 
@@ -29,9 +30,9 @@ export function compactionTargetOf(
   log: (level: "info", message: string, fields: Record<string, unknown>) => void,
 ): CompactionTarget {
   return {
-    isLeader: () => member.isLeader,
+    isLeader: () => member.view.isLeader,
     get revision() {
-      return member.revision;
+      return member.state.revision;
     },
     async compact(revision) {
       await member.write({

@@ -123,12 +123,12 @@ test.each([
     const member = startWithKey(quotaBytes);
     world.clock.run(10_000);
     expect(member.space.usedBytes).toBeLessThan(quotaBytes);
-    expect(member.encryption.status().problem).toContain("raise --quota-backend-bytes");
+    expect(member.storage.encryption.status().problem).toContain("raise --quota-backend-bytes");
     expect(member.pausedJobs()).toEqual([expect.stringMatching(/^row conversion is paused: .*quota/)]);
     world.clock.settle(member.stop());
     const again = startWithKey(2 * quotaBytes);
     world.clock.run(20_000);
-    expect([again.encryption.status().state, again.pausedJobs()]).toEqual(["encrypted", []]);
+    expect([again.storage.encryption.status().state, again.pausedJobs()]).toEqual(["encrypted", []]);
   },
 );
 
@@ -136,26 +136,26 @@ test("a conversion that fits into the quota finishes, and so does a rotation in 
   const { world, quotaBytes, startWithKey } = nearQuota(128, 0.72);
   const member = startWithKey(quotaBytes);
   world.clock.run(20_000);
-  expect(member.encryption.status().state).toBe("encrypted");
+  expect(member.storage.encryption.status().state).toBe("encrypted");
   world.clock.settle(member.stop());
   const full = startWithKey(Math.floor(member.space.usedBytes / 0.96));
-  world.clock.settle(full.encryption.rotate());
+  world.clock.settle(full.storage.encryption.rotate());
   world.clock.run(20_000);
-  expect(full.encryption.status()).toMatchObject({ state: "encrypted", dataKeyCount: 1 });
+  expect(full.storage.encryption.status()).toMatchObject({ state: "encrypted", dataKeyCount: 1 });
 });
 
 test("jobs report when they are waiting for a reader or for disk space", () => {
   const { world } = filled(false);
   const member = world.start({ compression: false });
   const pin = member.state.store.pins.hold(1);
-  const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
+  const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
   world.clock.settle(member.write({ case: "compaction", value }));
   world.clock.run(10_000);
   expect(member.pausedJobs()).toEqual([expect.stringMatching(/^compaction is paused: .* still needs/)]);
   world.fillDataDisk(true);
   put(member, 0).catch(() => {});
   world.clock.run(2_000);
-  member.housekeeping.defragmentation.runInBackground();
+  member.storage.housekeeping.defragmentation.runInBackground();
   expect(member.pausedJobs()).toEqual(
     ["compaction", "defragmentation"].map((job) => `${job} is paused: the disk is full; free up disk space`),
   );

@@ -16,7 +16,7 @@ function stage(options: Partial<MemberOptions> = {}) {
       const value = create(PutRequestSchema, { key: Buffer.from(`k${key}`), value: new Uint8Array(bytes) });
       world.clock.settle(member.write({ case: "put", value }));
     }
-    const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
+    const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
     world.clock.settle(member.write({ case: "compaction", value }));
     world.clock.run(2_000);
   };
@@ -33,7 +33,7 @@ test("the pages that a compaction frees are reused, and a defragmentation releas
   for (let cycle = 0; cycle < 3; cycle++) rewrite(20);
   expect(freeValues()).toBeWithin(18, 23);
   expect(member.state.fileBytes).toBeLessThan(fileBytes + valueBytes);
-  world.clock.settle(member.housekeeping.defragmentation.run());
+  world.clock.settle(member.storage.housekeeping.defragmentation.run());
   expect(freeValues()).toBe(0);
 });
 

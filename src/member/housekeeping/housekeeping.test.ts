@@ -18,9 +18,9 @@ test("the database is checkpointed while a long compaction runs", () => {
       Promise.all(Array.from({ length: 1_000 }, () => member.write({ case: "put", value: put }))),
     );
   expect(events).not.toContain("checkpointEnded");
-  const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
+  const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
   world.clock.settle(member.write({ case: "compaction", value }));
-  world.clock.settle(member.housekeeping.compaction.finished());
+  world.clock.settle(member.storage.housekeeping.compaction.finished());
   expect(events.includes("checkpointEnded")).toBe(true);
 });
 
@@ -36,7 +36,7 @@ test("a compaction that is slower than the writes catches up once the next one a
     clock.run(10);
     rowsMax = Math.max(rowsMax, member.state.store.present.size);
     if (round % 10 !== 0) continue;
-    const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
+    const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
     clock.settle(member.write({ case: "compaction", value }));
   }
   expect(rowsMax).toBeLessThan(2_000);

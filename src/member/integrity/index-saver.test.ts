@@ -8,18 +8,18 @@ function saved(seed = 1): SavingMember {
   const saving = new SavingMember(seed);
   saving.write();
   saving.settle();
-  expect(saving.member.indexSaver.isSaved).toBe(true);
+  expect(saving.member.storage.indexSaver.isSaved).toBe(true);
   return saving;
 }
 
 /** Starts the member, which must have the right index and lose nothing. Returns whether it used a saved index. */
 function restart(saving: SavingMember): boolean {
-  const { revision } = saving.member;
+  const { revision } = saving.member.state;
   saving.open();
   const { state } = saving.member;
   expect(describeIndex(state)).toEqual(describeRebuiltIndex(state));
   saving.ready();
-  expect([saving.member.revision, saving.world.fatal]).toEqual([revision, []]);
+  expect([saving.member.state.revision, saving.world.fatal]).toEqual([revision, []]);
   return saving.startedFromIndex;
 }
 
@@ -27,7 +27,10 @@ test("a small database gets no saved index", () => {
   const world = new World();
   const member = world.start();
   world.clock.run(3_000);
-  expect([member.indexSaver.isSaved, world.disk.list("/data/state-1")]).toEqual([false, ["state.db"]]);
+  expect([member.storage.indexSaver.isSaved, world.disk.list("/data/state-1")]).toEqual([
+    false,
+    ["state.db"],
+  ]);
 });
 
 test("after a kill amid writes, compactions and rewrites of the index, every start uses the saved index", () => {
@@ -58,7 +61,7 @@ test("the index is correct after a power failure, whether or not the saved index
 
 test("a shutdown preserves the index, including one written while the member was idle", () => {
   const saving = saved();
-  saving.world.clock.settle(saving.member.indexSaver.discard());
+  saving.world.clock.settle(saving.member.storage.indexSaver.discard());
   expect(saving.indexFiles).toEqual([]);
   saving.settle();
   saving.world.clock.settle(saving.member.stop());
@@ -94,7 +97,7 @@ test("on a full disk the index is deleted, writes continue, and it is saved agai
   disk.budgetBytes = disk.usedBytes;
   clock.settle(saving.member.publish(["http://other:2379"]));
   clock.run(100);
-  expect([saving.indexFiles, saving.member.indexSaver.isSaved]).toEqual([[], false]);
+  expect([saving.indexFiles, saving.member.storage.indexSaver.isSaved]).toEqual([[], false]);
   disk.budgetBytes = Infinity;
   clock.run(1_000);
   saving.write();

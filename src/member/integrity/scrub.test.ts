@@ -23,16 +23,17 @@ function restarted(damage?: string): SavingMember {
 
 test("a start that reads all rows counts as a verification, and a scrub follows a day later", () => {
   const { member, world } = new SavingMember(1, { scrub: { intervalMs: 10_000 } });
-  const atStartMs = member.scrub.verifiedAtMs!;
+  const atStartMs = member.storage.scrub.verifiedAtMs!;
   world.clock.run(9_000);
-  expect(member.scrub.verifiedAtMs).toBe(atStartMs);
+  expect(member.storage.scrub.verifiedAtMs).toBe(atStartMs);
   world.clock.run(3_000);
-  expect(member.scrub.verifiedAtMs).toBeGreaterThan(atStartMs);
+  expect(member.storage.scrub.verifiedAtMs).toBeGreaterThan(atStartMs);
 });
 
 test("after a start from a saved index, rows are verified only once a scrub completes under load", () => {
   const saving = restarted();
-  const { scrub, damage } = saving.member;
+  const { damage } = saving.member.health;
+  const { scrub } = saving.member.storage;
   saving.world.clock.run(4_000);
   const shares = new Set<number | undefined>();
   for (let round = 0; scrub.verifiedAtMs === undefined && round < 500; round++) {
@@ -52,8 +53,8 @@ test.each([
   const saving = restarted(damage);
   const { member, world } = saving;
   world.clock.run(8_000);
-  expect(member.damage.current).toContain(found);
-  expect([member.scrub.verifiedAtMs, saving.indexFiles]).toEqual([undefined, []]);
+  expect(member.health.damage.current).toContain(found);
+  expect([member.storage.scrub.verifiedAtMs, saving.indexFiles]).toEqual([undefined, []]);
   world.crash(false);
   expect(() => saving.open()).toThrow(DamagedStateError);
 });
@@ -66,8 +67,8 @@ test("a row that was never written is found by a scrub, and by a start from a sa
   saving.settle();
   member.state.database.run(damage);
   world.clock.run(4_000);
-  expect(member.damage.current).toContain("row 9999, which was never written");
-  expect([member.scrub.verifiedAtMs, saving.indexFiles]).toEqual([undefined, []]);
+  expect(member.health.damage.current).toContain("row 9999, which was never written");
+  expect([member.storage.scrub.verifiedAtMs, saving.indexFiles]).toEqual([undefined, []]);
 });
 
 test.each(["UPDATE members SET removed = 1", "DELETE FROM time_marks", "UPDATE position SET row_sum = 1"])(
@@ -77,8 +78,8 @@ test.each(["UPDATE members SET removed = 1", "DELETE FROM time_marks", "UPDATE p
     const { member, world } = saving;
     saving.settle();
     member.state.database.run(damage);
-    expect(() => world.clock.settle(member.scrub.run())).toThrow(DatabaseDamagedError);
-    expect(member.damage.current).toBeDefined();
+    expect(() => world.clock.settle(member.storage.scrub.run())).toThrow(DatabaseDamagedError);
+    expect(member.health.damage.current).toBeDefined();
   },
 );
 
@@ -89,7 +90,7 @@ test("a scrub finds a row that was replaced by another with a valid checksum", (
   const record = Uint8Array.of(0);
   const update = "UPDATE revisions SET main = 5, sub = 0, record = ?1, checksum = ?2 WHERE sequence = 300";
   member.state.database.run(update, [record, rowChecksum(record, 300, 5, 0)]);
-  expect(() => world.clock.settle(member.scrub.run())).toThrow("not match their checksum");
+  expect(() => world.clock.settle(member.storage.scrub.run())).toThrow("not match their checksum");
 });
 
 test.each<[string, (disk: SavingMember["world"]["disk"], path: string) => void]>([
@@ -106,12 +107,12 @@ test.each<[string, (disk: SavingMember["world"]["disk"], path: string) => void]>
   world.crash();
   saving.open();
   saving.ready();
-  expect(saving.member.revision).toBe(member.revision);
+  expect(saving.member.state.revision).toBe(member.state.revision);
 });
 
 test("a scrub leaves an intact log alone", () => {
   const saving = new SavingMember(1, { scrub: { intervalMs: 1_000 } });
   saving.work(5_000);
-  expect([saving.member.status().startIndex, saving.member.pausedJobs()]).toEqual([0, []]);
+  expect([saving.member.raft.status().startIndex, saving.member.pausedJobs()]).toEqual([0, []]);
   expect(saving.messages.join()).not.toContain("damaged");
 });

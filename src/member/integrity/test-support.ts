@@ -53,7 +53,7 @@ export class SavingMember {
       return member.write({ case: "put", value: create(PutRequestSchema, { key, value: key }) });
     });
     world.clock.settle(Promise.all(writes));
-    const value = create(CompactionRequestSchema, { revision: BigInt(member.revision - 1) });
+    const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision - 1) });
     world.clock.settle(member.write({ case: "compaction", value }));
   }
 

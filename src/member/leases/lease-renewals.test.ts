@@ -29,7 +29,7 @@ function put(key: string, lease: bigint) {
 }
 
 function renewed(member: Member, lease = id): Promise<number> {
-  return Promise.resolve(member.renewLease(lease));
+  return Promise.resolve(member.renewals.renew(lease));
 }
 
 function granted(ttlSeconds: number, options: ConstructorParameters<typeof Cluster>[2] = {}): Cluster {
@@ -53,18 +53,18 @@ test("L13 any member serves renewals and TTL requests by forwarding them to the 
   const cluster = granted(10);
   cluster.clock.run(4_500);
   for (const member of cluster.running()) {
-    const left = cluster.clock.settle(member.leaseTimeToLive(id));
+    const left = cluster.clock.settle(member.renewals.timeToLive(id));
     expect(left).toEqual({ grantedTtlSeconds: 10, remainingSeconds: 5 });
   }
   for (const member of cluster.running()) {
     cluster.clock.run(5_000);
     expect(cluster.clock.settle(renewed(member))).toBe(10);
   }
-  expect(cluster.clock.settle(cluster.followers()[0]!.leaseTimeToLive(id))).toEqual({
+  expect(cluster.clock.settle(cluster.followers()[0]!.renewals.timeToLive(id))).toEqual({
     grantedTtlSeconds: 10,
     remainingSeconds: 9,
   });
-  expect(cluster.clock.settle(cluster.followers()[0]!.leaseTimeToLive(5n))).toBeUndefined();
+  expect(cluster.clock.settle(cluster.followers()[0]!.renewals.timeToLive(5n))).toBeUndefined();
 });
 
 test("L13 a follower batches renewals", () => {
@@ -123,7 +123,7 @@ test("L14 a partitioned leader answers no renewal, and the next leader does afte
 test("L14 a single voter does not renew a lease that a learner has seen revoked", () => {
   const cluster = new Cluster(1).start();
   const [voter] = cluster.running();
-  const added = voter!.addMember({ peerUrls: [peerUrl("m2")], isLearner: true });
+  const added = voter!.membership.add({ peerUrls: [peerUrl("m2")], isLearner: true });
   const { id: memberId, members } = cluster.clock.settle(added);
   const others = members.filter(({ ID }) => ID !== memberId);
   const { member: learner } = cluster.join("m2", {
@@ -189,8 +189,8 @@ test("[#12528] L8 a deposed leader revokes nothing that the next one keeps", () 
     [old.id],
     others.map((member) => member.id),
   );
-  cluster.until(() => others.some((member) => member.isLeader));
-  const next = others.find((member) => member.isLeader)!;
+  cluster.until(() => others.some((member) => member.view.isLeader));
+  const next = others.find((member) => member.view.isLeader)!;
   cluster.until(() => next.leases.leading);
   expect(cluster.clock.settle(renewed(next))).toBe(3);
   cluster.network.heal();
@@ -234,7 +234,7 @@ function leftUnderNext(cluster: Cluster): number {
   cluster.crash(cluster.node(cluster.leader().id));
   const next = cluster.leader();
   cluster.until(() => next.leases.leading);
-  return cluster.clock.settle(next.leaseTimeToLive(id))!.remainingSeconds;
+  return cluster.clock.settle(next.renewals.timeToLive(id))!.remainingSeconds;
 }
 
 test("L10 a checkpoint that a deposed leader proposed does not shorten a renewal by the next one", () => {
@@ -285,7 +285,10 @@ test("L16 during a migration, every stored lease is renewed and has its full TTL
   migrate({ fromRevision: 1n, revision: 2n, records: [record], subs: [0], leases: [{ id, ttlSeconds: 3n }] });
   clock.run(10_000);
   expect(clock.settle(renewed(follower))).toBe(3);
-  expect(clock.settle(follower.leaseTimeToLive(id))).toEqual({ grantedTtlSeconds: 3, remainingSeconds: 3 });
+  expect(clock.settle(follower.renewals.timeToLive(id))).toEqual({
+    grantedTtlSeconds: 3,
+    remainingSeconds: 3,
+  });
   expect(clock.settle(renewed(follower, placeholder))).toBeGreaterThan(0);
   expect(clock.settle(renewed(follower, 79n))).toBe(0);
   migrate({ fromRevision: 2n, revision: 2n, isLast: true });
@@ -297,7 +300,7 @@ test("L16 during a migration, every stored lease is renewed and has its full TTL
 
 test.each([
   ["a renewal", renewed],
-  ["a TTL request", async (member: Member) => (await member.leaseTimeToLive(id))?.grantedTtlSeconds],
+  ["a TTL request", async (member: Member) => (await member.renewals.timeToLive(id))?.grantedTtlSeconds],
 ])(
   "L15 %s does not report a lease as gone if the leader steps down right after confirmation",
   (_name, ask) => {

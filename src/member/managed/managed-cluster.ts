@@ -31,7 +31,7 @@ import { acknowledgedBy, lossOf } from "./rollback";
 interface ManagedParts extends ControllerParts {
   readonly member: ControllerParts["member"] & {
     readonly isStuck: boolean;
-    readonly damage: { readonly current: string | undefined };
+    readonly health: { readonly damage: { readonly current: string | undefined } };
     readonly space: { readonly disks: readonly { readonly freeBytes: number }[] };
     readonly options: { readonly dataDirectory: string; readonly logDirectory?: string | undefined };
     pause(durationMs: number): Promise<void>;
@@ -290,7 +290,7 @@ export class ManagedCluster {
 
   async #checkDamage(): Promise<void> {
     const { self, state, member, clock } = this.#parts;
-    const damage = member.damage.current;
+    const damage = member.health.damage.current;
     if (damage === undefined) this.#damageWaiting = undefined;
     if (damage === undefined || clock.monotonicMs() - this.#damageAskedAtMs < damageAskMs) return;
     this.#damageAskedAtMs = clock.monotonicMs();
@@ -316,7 +316,7 @@ export class ManagedCluster {
     const { managed, member, state } = this.#parts;
     if (managed !== undefined) this.verify(acknowledged);
     if (this.#isRolledBack) throw refuse("stopped");
-    const isHealthy = member.damage.current === undefined && !member.isStuck;
+    const isHealthy = member.health.damage.current === undefined && !member.isStuck;
     const notices = [...this.notices];
     return { ...(managed && { size: managed.size }), isHealthy, appliedIndex: state.appliedIndex, notices };
   }

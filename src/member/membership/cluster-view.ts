@@ -2,6 +2,8 @@
 import { type MemberId, noMember, type Term } from "../../base/ids";
 import type { Configuration } from "../../consensus/types";
 
+export type ViewReader = Readonly<Omit<ClusterView, "setLeader" | "setConfiguration">>;
+
 export class ClusterView {
   term: Term = 0;
   /** `noMember` if no leader is known. */
@@ -13,6 +15,7 @@ export class ClusterView {
   isLearner = false;
   isOnlyVoter = false;
   isOnlyMember = false;
+  /** True once this member knows that it was removed from the cluster. */
   isRemoved = false;
   readonly #self: MemberId;
 

@@ -48,12 +48,12 @@ test("a leader that replays its log does not overlook a member that was added la
   const [only] = cluster.nodes as [Node];
   // Wait for a checkpoint, so that after the crash the database lacks only the learner added below.
   cluster.clock.run(65_000);
-  cluster.clock.settle(only.member!.addMember({ peerUrls: [peerUrl("m2")], isLearner: true }));
+  cluster.clock.settle(only.member!.membership.add({ peerUrls: [peerUrl("m2")], isLearner: true }));
   cluster.crash(only);
   const release = only.world.holdApply();
   const member = (only.member = only.world.open({ ...only.options, newestLevel }));
   cluster.clock.run(2_000);
-  expect([member.isLeader, member.state.cluster.members().length]).toEqual([true, 1]);
+  expect([member.view.isLeader, member.state.cluster.members().length]).toEqual([true, 1]);
   release();
   cluster.clock.run(5_000);
   expect(member.state.cluster.members()).toHaveLength(2);

@@ -23,7 +23,7 @@ function started(priorities: readonly number[], more: Partial<MemberOptions> = {
   /** How long it takes until this member leads. */
   const msUntilLeader = (number: number): number => {
     const startMs = cluster.clock.monotonicMs();
-    while (!member(number).isLeader && cluster.clock.monotonicMs() - startMs < 300_000)
+    while (!member(number).view.isLeader && cluster.clock.monotonicMs() - startMs < 300_000)
       cluster.clock.run(100);
     return cluster.clock.monotonicMs() - startMs;
   };
@@ -37,7 +37,7 @@ test("leadership moves once, to the highest priority, after that member has been
   member(1).priority.onTransfer(({ name, reason }) => reasons.push(`${name}: ${reason}`));
   expect(msUntilLeader(3)).toBeWithin(stableMs, stableMs + 3_000);
   cluster.clock.run(20_000);
-  expect([member(3).isLeader, transfers()]).toEqual([true, 1]);
+  expect([member(3).view.isLeader, transfers()]).toEqual([true, 1]);
   expect(reasons).toEqual(["m3: its leader priority is 10, while m1 has 0"]);
 });
 
@@ -53,9 +53,9 @@ test.each([
       if (message.kind === "call" && message.method === "leader-offer") offers++;
       return true;
     };
-    const { term } = member(1);
+    const { term } = member(1).view;
     cluster.clock.run(25_000);
-    expect([member(1).isLeader, member(1).term]).toEqual([true, term]);
+    expect([member(1).view.isLeader, member(1).view.term]).toEqual([true, term]);
     expect(offers).toBeLessThanOrEqual(offersMax);
   },
 );
@@ -67,7 +67,7 @@ test.each([
   const { cluster, member } = started(priorities);
   cluster.clock.run(2_000);
   cluster.clock.settle(member(1).stop());
-  expect(member(successor).isLeader).toBe(true);
+  expect(member(successor).view.isLeader).toBe(true);
 });
 
 test("a member that keeps losing leadership waits longer each time", () => {
@@ -89,9 +89,9 @@ test("a member that keeps losing leadership waits longer each time", () => {
 test("a damaged member gives up leadership and does not get it back", () => {
   const { cluster, member, transfers } = started([10, 0, 5]);
   cluster.clock.run(2_000);
-  member(1).damage.note(new DatabaseDamagedError("a page is damaged"));
+  member(1).health.damage.note(new DatabaseDamagedError("a page is damaged"));
   cluster.clock.run(80_000);
-  expect([member(3).isLeader, member(3).leaderChanges, transfers()]).toEqual([true, 2, 0]);
+  expect([member(3).view.isLeader, member(3).view.leaderChanges, transfers()]).toEqual([true, 2, 0]);
 });
 
 test("after stepping down, a member abstains until its disk has been healthy for a long time", () => {
@@ -107,7 +107,7 @@ test("after stepping down, a member abstains until its disk has been healthy for
 
 test.each([0, -1])("an operator's transfer to a member with priority %d holds for a while", (priority) => {
   const { cluster, member, msUntilLeader } = started([10, priority, 5]);
-  cluster.clock.settle(member(1).transferLeader(member(2).id));
+  cluster.clock.settle(member(1).priority.moveForOperator(member(2).id));
   expect(msUntilLeader(1)).toBeWithin(60 * stableMs, 66 * stableMs);
 });
 
@@ -126,7 +126,7 @@ test("pausing managed mode suspends transfers", () => {
   cluster.until(() => member(1).managed.record !== undefined);
   cluster.clock.settle(member(1).managed.setPaused(true));
   cluster.clock.run(20_000);
-  expect(member(1).isLeader).toBe(true);
+  expect(member(1).view.isLeader).toBe(true);
   cluster.clock.settle(member(1).managed.setPaused(false));
   expect(msUntilLeader(3)).toBeLessThan(2_000);
 });

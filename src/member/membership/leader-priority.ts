@@ -115,7 +115,13 @@ export class LeaderPriority {
     this.#listeners.add(listener);
   }
 
-  /** An operator's choice takes precedence: priorities do not count for a while, or until the next election. */
+  /**
+   * Transfers leadership to `to` for an operator. Resolves when this member sees that `to` leads. Refusals: `notLeader` if this
+   * member does not lead, `badLeaderTransferee` if `to` is no voter, and etcd's timeout error if the transfer
+   * took too long.
+   *
+   * An operator's choice takes precedence: priorities do not count for a while, or until the next election.
+   */
   moveForOperator(to: MemberId): Promise<void> {
     const moved = this.#parts.leaderTransfer.transferTo(to);
     if (this.#parts.priority === 0 && this.#offers.size === 0) return moved;

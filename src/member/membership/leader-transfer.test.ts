@@ -23,23 +23,23 @@ test("leadership moves to the target within a few messages", () => {
   const leader = cluster.leader();
   const [to] = cluster.followers();
   const beganAtMs = cluster.clock.monotonicMs();
-  cluster.clock.settle(leader.transferLeader(to!.id));
+  cluster.clock.settle(leader.priority.moveForOperator(to!.id));
   expect(cluster.clock.monotonicMs() - beganAtMs).toBeLessThan(50);
   expect(cluster.leader()).toBe(to!);
-  expect(refusal(cluster, to!.transferLeader(to!.id))).toBe("accepted");
+  expect(refusal(cluster, to!.priority.moveForOperator(to!.id))).toBe("accepted");
 });
 
 test("a transfer fails as in etcd on a non-leader, an unknown voter or an unresponsive target", () => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
   const [first, second] = cluster.followers();
-  expect(refusal(cluster, first!.transferLeader(second!.id))).toBe(refuse("notLeader").message);
-  expect(refusal(cluster, leader.transferLeader(99n))).toBe(refuse("badLeaderTransferee").message);
+  expect(refusal(cluster, first!.priority.moveForOperator(second!.id))).toBe(refuse("notLeader").message);
+  expect(refusal(cluster, leader.priority.moveForOperator(99n))).toBe(refuse("badLeaderTransferee").message);
   cluster.clock.run(6_000);
-  const { id } = cluster.clock.settle(leader.addMember({ peerUrls: [peerUrl("m4")], isLearner: true }));
-  expect(refusal(cluster, leader.transferLeader(id))).toBe(refuse("badLeaderTransferee").message);
+  const { id } = cluster.clock.settle(leader.membership.add({ peerUrls: [peerUrl("m4")], isLearner: true }));
+  expect(refusal(cluster, leader.priority.moveForOperator(id))).toBe(refuse("badLeaderTransferee").message);
   cluster.crash(cluster.node(first!.id));
-  expect(refusal(cluster, leader.transferLeader(first!.id))).toBe(tookTooLong);
+  expect(refusal(cluster, leader.priority.moveForOperator(first!.id))).toBe(tookTooLong);
   expect(cluster.leader()).toBe(leader);
 });
 
@@ -48,7 +48,7 @@ test("proposals wait during a transfer, and go to the new leader, or to the old 
   const leader = cluster.leader();
   const [to, other] = cluster.followers();
   const write = (member: Member, key: string) => member.write(put(key), "put");
-  const transfer = leader.transferLeader(to!.id);
+  const transfer = leader.priority.moveForOperator(to!.id);
   const written = [leader, to!, other!].map((member, i) => write(member, `during-${i}`));
   cluster.clock.settle(Promise.all([transfer, ...written]));
   expect(cluster.leader()).toBe(to!);
@@ -56,9 +56,9 @@ test("proposals wait during a transfer, and go to the new leader, or to the old 
   const gone = cluster.followers()[0]!;
   const rest = cluster.followers()[1]!;
   cluster.crash(cluster.node(gone.id));
-  const failed = refusal(cluster, to!.transferLeader(gone.id));
+  const failed = refusal(cluster, to!.priority.moveForOperator(gone.id));
   expect(failed).toBe(tookTooLong);
-  const again = to!.transferLeader(gone.id).catch((error: unknown) => error);
+  const again = to!.priority.moveForOperator(gone.id).catch((error: unknown) => error);
   cluster.clock.settle(Promise.all([write(to!, "after-1"), write(rest, "after-2")]));
   expect(cluster.clock.settle(again)).toBeInstanceOf(StoreError);
 });
@@ -136,7 +136,9 @@ test("a leader with a hung disk yields to a healthy member", () => {
   const [follower] = cluster.followers();
   const release = cluster.node(leader.id).world.holdSyncs();
   const stuck = leader.write(put("a"));
-  const next = cluster.until(() => cluster.running().find((member) => member.isLeader && member !== leader));
+  const next = cluster.until(() =>
+    cluster.running().find((member) => member.view.isLeader && member !== leader),
+  );
   cluster.clock.settle(follower!.write(put("b")));
   release();
   cluster.clock.settle(stuck);

@@ -68,21 +68,21 @@ test("a learner is added through a follower, catches up, is promoted through ano
   const [first, second] = cluster.followers();
   for (let i = 0; i < 50; i++) cluster.clock.settle(first!.write(put(`k${i}`)));
   const { id, members } = cluster.clock.settle(
-    first!.addMember({ peerUrls: [peerUrl("m4")], isLearner: true }),
+    first!.membership.add({ peerUrls: [peerUrl("m4")], isLearner: true }),
   );
   expect(members).toHaveLength(4);
-  expect(refusal(cluster, second!.promoteMember(id))).toBe(text("learnerNotReady"));
+  expect(refusal(cluster, second!.membership.promote(id))).toBe(text("learnerNotReady"));
   const node = join(cluster, "m4", id);
   cluster.clock.settle(node.member!.ready());
-  expect(node.member!.isLearner).toBeTrue();
+  expect(node.member!.view.isLearner).toBeTrue();
   expect(agreed(cluster)).toEqual(["m1", "m2", "m3", "m4(learner)"]);
-  expect(cluster.clock.settle(second!.promoteMember(id)).some(({ isLearner }) => isLearner)).toBeFalse();
+  expect(cluster.clock.settle(second!.membership.promote(id)).some(({ isLearner }) => isLearner)).toBeFalse();
   expect(agreed(cluster)).toEqual(["m1", "m2", "m3", "m4"]);
-  cluster.until(() => !node.member!.isLearner);
+  cluster.until(() => !node.member!.view.isLearner);
   // The new voter counts for the quorum: with one of four members down, three can still write.
   cluster.crash(cluster.node(first!.id));
   cluster.clock.settle(node.member!.write(put("after")));
-  expect(node.member!.status().configuration.voters).toHaveLength(4);
+  expect(node.member!.raft.status().configuration.voters).toHaveLength(4);
   expect(promotions).toEqual([text("learnerNotReady"), undefined]);
   expect(cluster.fatal()).toEqual([]);
 });
@@ -92,14 +92,14 @@ test("a removed follower is notified, its id cannot be reused, and the cluster c
   const leader = cluster.leader();
   const [gone, other] = cluster.followers();
   const node = cluster.node(gone!.id);
-  const members = cluster.clock.settle(other!.removeMember(gone!.id));
+  const members = cluster.clock.settle(other!.membership.remove(gone!.id));
   expect(members).toHaveLength(2);
   cluster.until(() => node.removed);
-  expect(gone!.isRemoved).toBeTrue();
+  expect(gone!.view.isRemoved).toBeTrue();
   expect(node.world.logged.map(({ message }) => message)).toContain(
     "the member has been permanently removed from the cluster",
   );
-  expect(refusal(cluster, leader.removeMember(gone!.id))).toBe(text("memberNotFound"));
+  expect(refusal(cluster, leader.membership.remove(gone!.id))).toBe(text("memberNotFound"));
   cluster.clock.settle(gone!.stop());
   cluster.clock.settle(leader.write(put("a")));
   expect(cluster.fatal()).toEqual([]);
@@ -110,26 +110,26 @@ test("a member removed while it was down is notified when it restarts", () => {
   const node = cluster.node(cluster.followers()[0]!.id);
   const { id } = node.member!;
   cluster.crash(node);
-  cluster.clock.settle(cluster.leader().removeMember(id));
+  cluster.clock.settle(cluster.leader().membership.remove(id));
   cluster.open(node);
   cluster.until(() => node.removed);
-  expect(node.member!.isRemoved).toBeTrue();
+  expect(node.member!.view.isRemoved).toBeTrue();
 });
 
 test("a leader being removed transfers leadership first, and the next leader makes the change", () => {
   const cluster = settled(3);
   const leader = cluster.leader();
   const node = cluster.node(leader.id);
-  const { term } = leader;
-  const members = cluster.clock.settle(leader.removeMember(leader.id));
+  const { term } = leader.view;
+  const members = cluster.clock.settle(leader.membership.remove(leader.id));
   expect(members.map(({ ID }) => ID)).not.toContain(leader.id);
   cluster.until(() => node.removed);
   cluster.clock.settle(leader.stop());
   node.member = undefined;
   const next = cluster.leader();
-  expect(next.term).toBe(term + 1);
+  expect(next.view.term).toBe(term + 1);
   cluster.clock.settle(next.write(put("a")));
-  expect(next.status().configuration.voters).toHaveLength(2);
+  expect(next.raft.status().configuration.voters).toHaveLength(2);
 });
 
 test("a cluster shrinks to one member and grows again", () => {
@@ -137,14 +137,14 @@ test("a cluster shrinks to one member and grows again", () => {
   for (let size = 3; size > 1; size--) {
     const [follower] = cluster.followers();
     const node = cluster.node(follower!.id);
-    cluster.clock.settle(cluster.leader().removeMember(follower!.id));
+    cluster.clock.settle(cluster.leader().membership.remove(follower!.id));
     cluster.clock.settle(follower!.stop());
     node.member = undefined;
   }
   const last = cluster.leader();
   cluster.clock.settle(last.write(put("alone")));
-  expect(refusal(cluster, last.removeMember(last.id))).toBe(text("memberNotEnoughStarted"));
-  const { id } = cluster.clock.settle(last.addMember({ peerUrls: [peerUrl("m9")], isLearner: false }));
+  expect(refusal(cluster, last.membership.remove(last.id))).toBe(text("memberNotEnoughStarted"));
+  const { id } = cluster.clock.settle(last.membership.add({ peerUrls: [peerUrl("m9")], isLearner: false }));
   // There are two voters and one has not started yet, so nothing can be written until it has.
   const written = last.write(put("waits"));
   const node = join(cluster, "m9", id);
@@ -157,7 +157,7 @@ test("a cluster shrinks to one member and grows again", () => {
 test("a peer URL update reaches all members, and learners stay learners", () => {
   const cluster = settled(3);
   const leader = cluster.leader();
-  const { id } = cluster.clock.settle(leader.addMember({ peerUrls: [peerUrl("m4")], isLearner: true }));
+  const { id } = cluster.clock.settle(leader.membership.add({ peerUrls: [peerUrl("m4")], isLearner: true }));
   const [follower] = cluster.followers();
   const members = cluster.clock.settle(follower!.updateMember(id, [peerUrl("moved")]));
   expect(members.find(({ ID }) => ID === id)).toMatchObject({
@@ -173,12 +173,12 @@ test("concurrent changes are serialized", () => {
   const cluster = settled(3, { learnersMax: 3 });
   const added = cluster
     .running()
-    .map((member, i) => member.addMember({ peerUrls: [peerUrl(`new${i}`)], isLearner: true }));
+    .map((member, i) => member.membership.add({ peerUrls: [peerUrl(`new${i}`)], isLearner: true }));
   cluster.clock.settle(Promise.all(added));
   expect(agreed(cluster)).toHaveLength(6);
-  expect(refusal(cluster, cluster.leader().addMember({ peerUrls: [peerUrl("x")], isLearner: true }))).toBe(
-    text("tooManyLearners"),
-  );
+  expect(
+    refusal(cluster, cluster.leader().membership.add({ peerUrls: [peerUrl("x")], isLearner: true })),
+  ).toBe(text("tooManyLearners"));
 });
 
 test("changes queued behind a blocked one are dropped when their requests end", () => {
@@ -188,7 +188,7 @@ test("changes queued behind a blocked one are dropped when their requests end", 
   disk.failSyncs(1_000, "ENOSPC");
   const beganAtMs = cluster.clock.monotonicMs();
   const asked = [1, 2, 3, 4].map((i) => {
-    const added = member!.addMember({ peerUrls: [peerUrl(`new${i}`)], isLearner: true });
+    const added = member!.membership.add({ peerUrls: [peerUrl(`new${i}`)], isLearner: true });
     return added.catch((error: unknown) => (error as Error).message);
   });
   expect(cluster.clock.settle(Promise.all(asked))).toEqual(asked.map(() => text("timeout")));
@@ -203,7 +203,7 @@ test("changes queued behind a blocked one are dropped when their requests end", 
 test("if an add and an update race for a peer URL, all members reject the same one", () => {
   const cluster = settled(3, { learnersMax: 30 });
   const leader = cluster.leader();
-  const add = (name: string) => leader.addMember({ peerUrls: [peerUrl(name)], isLearner: true });
+  const add = (name: string) => leader.membership.add({ peerUrls: [peerUrl(name)], isLearner: true });
   const outcomeOf = (promise: Promise<unknown>) =>
     promise.then(
       () => "made",
@@ -224,7 +224,7 @@ test("if an add and an update race for a peer URL, all members reject the same o
     for (const member of cluster.running()) {
       const urls = member.state.cluster.members().flatMap(({ peerURLs }) => peerURLs);
       expect(new Set(urls).size).toBe(urls.length);
-      expect(member.status().configuration).toEqual(member.state.cluster.configuration());
+      expect(member.raft.status().configuration).toEqual(member.state.cluster.configuration());
     }
   }
   expect(additionsRefused).toBeGreaterThan(0);
@@ -238,8 +238,8 @@ test("a change interrupted by a leader failure is completed by the next leader o
   // The followers no longer get the leader's messages. It may append the change to
   // its log, but can never commit it.
   for (const follower of cluster.followers()) cluster.network.cutOneWay(leader.id, follower.id);
-  const adding = leader
-    .addMember({ peerUrls: [peerUrl("m4")], isLearner: true })
+  const adding = leader.membership
+    .add({ peerUrls: [peerUrl("m4")], isLearner: true })
     .catch((error: unknown) => error);
   cluster.clock.run(4_000);
   cluster.network.heal();
@@ -257,15 +257,15 @@ test("an offline member rejoins after all the peers it knew have been replaced",
   cluster.crash(away);
   const replace = (name: string, gone: MemberId) => {
     const add = (): Promise<{ id: MemberId }> =>
-      cluster.leader().addMember({ peerUrls: [peerUrl(name)], isLearner: true });
+      cluster.leader().membership.add({ peerUrls: [peerUrl(name)], isLearner: true });
     const { id } = cluster.clock.settle(add());
     const node = join(cluster, name, id);
     cluster.clock.settle(node.member!.ready());
-    cluster.clock.settle(cluster.leader().promoteMember(id));
-    cluster.until(() => !node.member!.isLearner);
+    cluster.clock.settle(cluster.leader().membership.promote(id));
+    cluster.until(() => !node.member!.view.isLearner);
     cluster.clock.run(6_000);
     const goner = cluster.node(gone);
-    cluster.clock.settle(cluster.leader().removeMember(gone));
+    cluster.clock.settle(cluster.leader().membership.remove(gone));
     cluster.until(() => goner.removed);
     cluster.clock.settle(goner.member!.stop());
     goner.member = undefined;
@@ -285,16 +285,16 @@ test("the requesting member observes the change even if the leader's response is
   const [asked] = cluster.followers();
   cluster.network.filter = ({ kind }) => kind !== "call-answer";
   const beganAtMs = cluster.clock.monotonicMs();
-  const adding = asked!.addMember({ peerUrls: [peerUrl("m4")], isLearner: true });
+  const adding = asked!.membership.add({ peerUrls: [peerUrl("m4")], isLearner: true });
   const { id, members } = cluster.clock.settle(adding);
   expect(members).toHaveLength(4);
   const node = join(cluster, "m4", id);
   cluster.clock.settle(node.member!.ready());
-  expect(cluster.clock.settle(asked!.promoteMember(id)).some(({ isLearner }) => isLearner)).toBeFalse();
-  expect(cluster.clock.settle(asked!.removeMember(id))).toHaveLength(3);
+  expect(cluster.clock.settle(asked!.membership.promote(id)).some(({ isLearner }) => isLearner)).toBeFalse();
+  expect(cluster.clock.settle(asked!.membership.remove(id))).toHaveLength(3);
   expect(cluster.clock.monotonicMs() - beganAtMs).toBeLessThan(3_000);
   // The member has been removed already, so there is no effect that this member could notice.
-  expect(refusal(cluster, asked!.removeMember(id))).toBe(text("timeout"));
+  expect(refusal(cluster, asked!.membership.remove(id))).toBe(text("timeout"));
 });
 
 test.each([true, false])("only the leader's --strict-reconfig-check applies (%p)", (isStrict) => {
@@ -303,11 +303,11 @@ test.each([true, false])("only the leader's --strict-reconfig-check applies (%p)
   Object.assign(first.options, { strictReconfiguration: isStrict });
   cluster.start();
   if (cluster.leader() !== first.member)
-    cluster.clock.settle(cluster.leader().transferLeader(first.member!.id));
+    cluster.clock.settle(cluster.leader().priority.moveForOperator(first.member!.id));
   const [asked, down] = cluster.followers();
   cluster.crash(cluster.node(down!.id));
   cluster.clock.run(6_000);
-  const outcome = refusal(cluster, asked!.addMember({ peerUrls: [peerUrl("new")], isLearner: true }));
+  const outcome = refusal(cluster, asked!.membership.add({ peerUrls: [peerUrl("new")], isLearner: true }));
   expect(outcome).toBe(isStrict ? refuse("unhealthy").message : "accepted");
 });
 
@@ -325,11 +325,11 @@ test.each(["the remaining member", "the removed member"])(
     log.append = (batch) => leader.pause(300).then(() => append(batch));
     let isAcknowledged = false;
     const asked = who === "the remaining member" ? leader : leaving;
-    void asked.removeMember(leaving.id).then(() => (isAcknowledged = true));
+    void asked.membership.remove(leaving.id).then(() => (isAcknowledged = true));
     cluster.until(() => isAcknowledged);
     for (const each of cluster.nodes) cluster.crash(each);
     const survivor = cluster.open(node);
-    cluster.until(() => survivor.isLeader, 10_000);
+    cluster.until(() => survivor.view.isLeader, 10_000);
     expect(survivor.state.cluster.members().map(({ ID }) => ID)).toEqual([leader.id]);
   },
 );

@@ -123,6 +123,27 @@ export class Membership {
     return member !== undefined && (type === "add" || !member.isLearner);
   }
 
+  /**
+   * Promotes a learner to voter. Resolves with the updated member list. Refusals: `memberNotFound`, `memberNotLearner`,
+   * `learnerNotReady`, `memberNotEnoughStarted`.
+   */
+  promote(id: MemberId): Promise<readonly MemberRecord[]> {
+    return this.change({ type: "promote", id });
+  }
+
+  /**
+   * Removes a member permanently. Resolves with the updated member list. Refusals: `memberNotFound`,
+   * `memberNotEnoughStarted`, `unhealthy`. A leader steps down before it removes itself.
+   */
+  remove(id: MemberId): Promise<readonly MemberRecord[]> {
+    return this.change({ type: "remove", id });
+  }
+
+  /**
+   * Adds a voter or a learner. Can be called on any member. Rejects with etcd's refusals: `memberNotEnoughStarted`,
+   * `unhealthy`, `memberExist`, `peerURLExist`, `tooManyLearners`. If it rejects with `timeout`, the outcome is
+   * unknown.
+   */
   async add({ peerUrls, isLearner }: NewMember): Promise<AddedMember> {
     const id = this.#newId(peerUrls);
     return { id, members: await this.change({ type: "add", id, peerUrls, isLearner }) };

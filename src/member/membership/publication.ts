@@ -21,7 +21,7 @@ interface PublishingMember {
 /** The parts of `Member` that {@link replayed} needs. */
 interface ReplayingMember {
   readonly state: Pick<StateMachine, "appliedIndex">;
-  readonly restore: { readonly needsSpace: boolean };
+  readonly storage: { readonly restore: { readonly needsSpace: boolean } };
   readonly stopping: boolean;
   pause(durationMs: number): Promise<void>;
 }
@@ -69,7 +69,7 @@ export async function publishOnStart(
  * It also resolves at a restore that waits for disk space: this member has never served anything after that entry.
  */
 export async function replayed(member: ReplayingMember, index: LogIndex): Promise<void> {
-  while (member.state.appliedIndex < index && !member.restore.needsSpace) {
+  while (member.state.appliedIndex < index && !member.storage.restore.needsSpace) {
     if (member.stopping) throw refuse("stopped");
     await member.pause(replayPollMs);
   }

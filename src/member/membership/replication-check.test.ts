@@ -19,7 +19,10 @@ test.each([3, 5])("of %d members, a leader whose entries are dropped is replaced
     const old = cluster.leader();
     dropLargeMessages(cluster, old);
     const lost = Promise.allSettled([old.write(large())]);
-    const next = cluster.until(() => cluster.running().find((one) => one !== old && one.isLeader), 7_000);
+    const next = cluster.until(
+      () => cluster.running().find((one) => one !== old && one.view.isLeader),
+      7_000,
+    );
     cluster.clock.settle(next.write(large()));
     expect(cluster.clock.settle(lost)[0].status).toBe("rejected");
     cluster.clock.run(20_000);
@@ -33,7 +36,7 @@ test.each([3, 5])("of %d members, a leader whose entries are dropped is replaced
 test.each(["one follower is down", "the followers' disks are full"])("the leader stays if %s", (problem) => {
   const cluster = new Cluster(3).start();
   const leader = cluster.leader();
-  const { term } = leader;
+  const { term } = leader.view;
   const followers = cluster.followers().map(({ id }) => cluster.node(id));
   if (problem === "one follower is down") {
     cluster.crash(followers[0]!);
@@ -41,6 +44,6 @@ test.each(["one follower is down", "the followers' disks are full"])("the leader
   } else for (const { world } of followers) world.disk.failSyncs(1_000_000, "ENOSPC");
   expect(() => cluster.clock.settle(leader.write(large()))).toThrow("timed out");
   cluster.clock.run(10_000);
-  expect([leader.isLeader, leader.term]).toEqual([true, term]);
+  expect([leader.view.isLeader, leader.view.term]).toEqual([true, term]);
   cluster.clock.settle(leader.linearizable());
 });

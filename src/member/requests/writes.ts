@@ -21,15 +21,14 @@ import type { Trace } from "../../base/trace";
 import type { Clock } from "../../base/ports";
 import type { Proposals } from "./proposals";
 import type { SpaceGuard } from "../space/space-guard";
+import type { ViewReader } from "../membership/cluster-view";
 
 /** What `Writes` needs from the member. */
 interface WritesHost {
   readonly state: Pick<StateMachine, "featureLevel" | "revision">;
   readonly space: Pick<SpaceGuard, "admit">;
   readonly requestTimeoutMs: number;
-  readonly term: Term;
-  readonly leader: MemberId;
-  readonly isLeader: boolean;
+  readonly view: ViewReader;
   /** True if a full disk keeps the member from applying entries. */
   readonly isStuck: boolean;
 }
@@ -74,8 +73,8 @@ export class Writes {
     this.#refuseBacklog();
     const viaLeader =
       member.isStuck &&
-      !member.isLeader &&
-      member.leader !== 0n &&
+      !member.view.isLeader &&
+      member.view.leader !== 0n &&
       member.state.featureLevel >= writesForOthersLevel &&
       hasPortableResult(operation);
     if (!viaLeader) member.space.admit(operation);
@@ -83,7 +82,7 @@ export class Writes {
     if (author === undefined && command.version >= hardeningLevel && shortensLease(operation))
       command.measuredAtRevision = BigInt(member.state.revision);
     return viaLeader
-      ? this.#writeViaLeader(member.leader, command)
+      ? this.#writeViaLeader(member.view.leader, command)
       : this.#submit(command, term, author?.trace);
   }
 
@@ -117,10 +116,10 @@ export class Writes {
    */
   async #writeForFollower(command: Command): Promise<ApplyResult> {
     const { member } = this.#parts;
-    if (!member.isLeader) throw refuse("leaderChanged");
+    if (!member.view.isLeader) throw refuse("leaderChanged");
     this.#refuseBacklog();
     member.space.admit(command.operation);
-    const result = await this.#submit(command, member.term);
+    const result = await this.#submit(command, member.view.term);
     if (result.kind === "refused") throw refuseApplied(result);
     return result;
   }

@@ -53,7 +53,7 @@ export class RestoreCleanup {
       await member.linearizable();
       for (const file of files.filter((one) => this.#isObsolete(one))) await this.#files.remove(file);
     }
-    if (member.isLeader)
+    if (member.view.isLeader)
       for (const stored of storedRestores(member.state.namedRecords)) await this.#advance(stored);
   }
 

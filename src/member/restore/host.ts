@@ -6,6 +6,7 @@ import type { MemberOptions } from "../options";
 import { changeRecord, type RecordWriter } from "../requests/change-record";
 import type { Author } from "../requests/envelopes";
 import type { PeerCalls } from "../requests/peer-calls";
+import type { ViewReader } from "../membership/cluster-view";
 
 export interface RestoreHost extends RecordWriter {
   readonly id: MemberId;
@@ -15,8 +16,7 @@ export interface RestoreHost extends RecordWriter {
     "appliedIndex" | "featureLevel" | "cluster" | "onRecordChange" | "namedRecords"
   >;
   readonly log: { readonly firstIndex: LogIndex };
-  readonly leader: MemberId;
-  readonly isLeader: boolean;
+  readonly view: ViewReader;
   readonly stopping: boolean;
   linearizable(): Promise<void>;
   pause(durationMs: number): Promise<void>;

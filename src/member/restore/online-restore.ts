@@ -30,7 +30,7 @@ export class OnlineRestore {
     this.#parts = parts;
     this.files = new StagedFiles(dataDirectory, parts, () =>
       // A lagging member's member list may not include the leader yet.
-      [...new Set([member.leader, ...member.state.cluster.members().map(({ ID }) => ID)])].filter(
+      [...new Set([member.view.leader, ...member.state.cluster.members().map(({ ID }) => ID)])].filter(
         (id) => id !== member.id && id !== noMember,
       ),
     );

@@ -57,7 +57,7 @@ test.each([true, false])(
       cluster.clock.settle(put(leader, 2, "/tenant/a"));
     }
     const flood = Promise.all(Array.from({ length: 200 }, () => put(follower, 1, "/noisy/a")));
-    cluster.until(() => leader.status().lastIndex > leader.state.appliedIndex);
+    cluster.until(() => leader.raft.status().lastIndex > leader.state.appliedIndex);
     const { revision } = cluster.clock.settle(put(leader, 2, "/tenant/a"));
     const revisions = cluster.clock.settle(flood).map((result) => result.revision);
     expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
@@ -114,7 +114,7 @@ test("a progress request during a deferred fan-out is answered after the events"
   const stream = watch(member, "api", "/pods/", 0, note("event"), note("progress"));
   void put(member, 1, "/pods/a").then(() => stream.requestProgress());
   world.clock.run(100);
-  expect(received).toEqual([`event ${member.revision}`, `progress ${member.revision}`]);
+  expect(received).toEqual([`event ${member.state.revision}`, `progress ${member.state.revision}`]);
 });
 
 test.each([
@@ -137,7 +137,7 @@ test.each([
   }
   const value = create(PutRequestSchema, { key: request.key, value: Buffer.alloc(bytes) });
   for (let i = 0; i < puts; i++) void member.write({ case: "put", value });
-  const compaction = create(CompactionRequestSchema, { revision: BigInt(member.revision + puts) });
+  const compaction = create(CompactionRequestSchema, { revision: BigInt(member.state.revision + puts) });
   world.clock.settle(member.write({ case: "compaction", value: compaction }));
   world.clock.run(500);
   expect(received).toEqual(Array.from({ length: puts }, () => true));

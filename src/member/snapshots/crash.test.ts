@@ -29,7 +29,7 @@ function cutAfter(operations: number, seed: number): boolean {
   cluster.clock.settle(leader.write(put("last")));
   const { disk } = node.world;
   cluster.network.heal();
-  cluster.until(() => follower.transfers.receiver.status !== undefined);
+  cluster.until(() => follower.storage.transfers.receiver.status !== undefined);
   disk.cutPowerAfter(operations);
   // Waits for the installation and for the removal of the old state.
   for (let waited = 0; !disk.isCut && waited < 200; waited++) cluster.clock.run(5);
@@ -40,7 +40,7 @@ function cutAfter(operations: number, seed: number): boolean {
   cluster.crash(node);
   const again = cluster.open(node);
   holdsAPast(again, leader);
-  const { lastIndex } = again.status();
+  const { lastIndex } = again.raft.status();
   expect(lastIndex).toBeGreaterThanOrEqual(again.state.appliedIndex);
   cluster.until(() => again.state.appliedIndex === leader.state.appliedIndex);
   sameState(again, leader);
@@ -74,10 +74,10 @@ test("[P1] a snapshot is neither applied nor acknowledged before its record is d
     return true;
   };
   cluster.network.heal();
-  cluster.until(() => follower.transfers.receiver.status?.stage === "verifying");
+  cluster.until(() => follower.storage.transfers.receiver.status?.stage === "verifying");
   const release = node.world.holdSyncs();
   cluster.clock.run(3_000);
-  expect(follower.transfers.receiver.status?.stage).toBe("committing");
+  expect(follower.storage.transfers.receiver.status?.stage).toBe("committing");
   expect(follower.state.appliedIndex).toBe(before);
   expect(acknowledged.filter((index) => index > before)).toEqual([]);
   release();
@@ -92,7 +92,7 @@ test("a member stopped during an install restarts with its old state and catches
     cluster.network.heal();
     const release = stage === "committing" ? holdAtCommit() : () => {};
     cluster.until(() => {
-      const { status } = follower.transfers.receiver;
+      const { status } = follower.storage.transfers.receiver;
       // Loading a small state takes no virtual time, so this stage may be over already.
       return status?.stage === stage || (stage === "reading" && lines(node, installed) === 1);
     });
@@ -106,7 +106,7 @@ test("a member stopped during an install restarts with its old state and catches
     expect(cluster.fatal()).toEqual([]);
 
     function holdAtCommit(): () => void {
-      cluster.until(() => follower.transfers.receiver.status?.stage === "verifying");
+      cluster.until(() => follower.storage.transfers.receiver.status?.stage === "verifying");
       return node.world.holdSyncs();
     }
   }

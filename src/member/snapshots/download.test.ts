@@ -19,13 +19,13 @@ function halfway(seed = 1) {
   outrun(cluster, leader, "k", 6 * 1_024);
   cluster.network.heal();
   cluster.until(() => {
-    const { doneBytes = 0, totalBytes = 0 } = follower.transfers.receiver.status ?? {};
+    const { doneBytes = 0, totalBytes = 0 } = follower.storage.transfers.receiver.status ?? {};
     return doneBytes > totalBytes / 2;
   });
   const { disk } = node.world;
   return {
     ...setting,
-    totalBytes: follower.transfers.receiver.status!.totalBytes,
+    totalBytes: follower.storage.transfers.receiver.status!.totalBytes,
     hasFile: () => disk.list("/data").includes(incomingFolderName),
     /** The failed process may still see responses and log errors. These lines are dropped. */
     crash() {
@@ -54,7 +54,7 @@ test("a download resumes after a power failure at any step, without using bytes 
     expect([lines(node, resumed), lines(node, installed), lines(cluster.node(leader.id), taken)]).toEqual([
       1, 1, 1,
     ]);
-    expect(again.transfers.receiver.receivedBytes).toBeLessThan(0.6 * totalBytes);
+    expect(again.storage.transfers.receiver.receivedBytes).toBeLessThan(0.6 * totalBytes);
     expect(hasFile()).toBe(false);
   }
 });
@@ -88,18 +88,18 @@ test("the leader keeps its log until a follower has the entries from the time of
     cluster.clock.settle(leader.write(put("meanwhile", new Uint8Array(8_192))));
     cluster.clock.run(1_000);
   }
-  expect(leader.transfers.sender.keepFrom).toBe(again.state.appliedIndex);
+  expect(leader.storage.transfers.sender.keepFrom).toBe(again.state.appliedIndex);
   cluster.network.filter = () => true;
   catchUp(again);
   expect([lines(node, installed), lines(cluster.node(leader.id), taken)]).toEqual([1, 1]);
   cluster.clock.run(1_000);
-  expect(leader.transfers.sender.keepFrom).toBeUndefined();
+  expect(leader.storage.transfers.sender.keepFrom).toBeUndefined();
 });
 
 test("the leader does not keep its log for a follower that makes no progress after a snapshot", () => {
   const { cluster, leader } = installedButBehind();
   cluster.clock.run(31_000);
-  expect(leader.transfers.sender.keepFrom).toBeUndefined();
+  expect(leader.storage.transfers.sender.keepFrom).toBeUndefined();
 });
 
 test("a download resumes after a partition that outlasts the follower's retries", () => {
@@ -125,19 +125,19 @@ test("both sides abandon an interrupted download after a timeout", () => {
   crash();
   cluster.open(node);
   cluster.clock.run(snapshotResumeMs - 10_000);
-  expect([hasFile(), leader.transfers.sender.keepFrom !== undefined]).toEqual([true, true]);
+  expect([hasFile(), leader.storage.transfers.sender.keepFrom !== undefined]).toEqual([true, true]);
   cluster.clock.run(20_000);
-  expect([hasFile(), leader.transfers.sender.keepFrom]).toEqual([false, undefined]);
+  expect([hasFile(), leader.storage.transfers.sender.keepFrom]).toEqual([false, undefined]);
 });
 
 test("the leader keeps nothing for a member that was removed", () => {
   const { cluster, leader, follower, crash } = halfway();
   crash();
   cluster.clock.run(10_000);
-  expect(leader.transfers.sender.keepFrom).toBeGreaterThan(0);
-  cluster.clock.settle(leader.removeMember(follower.id));
+  expect(leader.storage.transfers.sender.keepFrom).toBeGreaterThan(0);
+  cluster.clock.settle(leader.membership.remove(follower.id));
   cluster.clock.run(1_000);
-  expect(leader.transfers.sender.keepFrom).toBeUndefined();
+  expect(leader.storage.transfers.sender.keepFrom).toBeUndefined();
 });
 
 test("a file that was damaged while the member was down is refused and downloaded again", () => {
@@ -178,7 +178,7 @@ function transfer(
     cluster.clock.settle(leader.write(put(`digits${i}`, value)));
   }
   outrun(cluster, leader);
-  const { sender } = leader.transfers;
+  const { sender } = leader.storage.transfers;
   const { readPiece } = sender;
   let [linkBytes, freeAtMs] = [0, 0];
   sender.readPiece = async (from, name, offset, bytesMax) => {
@@ -193,7 +193,7 @@ function transfer(
   for (let seconds = 0; seconds < 120 && lines(node, installed) === 0; seconds++) cluster.clock.run(1_000);
   expect([lines(node, refused), lines(node, installed)]).toEqual([0, 1]);
   sameState(follower, leader);
-  return linkBytes / follower.transfers.receiver.receivedBytes;
+  return linkBytes / follower.storage.transfers.receiver.receivedBytes;
 }
 
 test("chunks are compressed on a slow link, and none times out", () => {

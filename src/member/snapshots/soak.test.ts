@@ -74,7 +74,7 @@ function run(seed: number): number {
       );
       cluster.clock.run(rng.below(40));
     }
-    const leader = cluster.running().find((member) => member.isLeader);
+    const leader = cluster.running().find((member) => member.view.isLeader);
     if (leader !== undefined && rng.below(4) === 0) {
       const revision = BigInt(Math.max(1, leader.state.revision - rng.below(60)));
       const value = { $typeName: "etcdserverpb.CompactionRequest", revision, physical: false } as const;
@@ -109,8 +109,8 @@ function run(seed: number): number {
     expect(seen).toEqual(seen.map((_, at) => fromRevision + at));
   }
   cluster.network.weather = fairWeather;
-  cluster.clock.settle(leader.consistency.compare());
-  expect(leader.consistency.mismatches).toBe(0);
+  cluster.clock.settle(leader.health.consistency.compare());
+  expect(leader.health.consistency.mismatches).toBe(0);
   expect(cluster.fatal()).toEqual([]);
   return cluster.nodes.reduce((sum, node) => sum + lines(node, installed), 0);
 }

@@ -131,17 +131,17 @@ test("[#18055] two snapshots in quick succession, the second while the first is 
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader);
   cluster.network.heal();
-  cluster.until(() => follower.transfers.receiver.status !== undefined);
-  const first = follower.transfers.receiver.status!.index;
+  cluster.until(() => follower.storage.transfers.receiver.status !== undefined);
+  const first = follower.storage.transfers.receiver.status!.index;
   // While the snapshot is being installed, the leader announces the same one and another one.
   for (const index of [first, first + 1]) {
-    const { configuration } = leader.status();
-    follower.transfers.receive({
+    const { configuration } = leader.raft.status();
+    follower.storage.transfers.receive({
       kind: "snapshot",
       from: leader.id,
       to: follower.id,
-      term: leader.term,
-      position: { index, term: leader.term, configuration },
+      term: leader.view.term,
+      position: { index, term: leader.view.term, configuration },
     });
   }
   cluster.until(() => lines(node, installed) === 1);
@@ -226,7 +226,7 @@ test("several followers share one copy, which is deleted when no longer needed",
   const leading = cluster.node(leader.id);
   expect(lines(leading, "took a snapshot for lagging members")).toBe(1);
   cluster.clock.run(1_000);
-  expect(leader.transfers.sender.succeeded).toBe(2);
+  expect(leader.storage.transfers.sender.succeeded).toBe(2);
   cluster.clock.run(40_000);
   expect(leading.world.disk.list("/data").filter((name) => name.startsWith("snapshot"))).toEqual([]);
 });
@@ -235,7 +235,7 @@ test("a transfer resumes at the same offset after a lost connection", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
-  cluster.until(() => (follower.transfers.receiver.status?.doneBytes ?? 0) > 0);
+  cluster.until(() => (follower.storage.transfers.receiver.status?.doneBytes ?? 0) > 0);
   const others = cluster.running().filter((member) => member !== follower);
   cluster.network.part(
     [follower.id],
@@ -245,7 +245,7 @@ test("a transfer resumes at the same offset after a lost connection", () => {
   cluster.network.heal();
   cluster.until(() => lines(node, installed) === 1);
   expect(lines(node, "receiving a snapshot from the leader")).toBe(1);
-  expect(follower.transfers.receiver.receivedBytes).toBe(leader.transfers.sender.sentBytes);
+  expect(follower.storage.transfers.receiver.receivedBytes).toBe(leader.storage.transfers.sender.sentBytes);
   sameState(follower, leader);
 });
 
@@ -253,7 +253,7 @@ test("if the leader crashes during a transfer, the next leader sends its own sna
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
-  cluster.until(() => (follower.transfers.receiver.status?.doneBytes ?? 0) > 0);
+  cluster.until(() => (follower.storage.transfers.receiver.status?.doneBytes ?? 0) > 0);
   cluster.crash(cluster.node(leader.id));
   const next = cluster.leader();
   cluster.until(() => follower.state.appliedIndex === next.state.appliedIndex);
@@ -265,7 +265,7 @@ test("if the leader crashes during a transfer, the next leader sends its own sna
 test("a snapshot corrupted in transit is rejected, and another is sent", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 4 * 1_024);
-  const { sender } = leader.transfers;
+  const { sender } = leader.storage.transfers;
   const { readPiece } = sender;
   let rotten = 0;
   sender.readPiece = async (from, name, offset, bytesMax) => {
@@ -285,7 +285,7 @@ test("if the leader cannot pin its database, it logs the reason and retries whil
   const { cluster, leader, follower } = lagging();
   outrun(cluster, leader);
   const leading = cluster.node(leader.id);
-  const { housekeeping } = leader;
+  const { housekeeping } = leader.storage;
   const hold = housekeeping.holdImage;
   housekeeping.holdImage = () => Promise.reject(refuse("noSpace"));
   cluster.network.heal();
@@ -303,13 +303,13 @@ test("a failed free-space check is not fatal while a snapshot is offered", () =>
   const { cluster, leader, follower } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
-  cluster.until(() => (follower.transfers.receiver.status?.doneBytes ?? 0) > 0);
+  cluster.until(() => (follower.storage.transfers.receiver.status?.doneBytes ?? 0) > 0);
   const { disk } = cluster.node(leader.id).world;
   const { freeBytes } = disk;
   disk.freeBytes = () => {
     throw new Error("ENOENT: no such file or directory, statfs '/data'");
   };
-  expect(leader.transfers.sender.keepFrom).toBeGreaterThan(0);
+  expect(leader.storage.transfers.sender.keepFrom).toBeGreaterThan(0);
   cluster.clock.run(10_000);
   disk.freeBytes = freeBytes;
   cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
@@ -319,7 +319,7 @@ test("a failed free-space check is not fatal while a snapshot is offered", () =>
 test("a snapshot image that is lost during a transfer is replaced", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
-  const { housekeeping } = leader;
+  const { housekeeping } = leader.storage;
   const hold = housekeeping.holdImage;
   let reads = 0;
   housekeeping.holdImage = async () => {
@@ -356,11 +356,11 @@ test("a receiver starts at the lowest rate, which grows gradually", () => {
   const { cluster, leader, follower } = lagging();
   outrun(cluster, leader, "k", 256 * 1024);
   cluster.network.heal();
-  cluster.until(() => follower.transfers.receiver.status !== undefined);
+  cluster.until(() => follower.storage.transfers.receiver.status !== undefined);
   const startedAtMs = cluster.clock.monotonicMs();
   cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
   const seconds = (cluster.clock.monotonicMs() - startedAtMs) / 1_000;
-  const bytes = leader.transfers.sender.sentBytes;
+  const bytes = leader.storage.transfers.sender.sentBytes;
   expect(bytes).toBeGreaterThan(16 * 1024 ** 2);
   expect(bytes / seconds).toBeLessThan(1.8 * snapshotBytesPerSecondMin);
   expect(bytes / seconds).toBeGreaterThan(snapshotBytesPerSecondMin);
@@ -385,10 +385,10 @@ test("a member with a missing or corrupt database refuses to start, and catches 
   // Follows the advice in the error message: the member is replaced by one with a new id. So the old
   // member's acknowledgements stay valid.
   cluster.clock.run(10_000);
-  cluster.clock.settle(leader.removeMember(id));
+  cluster.clock.settle(leader.membership.remove(id));
   outrun(cluster, leader, "later");
   cluster.clock.run(10_000);
-  const added = cluster.clock.settle(leader.addMember({ peerUrls: [peerUrl("m4")], isLearner: true }));
+  const added = cluster.clock.settle(leader.membership.add({ peerUrls: [peerUrl("m4")], isLearner: true }));
   const fresh = cluster.join("m4", {
     clusterId: leader.clusterId,
     memberId: added.id,
@@ -402,10 +402,10 @@ test("a member with a missing or corrupt database refuses to start, and catches 
   const member = fresh.member!;
   cluster.until(() => member.state.appliedIndex === leader.state.appliedIndex);
   expect(lines(fresh, installed)).toBe(1);
-  expect(member.status().configuration).toEqual(leader.status().configuration);
+  expect(member.raft.status().configuration).toEqual(leader.raft.status().configuration);
   sameState(member, leader);
-  cluster.clock.settle(leader.consistency.compare());
-  expect(leader.consistency.mismatches).toBe(0);
+  cluster.clock.settle(leader.health.consistency.compare());
+  expect(leader.health.consistency.mismatches).toBe(0);
 });
 
 test("[#20650] a defragmentation, a compaction and a copy for a client do not disturb an install", () => {
@@ -422,7 +422,7 @@ test("[#20650] a defragmentation, a compaction and a copy for a client do not di
   cluster.clock.settle(leader.write(compaction));
   outrun(cluster, leader, "more");
   cluster.network.heal();
-  const { housekeeping } = follower;
+  const { housekeeping } = follower.storage;
   const work: Promise<unknown>[] = [];
   cluster.until(() => {
     work.push(housekeeping.defragmentation.run());
@@ -434,7 +434,7 @@ test("[#20650] a defragmentation, a compaction and a copy for a client do not di
   cluster.clock.settle(Promise.all(work));
   cluster.clock.run(5_000);
   sameState(follower, leader);
-  expect(cluster.clock.settle(leader.consistency.compare())).toBe(true);
+  expect(cluster.clock.settle(leader.health.consistency.compare())).toBe(true);
   expect(cluster.fatal()).toEqual([]);
 });
 
@@ -465,12 +465,12 @@ test("a snapshot older than Raft's first index is not offered again, even if the
 test("the leader offers no snapshot of a database in which a scrub finds damage", () => {
   const { cluster, leader } = lagging();
   outrun(cluster, leader);
-  const image = cluster.clock.settle(leader.housekeeping.holdImage());
-  leader.housekeeping.holdImage = async () => image;
+  const image = cluster.clock.settle(leader.storage.housekeeping.holdImage());
+  leader.storage.housekeeping.holdImage = async () => image;
   leader.state.database.run("DELETE FROM revisions WHERE sequence = 5");
   const leading = cluster.node(leader.id);
   cluster.network.heal();
   cluster.until(() => lines(leading, "could not take a snapshot for a lagging member") > 0);
   expect(lines(leading, "took a snapshot for lagging members")).toBe(0);
-  expect(leader.transfers.sender.sentBytes).toBe(0);
+  expect(leader.storage.transfers.sender.sentBytes).toBe(0);
 });

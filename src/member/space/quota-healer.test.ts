@@ -39,7 +39,7 @@ test("a steady writer is never refused, and neither early nor recent history is 
   for (let at = 0; at < 300; at++) {
     expect(put(world, member, "key")).toBe(true);
     world.clock.run(500);
-    expect(member.state.compactedRevision).toBeLessThanOrEqual(at < 70 ? -1 : member.revision - 19);
+    expect(member.state.compactedRevision).toBeLessThanOrEqual(at < 70 ? -1 : member.state.revision - 19);
   }
   expect(member.healer.done.freedBytes).toBeGreaterThan(2 * quotaBytes);
 });
@@ -65,7 +65,7 @@ test("in off mode nothing is compacted, but a manual compaction clears the alarm
   fill(world, member);
   world.clock.run(60_000);
   expect(member.state.compactedRevision).toBe(-1);
-  const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
+  const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
   world.clock.settle(member.write({ case: "compaction", value }));
   world.clock.run(3_000);
   expect(put(world, member, "again")).toBe(true);

@@ -18,6 +18,7 @@ import type { Housekeeping } from "../housekeeping/housekeeping";
 import type { LogClock } from "../log-clock";
 import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "./space-guard";
+import type { ViewReader } from "../membership/cluster-view";
 
 /** Old history is compacted when the database reaches this fraction of the quota. */
 const compactShare = 0.8;
@@ -31,12 +32,12 @@ const pauseMsMax = 60_000;
 
 interface HealerHost {
   readonly id: MemberId;
-  readonly leader: MemberId;
+  readonly view: ViewReader;
   readonly stopping: boolean;
   readonly state: StateMachine;
   readonly options: Pick<MemberOptions, "quotaBytes" | "quotaCompactionKeepMs">;
   readonly space: Pick<SpaceGuard, "usedBytes" | "quotaRefusals">;
-  readonly housekeeping: Pick<Housekeeping, "compaction" | "defragmentation">;
+  readonly storage: { readonly housekeeping: Pick<Housekeeping, "compaction" | "defragmentation"> };
   monotonicMs(): number;
   write(operation: Command["operation"]): Promise<unknown>;
 }
@@ -77,7 +78,8 @@ export class QuotaHealer {
 
   /** Must be called every second, after the database was measured. */
   check(): void {
-    const { options, space, leader, state } = this.#parts.member;
+    const { options, space, state } = this.#parts.member;
+    const { leader } = this.#parts.member.view;
     const share = options.quotaBytes < 0 ? 0 : space.usedBytes / options.quotaBytes;
     // Space is also tight if the quota has refused a write since the last attempt to make room. A large write can
     // exceed the quota even while usage is below `compactShare`.
@@ -125,7 +127,8 @@ export class QuotaHealer {
 
   async #reclaimSpace(): Promise<void> {
     const { member, report } = this.#parts;
-    const { state, housekeeping } = member;
+    const { state } = member;
+    const { housekeeping } = member.storage;
     const { quotaBytes, quotaCompactionKeepMs: keepMs } = member.options;
     const nowMs = member.monotonicMs();
     if (state.compactedRevision !== this.#compacted.revision)
@@ -183,7 +186,7 @@ export class QuotaHealer {
   async #disarm(): Promise<void> {
     const { member, isReachable, report } = this.#parts;
     for (const memberID of this.#ofQuota) {
-      if (memberID !== member.id && (member.leader !== member.id || isReachable(memberID))) continue;
+      if (memberID !== member.id && (member.view.leader !== member.id || isReachable(memberID))) continue;
       const value = create(AlarmRequestSchema, {
         action: AlarmAction.DEACTIVATE,
         memberID,

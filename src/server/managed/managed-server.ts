@@ -286,7 +286,7 @@ class ManagedServer {
   #noteDamage(error: unknown): void {
     const member = this.#member;
     try {
-      const reason = isDamagedData(error) ? error.message : member?.damage.current;
+      const reason = isDamagedData(error) ? error.message : member?.health.damage.current;
       // In a smaller cluster, the others have no quorum without this member.
       if (
         member === undefined ||

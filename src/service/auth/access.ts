@@ -133,7 +133,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
       const login =
         this.#jwt === undefined
           ? await this.#remembered(name)
-          : { token: this.#jwt.sign(name, revision), revision: member.revision };
+          : { token: this.#jwt.sign(name, revision), revision: member.state.revision };
       // Retry if users or roles changed during the check, because the password may no longer be valid.
       if (member.state.auth.revision === revision) return login;
     }

@@ -179,7 +179,7 @@ export class AuthService {
     return create(AuthRoleRevokePermissionResponseSchema, answer);
   }
 
-  #header(revision = this.#member.revision) {
+  #header(revision = this.#member.state.revision) {
     return this.#member.headers.message(revision);
   }
 

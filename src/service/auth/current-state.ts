@@ -10,7 +10,7 @@ const pollMs = 50;
  * do that because it has no leader or its disk is full. A member that is merely behind never passes.
  */
 export async function awaitCurrentState(member: Member, withoutQuorum: boolean): Promise<void> {
-  const isExempt = () => withoutQuorum && (member.leader === noMember || member.isStuck);
+  const isExempt = () => withoutQuorum && (member.view.leader === noMember || member.isStuck);
   if (isExempt()) return;
   const confirmed = member.linearizable().then(
     () => true,

@@ -88,8 +88,8 @@ export class SharedSessions {
     const member = this.#member;
     while (!member.stopping) {
       const needsFirst = createsInAdvance && this.keys().length === 0;
-      if (member.isLeader && needsFirst && member.state.auth.enabled) await this.ensureKey();
-      if (member.isLeader) await this.#rotate();
+      if (member.view.isLeader && needsFirst && member.state.auth.enabled) await this.ensureKey();
+      if (member.view.isLeader) await this.#rotate();
       await member.pause(needsFirst ? retryMs : rotationCheckMs);
     }
   }

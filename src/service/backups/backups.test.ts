@@ -44,11 +44,9 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
     value: kind === backupProgressKind ? { series } : { schedule },
   });
   const member = {
-    leader,
-    revision,
-    state: { namedRecords: { get, versionOf: () => 0 }, onRecordChange() {} },
-    encryption: { keys: noKeys },
-    housekeeping: { checkpointBytes },
+    view: { leader },
+    state: { revision, namedRecords: { get, versionOf: () => 0 }, onRecordChange() {} },
+    storage: { encryption: { keys: noKeys }, housekeeping: { checkpointBytes } },
     calls: {
       answerLazily() {},
       async callLeader() {

@@ -240,7 +240,7 @@ export class Backups {
   /** Asks the leader to back up to each destination now. Canceling the job does not stop the backups. */
   async backUp(job: JobContext): Promise<{ backups: Activity[] }> {
     const { member } = this.parts;
-    const { term } = member;
+    const { term } = member.view;
     const asked = askLeader(member, "back-up");
     for (;;) {
       const backups = await Promise.race([asked, member.pause(progressIntervalMs)]);
@@ -253,7 +253,7 @@ export class Backups {
         return { backups };
       }
       if (job.canceled) throw refuse("canceled");
-      if (member.term !== term) throw refuse("leaderChanged");
+      if (member.view.term !== term) throw refuse("leaderChanged");
       const running = (await this.status()).destinations.findLast((one) => one.running)?.running;
       if (running !== undefined) job.progress(running.done, running.total);
     }
@@ -312,8 +312,8 @@ export class Backups {
             plan,
             identities,
             path,
-            dataKeys: this.parts.member.encryption.keys.shared,
-            checkpointBytes: this.parts.member.housekeeping.checkpointBytes,
+            dataKeys: this.parts.member.storage.encryption.keys.shared,
+            checkpointBytes: this.parts.member.storage.housekeeping.checkpointBytes,
           },
           (done, total) => job.progress(done, total),
           (listener) => job.onCancel(listener),
@@ -350,8 +350,8 @@ export class Backups {
             plan,
             identities,
             path,
-            dataKeys: member.encryption.keys.shared,
-            checkpointBytes: member.housekeeping.checkpointBytes,
+            dataKeys: member.storage.encryption.keys.shared,
+            checkpointBytes: member.storage.housekeeping.checkpointBytes,
           },
           (done, total) => job.progress(done, total),
           (listener) => job.onCancel(listener),
@@ -372,7 +372,7 @@ export class Backups {
     const schedule = this.#stored?.schedule;
     if (point.name !== undefined || !schedule?.to.includes(destination) || schedule.logInterval === "off")
       return destinations.plan(destination, point);
-    const { revision } = member;
+    const { revision } = member.state;
     const failure = await askLeader(member, "archive").then(
       (all) => all.find((one) => one.destination === destination)?.error,
       messageOf,
@@ -454,7 +454,13 @@ export class Backups {
       originOf(member),
     ]);
     const uploadProblem = () => this.#recipientFlags.uploadProblem;
-    const parts = { ...this.parts, rng: systemRng, origin, uploadProblem, pin: () => member.snapshots.pin() };
+    const parts = {
+      ...this.parts,
+      rng: systemRng,
+      origin,
+      uploadProblem,
+      pin: () => member.storage.snapshots.pin(),
+    };
     return (this.#scheduler ??= new loaded.Scheduler(parts, destinations));
   }
 }

@@ -35,7 +35,7 @@ export function askLeader(member: Member, ask: Ask): Promise<Activity[]> {
 
 export function answerAsLeader(member: Member, answer: (ask: Ask) => Promise<Activity[]>): void {
   member.calls.answerLazily(backupsMethod, (question) => {
-    if (!member.isLeader) throw refuse("leaderChanged");
+    if (!member.view.isLeader) throw refuse("leaderChanged");
     return answer(question().ask);
   });
 }

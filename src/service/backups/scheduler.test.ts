@@ -30,7 +30,7 @@ test("a follower keeps the entries that the leader has not archived", () => {
     ),
   );
   // The leader holds nothing, which shows that the writes are enough for a truncation.
-  leader.housekeeping.archivedIndex = Infinity;
+  leader.storage.housekeeping.archivedIndex = Infinity;
   let archivedIndex = 20;
   answerAsLeader(leader, async () => [{ destination: "/unused", archivedIndex }]);
   const destinations = new Destinations({
@@ -42,7 +42,7 @@ test("a follower keeps the entries that the leader has not archived", () => {
     clock,
     rng: new SeededRng(1),
     origin: { member: "1", directory: "" },
-    pin: () => member.snapshots.pin(),
+    pin: () => member.storage.snapshots.pin(),
   };
   new Scheduler({ member, ...ports, log: silentLogger, count() {} }, destinations).tick();
   const writeAndCheckpoint = (): void => {
@@ -68,7 +68,7 @@ test("the log is held for the archive before a starting member runs its schedule
   };
   // As the conversion to another data key does.
   const firstIndexAfterTruncation = (member: Member): number => {
-    member.housekeeping.truncateLogTo(member.state.appliedIndex);
+    member.storage.housekeeping.truncateLogTo(member.state.appliedIndex);
     clock.run(65_000);
     return member.log.firstIndex;
   };
@@ -78,7 +78,7 @@ test("the log is held for the archive before a starting member runs its schedule
   const node = cluster.node(cluster.leader().id);
   cluster.crash(node);
   const restarted = cluster.open(node);
-  cluster.until(() => restarted.isLeader);
+  cluster.until(() => restarted.view.isLeader);
   expect(firstIndexAfterTruncation(restarted)).toBe(1);
   setLogInterval("off");
   expect(firstIndexAfterTruncation(restarted)).toBeGreaterThan(10);

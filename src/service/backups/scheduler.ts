@@ -70,7 +70,7 @@ export class Scheduler {
       }
       if (schedule === undefined) return;
       this.#cancelTimer = clock.after(tickMs - (clock.wallMs() % tickMs) + 1, () => this.tick());
-      if (!member.isLeader) return;
+      if (!member.view.isLeader) return;
       for (const destination of schedule.to) {
         const runner =
           this.#runners.get(destination) ??
@@ -113,7 +113,7 @@ export class Scheduler {
 
   #learnArchivedIndex(): void {
     const { member, clock } = this.parts;
-    const { housekeeping } = member;
+    const { housekeeping } = member.storage;
     const isBehind = housekeeping.archivedIndex < member.state.appliedIndex;
     if (!isBehind || clock.monotonicMs() - this.#askedAtMs < askIntervalMs) return;
     this.#askedAtMs = clock.monotonicMs();
@@ -147,7 +147,8 @@ export class Scheduler {
 
   #leaderFor(destination: string): Leader {
     const { member, clock, rng, origin, pin, log, count } = this.parts;
-    const { term, state } = member;
+    const { state } = member;
+    const { term } = member.view;
     const leader: Leader = {
       cluster: hex16(member.clusterId),
       origin,
@@ -166,8 +167,8 @@ export class Scheduler {
       },
       monotonicMs: () => clock.monotonicMs(),
       isCurrent: () =>
-        member.isLeader &&
-        member.term === term &&
+        member.view.isLeader &&
+        member.view.term === term &&
         !member.stopping &&
         this.#runners.get(destination)?.leader === leader,
       async confirm() {

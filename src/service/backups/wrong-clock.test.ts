@@ -44,7 +44,7 @@ async function ledByWrongClock(skewMs: number) {
         clock: withoutTimers,
         rng: new SeededRng(1),
         origin: { member: "1", directory: "" },
-        pin: async () => ({ ...(await member.housekeeping.holdImage()), alarms: [] }),
+        pin: async () => ({ ...(await member.storage.housekeeping.holdImage()), alarms: [] }),
         log: silentLogger,
         count() {},
       },
@@ -72,7 +72,7 @@ async function ledByWrongClock(skewMs: number) {
   wrong!.world.wallSkewMs = skewMs;
   const leader = cluster.open(wrong!);
   cluster.open(right!);
-  cluster.until(() => leader.isLeader);
+  cluster.until(() => leader.view.isLeader);
   return {
     clock,
     write: () => clock.settle(leader.write(put)).revision,

@@ -47,7 +47,7 @@ export class HistoryService {
     if (!serializable) await this.#member.linearizable();
     checkRead(this.#member, call, key);
     this.#member.quotas.admitRead(call, key);
-    this.#member.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.refuseWhenDamaged();
     const { state } = this.#member;
     const { records, more } = state.keys.versions(toBinaryString(key), before, versionsMax, answerBytesMax);
     return {
@@ -96,7 +96,7 @@ export class HistoryService {
    */
   async revisionAt(timeMs: number, serializable: boolean): Promise<Revision | undefined> {
     if (!serializable) await this.#member.linearizable();
-    this.#member.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.refuseWhenDamaged();
     const { state } = this.#member;
     const revision = state.times.revisionAt(timeMs);
     const oldest = Math.max(1, state.compactedRevision);

@@ -93,7 +93,7 @@ export class KeyBrowser {
    */
   async confirm(): Promise<boolean> {
     const member = this.#member;
-    if (member.leader === 0n) return false;
+    if (member.view.leader === 0n) return false;
     const confirmed = member.linearizable().then(
       () => true,
       () => false,
@@ -113,7 +113,7 @@ export class KeyBrowser {
     const prefix = fromBinaryString(query.prefix);
     checkRead(this.#member, call, prefix.length === 0 ? Uint8Array.of(0) : prefix, prefixRangeEnd(prefix));
     this.#member.quotas.admitRead(call, prefix);
-    this.#member.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.refuseWhenDamaged();
     const run = this.#member.state.keys.listing(query, revision);
     try {
       const rows: ListedRow[] = [];

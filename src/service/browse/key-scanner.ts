@@ -84,7 +84,7 @@ export class KeyScanner {
   /** The value of a listed key, for a preview. Bypasses the row cache. Undefined if `at` has been compacted since. */
   value(key: string, at: Revision, call: Call): Uint8Array | undefined {
     this.#check(keyBounds(key), call);
-    this.#member.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.refuseWhenDamaged();
     const { store } = this.#member.state;
     const sequence = at < store.compactedRevision ? 0 : (store.index.find(key)?.sequenceAt(at) ?? 0);
     return sequence > 0 ? recordValue(store.rows.readOnce(sequence)) : undefined;
@@ -201,7 +201,7 @@ export class KeyScanner {
         if (member.stopping) throw refuse("stopped");
         if (call.canceled) throw refuse("canceled");
         if (scan.oldest < member.state.compactedRevision) throw refuse("compacted");
-        member.consistency.refuseWhenDamaged();
+        member.health.consistency.refuseWhenDamaged();
         const sliceEndMs = member.monotonicMs() + sliceMs;
         while (continues()) {
           stepsLeft--;

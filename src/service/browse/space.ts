@@ -111,7 +111,7 @@ export class SpaceService {
   #refreshed(prefix: string, compactAt: Revision | undefined, call: Call): Remembered {
     const member = this.#member;
     checkRoot(member, call);
-    if (compactAt !== undefined && compactAt > member.revision) throw refuse("futureRev");
+    if (compactAt !== undefined && compactAt > member.state.revision) throw refuse("futureRev");
     if (compactAt !== undefined && compactAt <= member.state.compactedRevision) throw refuse("compacted");
     const name = `${compactAt} ${prefix}`;
     const remembered = this.#remembered.get(name) ?? {};

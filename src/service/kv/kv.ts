@@ -166,7 +166,7 @@ export class KvService {
    * Reads a range synchronously. Returns undefined if the range is so large that it must be read in slices.
    */
   #rangeAtOnce(request: RangeRequest, { trace }: Call): RangeAnswer | undefined {
-    this.#member.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.refuseWhenDamaged();
     const beganAtMs = this.#meter.begins(request);
     try {
       const answer = this.#readAtOnce(request);
@@ -206,7 +206,7 @@ export class KvService {
   async #rangeInSlices(request: RangeRequest, call: Call): Promise<EncodedMessage> {
     // Check permissions again. They may have changed while this request was queued behind other large ranges.
     checkRead(this.#member, call, request.key, request.rangeEnd);
-    this.#member.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.refuseWhenDamaged();
     const beganAtMs = this.#meter.begins(request);
     try {
       const { message, found } = await this.#gather(request, call);
@@ -276,7 +276,7 @@ export class KvService {
       call.trace?.touches(request);
       if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
       this.#admitRead(request, call);
-      this.#member.consistency.refuseWhenDamaged();
+      this.#member.health.consistency.refuseWhenDamaged();
       await this.#streams.answer(request, stream, call);
     }
   }
@@ -416,8 +416,8 @@ export class KvService {
   #readTxnAtOnce(request: TxnRequest, keys: number, call: Call): TxnResponse | undefined {
     this.#member.scheduler.didRead(requestRows + keys, 0);
     checkReadTxn(this.#member, call, request);
-    this.#member.consistency.refuseWhenDamaged();
-    const { revision } = this.#member;
+    this.#member.health.consistency.refuseWhenDamaged();
+    const { revision } = this.#member.state;
     const sliced = this.#member.state.keys.readTxnSliced(request);
     try {
       const response = this.#nextSlice(sliced, call);
@@ -431,8 +431,8 @@ export class KvService {
 
   async #readTxnInSlices(request: TxnRequest, call: Call): Promise<TxnResponse> {
     checkReadTxn(this.#member, call, request);
-    this.#member.consistency.refuseWhenDamaged();
-    const { revision } = this.#member;
+    this.#member.health.consistency.refuseWhenDamaged();
+    const { revision } = this.#member.state;
     const sliced = this.#member.state.keys.readTxnSliced(request);
     try {
       for (;;) {
@@ -464,12 +464,12 @@ export class KvService {
 
   /** Resolves when this member has removed the rows of compacted revisions. */
   compactionFinished(job: JobContext): Promise<void> {
-    return this.#member.housekeeping.compaction.finished(job);
+    return this.#member.storage.housekeeping.compaction.finished(job);
   }
 
   async compact(request: CompactionRequest, call: Call): Promise<CompactionResponse> {
     const result = await this.#member.write({ case: "compaction", value: request }, "compaction", call);
-    if (request.physical) await this.#member.housekeeping.compaction.finished();
+    if (request.physical) await this.#member.storage.housekeeping.compaction.finished();
     return {
       $typeName: "etcdserverpb.CompactionResponse",
       header: this.#member.headers.message(result.revision),

@@ -98,7 +98,7 @@ test("a streaming reader that stalls keeps its revision, but compacted rows only
   world.clock.settle(
     kv.put(create(PutRequestSchema, { key: Buffer.from("k1"), value: Buffer.from("w") }), new FakeCall()),
   );
-  const revision = BigInt(member.revision);
+  const revision = BigInt(member.state.revision);
   world.clock.settle(kv.compact(create(CompactionRequestSchema, { revision }), new FakeCall()));
   world.clock.run(15_000);
   expect(String(failure)).toContain("required revision has been compacted");
@@ -138,11 +138,11 @@ test("[E19] header, more and count are sent with the last keys, and the parts ad
     );
   };
   for (let i = 0; i < 45; i++) put(`a${String(i).padStart(2, "0")}`);
-  const complete = BigInt(member.revision);
+  const complete = BigInt(member.state.revision);
   // Older revisions still have the deleted keys. There are so many that one part of a newer range finds none.
   const gone = create(DeleteRangeRequestSchema, { key: bytes("a25"), rangeEnd: bytes("a45") });
   world.clock.settle(kv.deleteRange(gone, new FakeCall()));
-  const shortened = BigInt(member.revision);
+  const shortened = BigInt(member.state.revision);
   put("a03");
   put("b");
 

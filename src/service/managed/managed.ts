@@ -74,7 +74,7 @@ export class ManagedService {
     const member = this.#member;
     if (member.options.managed?.formed === undefined) return;
     for (let waitedMs = 0; waitedMs < member.requestTimeoutMs; waitedMs += recordPollMs) {
-      if (member.managed.record !== undefined || member.leader === noMember || member.stopping) return;
+      if (member.managed.record !== undefined || member.view.leader === noMember || member.stopping) return;
       await member.pause(recordPollMs);
     }
   }
@@ -82,7 +82,7 @@ export class ManagedService {
   /** Waits until this member has applied all that is committed. False if no quorum confirms that in time. */
   async #confirm(): Promise<boolean> {
     const member = this.#member;
-    if (member.leader === noMember) return false;
+    if (member.view.leader === noMember) return false;
     try {
       return await Promise.race([
         member.linearizable().then(() => true),

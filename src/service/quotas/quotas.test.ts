@@ -310,7 +310,7 @@ test("above every limit, deletes, revocations and keep-alives work, and root rem
     outcomes(
       conditional("b"),
       conditional(""),
-      Promise.resolve(member.renewLease(1n)),
+      Promise.resolve(member.renewals.renew(1n)),
       write({ case: "deleteRange", value: { key: bytes("a1") } }, as("root")),
       write({ case: "leaseRevoke", value: { id: 1n } }, as("root")),
     ),

@@ -119,7 +119,8 @@ export class Previews {
   open({ label, origin, fetch: obtain }: FileSource, call: Call): Preview {
     return this.#start(label, origin, call, async (snapshot, file, job) => {
       const { warnings = [] } = (await obtain(file, partOf(job, 0, 3))) ?? {};
-      const { housekeeping, options, state } = this.#parts.member;
+      const { options, state } = this.#parts.member;
+      const { housekeeping } = this.#parts.member.storage;
       // Compress the rows as the live store does. Otherwise even its own snapshot could be too large for the quota.
       const compression = options.compression !== false && state.featureLevel >= hardeningLevel;
       const { progress } = partOf(job, 1, 3);
@@ -138,7 +139,7 @@ export class Previews {
       const { progress } = partOf(job, 1, 3);
       await snapshot.openRecords(
         retainedRecords(member, keys),
-        member.housekeeping.checkpointBytes,
+        member.storage.housekeeping.checkpointBytes,
         progress,
       );
       return { facts, warnings: [] };
@@ -155,7 +156,7 @@ export class Previews {
     const job = jobs.start("open snapshot", call, async (context) =>
       this.#open(await begun.promise, load, context),
     );
-    const snapshot = new OpenedSnapshot(join(this.#folder, id, "state.db"), member.encryption.keys);
+    const snapshot = new OpenedSnapshot(join(this.#folder, id, "state.db"), member.storage.encryption.keys);
     const held = { preview: { id, source, origin, job: job.id }, snapshot, usedAtMs: 0, users: 1 };
     this.#held.set(id, held);
     begun.resolve(held);
@@ -219,11 +220,14 @@ export class Previews {
   async #receive(pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, path: string): Promise<void> {
     await using file = await open(path, "wx", 0o600);
     let checkedBytes = 0;
-    for await (const piece of encodePieces(pieces, this.#parts.member.encryption.keys)) {
+    for await (const piece of encodePieces(pieces, this.#parts.member.storage.encryption.keys)) {
       if (checkedBytes < piece.length) {
         await file.datasync();
         checkedBytes = Math.max(receivedStepBytes, piece.length);
-        refuseWithoutSpace(dirname(path), checkedBytes + this.#parts.member.housekeeping.checkpointBytes);
+        refuseWithoutSpace(
+          dirname(path),
+          checkedBytes + this.#parts.member.storage.housekeeping.checkpointBytes,
+        );
       }
       checkedBytes -= piece.length;
       await file.appendFile(piece);
@@ -268,7 +272,7 @@ export class Previews {
   }
 
   #follow(snapshot: OpenedSnapshot, progress?: ReportProgress): Promise<void> {
-    return this.#parts.member.snapshots.whilePinned((path) => snapshot.follow(path, progress));
+    return this.#parts.member.storage.snapshots.whilePinned((path) => snapshot.follow(path, progress));
   }
 
   /** Lists keys of the snapshot and compares them with this member's local state. Needs no leader. */
@@ -294,7 +298,7 @@ export class Previews {
     if (await this.#lacksKey(id, wish)) throw new StoreError(GrpcCode.notFound, missingKeyText);
     await member.linearizable();
     const held = this.#ready(id, wish.name);
-    const order = { ...wish, seenRevision: Math.min(seenRevision ?? Infinity, member.revision) };
+    const order = { ...wish, seenRevision: Math.min(seenRevision ?? Infinity, member.state.revision) };
     const rejection = await this.#protectionProblem(id, order);
     if (rejection !== undefined) throw new StoreError(GrpcCode.failedPrecondition, rejection);
     // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored

@@ -23,7 +23,7 @@ export class Restores {
   constructor(member: Member, jobs: Jobs) {
     this.#member = member;
     this.#jobs = jobs;
-    this.#coordinator = member.restore.coordinator;
+    this.#coordinator = member.storage.restore.coordinator;
   }
 
   list(): DoneRestore[] {

@@ -20,10 +20,10 @@ const sliceBytes = 512 * 1024;
 
 /** Yields encoded `KeyValue` messages in small batches. A compaction does not affect a read that has started. */
 export function* retainedRecords(
-  { state, consistency }: Member,
+  { state, health }: Member,
   { revision, prefix, moment }: RetainedKeys,
 ): Generator<readonly Uint8Array[]> {
-  consistency.refuseWhenDamaged();
+  health.consistency.refuseWhenDamaged();
   if (moment !== undefined) {
     for (let from: string | undefined = prefix; from !== undefined;) {
       const { records, next } = state.moments.read(moment, from, prefixEndOf(prefix));

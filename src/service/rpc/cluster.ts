@@ -47,7 +47,7 @@ export class ClusterService {
   /** Adds a member. Its name and client URLs are empty until it has started. */
   async memberAdd({ peerURLs, isLearner }: MemberAddRequest): Promise<MemberAddResponse> {
     const peerUrls = checkedPeerUrls(peerURLs);
-    const { id, members } = await this.#member.addMember({ peerUrls, isLearner });
+    const { id, members } = await this.#member.membership.add({ peerUrls, isLearner });
     return create(MemberAddResponseSchema, {
       header: this.#header(),
       member: { ID: id, peerURLs: peerUrls, isLearner },
@@ -56,12 +56,12 @@ export class ClusterService {
   }
 
   async memberPromote({ ID }: MemberPromoteRequest): Promise<MemberPromoteResponse> {
-    const members = await this.#member.promoteMember(ID);
+    const members = await this.#member.membership.promote(ID);
     return create(MemberPromoteResponseSchema, { header: this.#header(), members: [...members] });
   }
 
   async memberRemove({ ID }: MemberRemoveRequest): Promise<MemberRemoveResponse> {
-    const members = await this.#member.removeMember(ID);
+    const members = await this.#member.membership.remove(ID);
     return create(MemberRemoveResponseSchema, { header: this.#header(), members: [...members] });
   }
 

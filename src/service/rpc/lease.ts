@@ -125,8 +125,8 @@ export class LeaseService {
     for await (const { ID } of stream.requests) {
       if (this.#member.stopping) throw refuse("stopped");
       checkLease(this.#member, call, ID, "write");
-      const header = this.#member.headers.field(this.#member.revision);
-      const renewed = this.#member.renewLease(ID);
+      const header = this.#member.headers.field(this.#member.state.revision);
+      const renewed = this.#member.renewals.renew(ID);
       const ttlSeconds = typeof renewed === "number" ? renewed : await renewed;
       this.renewed++;
       if (call.canceled) return;
@@ -141,7 +141,8 @@ export class LeaseService {
     const { ID } = request;
     if (request.keys) checkLease(this.#member, call, ID, "read");
     const lease = await this.describe(ID, 0, call);
-    const { headers, revision, state } = this.#member;
+    const { headers, state } = this.#member;
+    const { revision } = state;
     const header = headers.message(revision);
     if (lease === undefined) return create(LeaseTimeToLiveResponseSchema, { header, ID, TTL: -1n });
     const answer = create(LeaseTimeToLiveResponseSchema, {
@@ -169,7 +170,7 @@ export class LeaseService {
   async describe(id: bigint, keysMax: number, call: Call): Promise<DescribedLease | undefined> {
     const { state, quotas } = this.#member;
     quotas.admitRead(call);
-    const left = await this.#member.leaseTimeToLive(id);
+    const left = await this.#member.renewals.timeToLive(id);
     if (left === undefined || state.leases.info(id) === undefined) return undefined;
     if (keysMax > 0) checkLease(this.#member, call, id, "read");
     const all = keysMax > 0 ? state.leases.keysOf(id, keysMax + 1) : [];
@@ -184,7 +185,7 @@ export class LeaseService {
   /** Lists all leases, soonest expiry first. As in etcd, the list comes from local state and may be stale. */
   async leaseLeases(_request: unknown, call: Call): Promise<Answer<typeof LeaseLeasesResponseSchema>> {
     this.#member.quotas.admitRead(call);
-    const header = this.#member.headers.message(this.#member.revision);
+    const header = this.#member.headers.message(this.#member.state.revision);
     const ids = await this.#lists.pass(() => this.#leaseIds(call), call);
     if (ids.length <= sliceMax) {
       return create(LeaseLeasesResponseSchema, { header, leases: ids.map((ID) => ({ ID })) });

@@ -82,7 +82,7 @@ export class MaintenanceService {
       const wanted = ({ alarm }: AlarmMember): boolean =>
         request.alarm === AlarmType.NONE || alarm === request.alarm;
       return create(AlarmResponseSchema, {
-        header: this.#member.headers.message(this.#member.revision),
+        header: this.#member.headers.message(this.#member.state.revision),
         alarms: this.#member.alarms().filter(wanted),
       });
     }
@@ -99,8 +99,10 @@ export class MaintenanceService {
    * 0, because etcdctl divides by it.
    */
   async status(): Promise<StatusResponse> {
-    const { state, headers, revision, leader, term, options } = this.#member;
-    const { commit } = this.#member.status();
+    const { state, headers, options } = this.#member;
+    const { revision } = state;
+    const { leader, term } = this.#member.view;
+    const { commit } = this.#member.raft.status();
     const sizes = state.sizes();
     const errors = leader === 0n ? [refuse("noLeader").message] : [];
     for (const { memberID, alarm } of this.#member.alarms()) {
@@ -118,7 +120,7 @@ export class MaintenanceService {
       raftAppliedIndex: BigInt(state.appliedIndex),
       errors,
       dbSizeInUse: BigInt(sizes.inUseBytes),
-      isLearner: this.#member.isLearner,
+      isLearner: this.#member.view.isLearner,
       storageVersion: etcdClusterVersion,
       dbSizeQuota: BigInt(options.quotaBytes),
       downgradeInfo: {},
@@ -130,7 +132,7 @@ export class MaintenanceService {
    * etcd, the response has no header.
    */
   async defragment(_request: unknown, _call: Call, by?: WorkContext): Promise<DefragmentResponse> {
-    await this.#member.housekeeping.defragmentation.run(by);
+    await this.#member.storage.housekeeping.defragmentation.run(by);
     return create(DefragmentResponseSchema);
   }
 
@@ -139,7 +141,7 @@ export class MaintenanceService {
    * etcd, the response has no header.
    */
   async moveLeader({ targetID }: MoveLeaderRequest): Promise<MoveLeaderResponse> {
-    await this.#member.transferLeader(targetID);
+    await this.#member.priority.moveForOperator(targetID);
     return create(MoveLeaderResponseSchema);
   }
 
@@ -156,7 +158,7 @@ export class MaintenanceService {
         );
       case DowngradeAction.CANCEL:
         return create(DowngradeResponseSchema, {
-          header: this.#member.headers.message(this.#member.revision),
+          header: this.#member.headers.message(this.#member.state.revision),
           version: etcdClusterVersion.replace(/\.\d+$/, ""),
         });
       default:
@@ -231,7 +233,7 @@ export class MaintenanceService {
     if (this.#member.stopping) throw refuse("stopped");
     let snapshot: PinnedSnapshot | undefined;
     try {
-      snapshot = await this.#member.snapshots.pin((listener) => call.onCancel(listener));
+      snapshot = await this.#member.storage.snapshots.pin((listener) => call.onCancel(listener));
       const taken = { takenAtMs: Date.now(), revision: snapshot.revision };
       const databaseBytes = snapshot.bytes - digestBytes;
       let offset = 0;

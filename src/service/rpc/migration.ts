@@ -27,7 +27,11 @@ export class MigrationService {
     else if (await member.reachesLevel(recordsLevel)) await this.#step(request, call);
     else throw refuse("olderMembers");
     const { source, step } = member.state.migration.status();
-    return create(MoveInResponseSchema, { source, step: BigInt(step), revision: BigInt(member.revision) });
+    return create(MoveInResponseSchema, {
+      source,
+      step: BigInt(step),
+      revision: BigInt(member.state.revision),
+    });
   }
 
   /**

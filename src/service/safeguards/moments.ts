@@ -146,7 +146,7 @@ export class MomentService {
     const member = this.#member;
     checkRead(member, call, key, rangeEnd);
     member.quotas.admitRead(call, key);
-    member.consistency.refuseWhenDamaged();
+    member.health.consistency.refuseWhenDamaged();
     const moment = this.get(name, call);
     const { low, high } = keyRange(key, rangeEnd);
     const end = prefixEndOf(moment.prefix);

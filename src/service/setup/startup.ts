@@ -43,7 +43,7 @@ export class StartupApply {
     const { member, log, path } = this.#parts;
     while (!this.#isDone) {
       if (member.stopping) throw refuse("stopped");
-      if (this.#mayServeEarly() && (this.#isWaitingPointless || member.leader === 0n))
+      if (this.#mayServeEarly() && (this.#isWaitingPointless || member.view.leader === 0n))
         return log.warn("serving clients before the setup file is applied; retrying in the background", {
           file: path,
         });

@@ -39,7 +39,7 @@ export class LocalSnapshots {
         takenAtMs,
       };
     };
-    const { snapshots, restore } = this.#member;
+    const { snapshots, restore } = this.#member.storage;
     const onCancel = (listener: () => void) => context.onCancel(listener);
     const pin = () =>
       before === undefined ? snapshots.pin(onCancel) : restore.pinPreviousState(before, onCancel);

@@ -112,7 +112,10 @@ export class SnapshotFolder {
     this.#writingBytes += snapshot.bytes;
     try {
       // Without space for the next database checkpoint, the member would refuse client writes.
-      refuseWithoutSpace(this.#directory, this.#writingBytes + this.#member.housekeeping.checkpointBytes);
+      refuseWithoutSpace(
+        this.#directory,
+        this.#writingBytes + this.#member.storage.housekeeping.checkpointBytes,
+      );
       const digest = await snapshot.writeFile(path, (done, total) => context.progress(done, total));
       return { digest, fileSha256: await snapshot.fileSha256() };
     } finally {
@@ -142,7 +145,7 @@ export class SnapshotFolder {
   }
 
   #open(name: string): Promise<ContentReader> {
-    return ContentReader.open(this.#path(name, "snapshot"), this.#member.encryption.keys);
+    return ContentReader.open(this.#path(name, "snapshot"), this.#member.storage.encryption.keys);
   }
 
   /** Reads the whole file and checks that it ends with the SHA-256 of everything before. */

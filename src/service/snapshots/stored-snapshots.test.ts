@@ -34,21 +34,23 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): St
         call: (to: bigint, { request }: PeerMethod<unknown, Uint8Array>, question: unknown) =>
           answers.get(to)!(request.decode(request.encode(question))),
       },
-      encryption: { keys: noKeys },
-      housekeeping: { checkpointBytes: 0 },
-      snapshots: {
-        pin: async (onCancel: OnCancel) => ({
-          bytes: 0,
-          revision: 7,
-          appliedIndex: 5,
-          close() {},
-          fileSha256: async () => "",
-          async writeFile(path: string) {
-            const { bytes, digest } = await takeSnapshotFile(path, onCancel);
-            this.bytes = bytes;
-            return digest;
-          },
-        }),
+      storage: {
+        encryption: { keys: noKeys },
+        housekeeping: { checkpointBytes: 0 },
+        snapshots: {
+          pin: async (onCancel: OnCancel) => ({
+            bytes: 0,
+            revision: 7,
+            appliedIndex: 5,
+            close() {},
+            fileSha256: async () => "",
+            async writeFile(path: string) {
+              const { bytes, digest } = await takeSnapshotFile(path, onCancel);
+              this.bytes = bytes;
+              return digest;
+            },
+          }),
+        },
       },
       randomId: () => ++random,
       pause: () => Bun.sleep(1),

@@ -157,12 +157,14 @@ export class ClusterStatus {
   }
 
   #view(call: Call, statuses: ReadonlyMap<MemberId, Heard>): ClusterView {
-    const { state, id, leader, term, revision } = this.#member;
+    const { state, id } = this.#member;
+    const { revision } = state;
+    const { leader, term } = this.#member.view;
     const nowMs = this.#clock.monotonicMs();
     const self = hex16(id);
     const known = leader === 0n ? undefined : hex16(leader);
     const records = state.cluster.members().sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
-    const ownCommit = this.#member.status().commit;
+    const ownCommit = this.#member.raft.status().commit;
     const led = leader === 0n ? undefined : statuses.get(leader);
     const members = records.map((record): MemberView => {
       const own = record.ID === id;
@@ -353,7 +355,7 @@ export class ClusterStatus {
     if (under !== undefined) return under;
     const askedAtMs = this.#clock.monotonicMs();
     const wasConnected = this.#isConnected(id);
-    const { commit } = this.#member.status();
+    const { commit } = this.#member.raft.status();
     const asking = this.#member.calls
       .call(id, statusMethod, undefined)
       .then((status) => {

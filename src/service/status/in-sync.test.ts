@@ -25,9 +25,11 @@ test("a restarted member is in sync only when it has applied and synced what it 
   cluster.crash(node);
   for (let count = 0; count < 20; count++) cluster.clock.settle(leader.publish([`http://m:${count}`]));
   const member = cluster.open(node);
-  expect(member.briefStatus().persisted).toBeLessThan(leader.state.appliedIndex);
+  expect(member.raft.briefStatus().persisted).toBeLessThan(leader.state.appliedIndex);
   expect(outcome(cluster, member)).toBe("ok");
-  expect(Math.min(member.state.appliedIndex, member.briefStatus().persisted)).toBe(leader.state.appliedIndex);
+  expect(Math.min(member.state.appliedIndex, member.raft.briefStatus().persisted)).toBe(
+    leader.state.appliedIndex,
+  );
 });
 
 test("a member that joins is not in sync before it is a voter", () => {
@@ -35,7 +37,7 @@ test("a member that joins is not in sync before it is a voter", () => {
   const leader = cluster.leader();
   cluster.clock.run(6_000);
   const { id, members } = cluster.clock.settle(
-    leader.addMember({ peerUrls: [peerUrl("m4")], isLearner: true }),
+    leader.membership.add({ peerUrls: [peerUrl("m4")], isLearner: true }),
   );
   const peers = members
     .filter(({ ID }) => ID !== id)
@@ -51,7 +53,7 @@ test("a member that joins is not in sync before it is a voter", () => {
   cluster.clock.settle(learner.ready());
   expect(outcome(cluster, learner)).toBe("this member is not a voting member");
   cluster.clock.run(6_000);
-  cluster.clock.settle(leader.promoteMember(id));
+  cluster.clock.settle(leader.membership.promote(id));
   cluster.clock.run(200);
   expect(outcome(cluster, learner)).toBe("ok");
 });

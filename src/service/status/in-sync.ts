@@ -12,17 +12,17 @@ const notVoter = "this member is not a voting member";
 export async function confirmInSync(member: Member, timeoutMs: number): Promise<void> {
   const endMs = member.monotonicMs() + timeoutMs;
   for (let startedAtMs = member.monotonicMs(); startedAtMs < endMs; startedAtMs = member.monotonicMs()) {
-    if (member.isLearner) throw new Error(notVoter);
+    if (member.view.isLearner) throw new Error(notVoter);
     if (member.isStuck) throw new Error("this member cannot apply entries because its disk is full");
     await member.linearizable().catch((cause: unknown) => {
       throw member.stopping ? cause : new Error(lagOf(member), { cause });
     });
     const { appliedIndex } = member.state;
-    while (member.briefStatus().persisted < appliedIndex && member.monotonicMs() < endMs)
+    while (member.raft.briefStatus().persisted < appliedIndex && member.monotonicMs() < endMs)
       await member.pause(pollMs);
     // After a long wait the leader is further ahead again, so only a quick confirmation counts.
     const isQuick = member.monotonicMs() - startedAtMs < member.options.electionTimeoutMs;
-    const { persisted, configuration } = member.briefStatus();
+    const { persisted, configuration } = member.raft.briefStatus();
     if (!configuration.voters.includes(member.id)) throw new Error(notVoter);
     if (isQuick && persisted >= appliedIndex) return;
   }
@@ -30,6 +30,6 @@ export async function confirmInSync(member: Member, timeoutMs: number): Promise<
 }
 
 function lagOf(member: Member): string {
-  if (member.leader === noMember) return "there is no leader";
-  return `not caught up with the leader: applied index ${member.state.appliedIndex}, synced index ${member.briefStatus().persisted}`;
+  if (member.view.leader === noMember) return "there is no leader";
+  return `not caught up with the leader: applied index ${member.state.appliedIndex}, synced index ${member.raft.briefStatus().persisted}`;
 }

@@ -235,10 +235,11 @@ export class OwnStatus {
 
   /** Called once a second to record the commit index and new events. Every five seconds, adds a point to `series`. */
   sample(): void {
-    const { leader, term, state } = this.#member;
+    const { state } = this.#member;
+    const { leader, term } = this.#member.view;
     const nowMs = this.#member.monotonicMs();
     const wallMs = this.#measures.wallMs();
-    this.commits.note(this.#member.status().commit, nowMs);
+    this.commits.note(this.#member.raft.status().commit, nowMs);
     if (leader !== this.#leader || (term !== this.#term && leader !== 0n)) {
       this.#leader = leader;
       this.#term = term;
@@ -258,7 +259,7 @@ export class OwnStatus {
         isAuthEnabled: state.auth.enabled,
         reached: new Set(Object.keys(this.#roundTrips())),
         compactedRevision: state.compactedRevision,
-        snapshotsInstalled: this.#member.transfers.receiver.succeeded,
+        snapshotsInstalled: this.#member.storage.transfers.receiver.succeeded,
         snapshotsTaken: this.#measures.snapshotsTaken(),
         quotaCompactions: this.#member.healer.done.compactions,
         priorityTransfer: this.#member.priority.latest,
@@ -272,7 +273,8 @@ export class OwnStatus {
 
   #samplePoint(nowMs: number, wallMs: number): void {
     const measures = this.#measures;
-    const { hub, state, term } = this.#member;
+    const { hub, state } = this.#member;
+    const { term } = this.#member.view;
     const seconds = (nowMs - this.#sampledAtMs) / 1_000;
     const rates: Partial<Record<SeriesName, number>> = {};
     const rate = (name: SeriesName, count: number): void => {
@@ -297,7 +299,7 @@ export class OwnStatus {
       "errorsPerSecond",
       this.#activity.sampler.outcomes.totals.values().reduce((sum, count) => sum + count),
     );
-    rate("commitsPerSecond", this.#member.status().commit);
+    rate("commitsPerSecond", this.#member.raft.status().commit);
     rate("watchEventsPerSecond", hub.stats.eventsSent);
     rate("cpuPercent", measures.cpuMs() / 10);
     this.#requestsPerSecond = rates.requestsPerSecond;
@@ -373,8 +375,9 @@ export class OwnStatus {
   read(): MemberStatus {
     const member = this.#member;
     const measures = this.#measures;
-    const { state, hub, options, transfers } = member;
-    const status = member.status();
+    const { state, hub, options } = member;
+    const { transfers } = member.storage;
+    const status = member.raft.status();
     const sizes = state.sizes();
     const receiving = transfers.receiver.status;
     const sending = transfers.sender.status;
@@ -385,12 +388,12 @@ export class OwnStatus {
       role:
         status.role === "leader"
           ? "leader"
-          : member.isLearner
+          : member.view.isLearner
             ? "learner"
             : status.role === "follower"
               ? "follower"
               : "candidate",
-      ...present("leader", member.leader === 0n ? undefined : hex16(member.leader)),
+      ...present("leader", member.view.leader === 0n ? undefined : hex16(member.view.leader)),
       term: status.term,
       commit: status.commit,
       applied: state.appliedIndex,
@@ -410,18 +413,18 @@ export class OwnStatus {
       ...present("growthBytesPerDay", this.#growth()?.bytesPerDay || undefined),
       ...present("growthSpanMs", this.#growth()?.spanMs),
       ...present("diskFreeBytes", measures.diskFreeBytes()),
-      isDamaged: member.damage.current !== undefined,
+      isDamaged: member.health.damage.current !== undefined,
       scrub: {
-        ...present("verifiedAtMs", member.scrub.verifiedAtMs),
-        ...present("progress", member.scrub.share),
+        ...present("verifiedAtMs", member.storage.scrub.verifiedAtMs),
+        ...present("progress", member.storage.scrub.share),
       },
       pausedJobs: member.pausedJobs(),
-      encryption: encryptionReportOf(member.encryption.status()),
+      encryption: encryptionReportOf(member.storage.encryption.status()),
       isDiskFull: member.space.isShort || member.isStuck,
       acceptsCertificates: measures.settings.some(
         ({ name, value }) => name === "client-cert-auth" && value === "true",
       ),
-      ...present("stall", member.stalls.current),
+      ...present("stall", member.health.stalls.current),
       logBytes: member.counters().logBytes,
       ...present("fsyncP99Ms", this.#fsyncs.p99Ms(measures.fsyncs())),
       ...present("requestP99Ms", this.#requests.p99Ms(measures.requests())),
@@ -432,7 +435,7 @@ export class OwnStatus {
       wallMs: measures.wallMs(),
       uptimeMs: member.monotonicMs() - this.#startedAtMs,
       ...present("leaderSinceMs", this.#leaderSinceMs),
-      leaderChanges: member.leaderChanges,
+      leaderChanges: member.view.leaderChanges,
       ...present("lastSnapshot", this.lastSnapshot),
       roundTripsMs: this.#roundTrips(),
       followers: status.progress.map(({ id, state: mode, match, recentlyActive }) => {

@@ -185,17 +185,18 @@ export class Overview {
   constructor(member: Member) {
     this.#member = member;
     member.calls.answer(pingMethod, () => emptyBytes);
-    member.calls.answer(moveLeaderMethod, (to) => member.transferLeader(to));
+    member.calls.answer(moveLeaderMethod, (to) => member.priority.moveForOperator(to));
   }
 
   /**
    * Makes `to` the leader. Works on any member: a follower forwards the request to the leader. Does nothing if `to`
-   * already leads. Throws `noLeader`, or an error of {@link Member.transferLeader}.
+   * already leads. Throws `noLeader`, or an error of `LeaderPriority.moveForOperator`.
    */
   async moveLeader(to: MemberId): Promise<void> {
-    const { leader, id, options } = this.#member;
+    const { id, options } = this.#member;
+    const { leader } = this.#member.view;
     if (leader === to) return;
-    if (leader === id) return this.#member.transferLeader(to);
+    if (leader === id) return this.#member.priority.moveForOperator(to);
     const timeoutMs = 2 * options.electionTimeoutMs + pingMethod.timeoutMs;
     await answerOf(this.#member.calls.callLeader(moveLeaderMethod, to, timeoutMs));
   }
@@ -212,7 +213,8 @@ export class Overview {
   }
 
   async preview(change: PlannedChange): Promise<Preview> {
-    const { state, leader } = this.#member;
+    const { state } = this.#member;
+    const { leader } = this.#member.view;
     const [reachable, refusal] = await Promise.all([this.reachable(), this.#refusal(change)]);
     const members = state.cluster.members();
     const preview = previewOf(change, members, reachable, leader);

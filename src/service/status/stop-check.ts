@@ -39,7 +39,7 @@ export class StopCheck {
     if (!isCurrent)
       return { ...known, ...unknownVerdict(stopped.name, "the responding member cannot reach a quorum") };
 
-    const confirmed = { term: member.term, index: member.state.appliedIndex };
+    const confirmed = { term: member.view.term, index: member.state.appliedIndex };
     const voters = members.filter(({ isLearner }) => !isLearner);
     const endMs = member.monotonicMs() + catchUpMs;
     for (;;) {
@@ -65,7 +65,7 @@ export class StopCheck {
 
   async #confirm(): Promise<boolean> {
     const member = this.#member;
-    if (member.leader === noMember) return false;
+    if (member.view.leader === noMember) return false;
     const confirmed = member.linearizable().then(() => true);
     return (await unlessExpected(Promise.race([confirmed, member.pause(confirmTimeoutMs)]))) === true;
   }

@@ -31,7 +31,7 @@ export function watchBackendOf(member: Member, audit: Audit = noAudit, heldCalls
       return error;
     },
     reserveCatchUp({ key, rangeEnd, startRevision }, call) {
-      if (member.quotas.meters.size === 0 || startRevision <= 0n || startRevision > member.revision)
+      if (member.quotas.meters.size === 0 || startRevision <= 0n || startRevision > member.state.revision)
         return undefined;
       const isDenied = refusalOfRead(member, call, key.length === 0 ? firstKey : key, rangeEnd) !== undefined;
       return isDenied ? undefined : member.quotas.reserveCatchUp(call, key);

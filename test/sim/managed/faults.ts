@@ -147,7 +147,7 @@ export class ManagedFaults {
         const leader = simulation.leader();
         const to = machine.member?.id;
         if (leader === undefined || to === undefined) return false;
-        simulation.ask(leader, (member) => member.transferLeader(to));
+        simulation.ask(leader, (member) => member.priority.moveForOperator(to));
         return true;
       }
     }
@@ -252,7 +252,7 @@ export class ManagedFaults {
     if (kind === "found while running") {
       this.#simulation.judge.faulty.set(machine, member.id);
       machine.latentDamage = member.id;
-      member.damage.note(new DatabaseDamagedError("a page is damaged"));
+      member.health.damage.note(new DatabaseDamagedError("a page is damaged"));
       return kind;
     }
     this.#harm(machine, () => {
@@ -296,9 +296,11 @@ export class ManagedFaults {
       judge.record?.isShrinking === false &&
       judge.record.size === simulation.replicas &&
       leader.latentDamage !== leader.member!.id &&
-      leader.member!.briefStatus().transferee === 0n &&
+      leader.member!.raft.briefStatus().transferee === 0n &&
       machines.every(({ host }) => !host.paused) &&
-      machines.every((other) => judge.idAt(other) === undefined || other.member?.leader === leader.host.id);
+      machines.every(
+        (other) => judge.idAt(other) === undefined || other.member?.view.leader === leader.host.id,
+      );
     const acknowledged = leader.member!.managed.acknowledgedBy(id);
     if (!isCalm || acknowledged === undefined || !this.#mayHarm(machine)) return false;
     const { last } = image;

@@ -138,7 +138,7 @@ export class Machine {
   }
 
   #noteLast(): void {
-    const status = this.host.member?.briefStatus();
+    const status = this.host.member?.raft.briefStatus();
     if (status !== undefined) this.#last = status;
   }
 
@@ -230,7 +230,8 @@ export class Machine {
         around.retired(this, (error as Error).name);
         continue;
       }
-      if (member.id === this.latentDamage) member.damage.note(new DatabaseDamagedError("a page is damaged"));
+      if (member.id === this.latentDamage)
+        member.health.damage.note(new DatabaseDamagedError("a page is damaged"));
       const trouble = await node.supervise(member);
       if (trouble === undefined) return;
       around.retired(this, trouble.cause);

@@ -352,7 +352,7 @@ export class ManagedSimulation {
         this.restart(machine, false, 500);
       } else if (host.state === "down" && nowMs >= (this.#startAtMs.get(machine) ?? Infinity)) host.start();
       // A snapshot from the leader replaces a damaged database.
-      if (machine.member !== undefined && machine.member.damage.current === undefined)
+      if (machine.member !== undefined && machine.member.health.damage.current === undefined)
         machine.latentDamage = undefined;
       const isRepaired =
         judge.isVoter(machine) && this.#isInSync(machine) && machine.latentDamage !== host.id;

@@ -89,7 +89,7 @@ class Story {
   regroups(machines: readonly Machine[]): void {
     this.until(() => {
       const { member } = machines[0]!;
-      const voters = member?.isLeader === true ? member.state.cluster.configuration().voters : [];
+      const voters = member?.view.isLeader === true ? member.state.cluster.configuration().voters : [];
       return (
         voters.length === machines.length && machines.every((one) => voters.includes(one.member?.id ?? 0n))
       );
@@ -159,7 +159,7 @@ test("the second repair of a name waits, also with another volume and another le
     const [machine, other] = story.followers as [Machine, Machine];
     story.wipe(machine);
     story.settles();
-    story.call(story.leader, (member) => member.transferLeader(other.host.id!));
+    story.call(story.leader, (member) => member.priority.moveForOperator(other.host.id!));
     story.wipe(machine);
     story.waits(machine, "back-off");
     story.settles();
@@ -304,7 +304,7 @@ test("a member that finds damage keeps voting until the others have a quorum wit
     simulation.restart(down, false, never);
     simulation.judge.faulty.set(machine, member.id);
     machine.latentDamage = member.id;
-    member.damage.note(new DatabaseDamagedError("a page is damaged"));
+    member.health.damage.note(new DatabaseDamagedError("a page is damaged"));
     simulation.pass(10_000);
     expect(machine.member).toBe(member);
     expect(member.managed.waiting).toMatchObject([{ reason: "no-quorum" }]);
@@ -321,7 +321,7 @@ test("a damaged leader reports no lost quorum while it hands over", () => {
     const reasons = new Set<string>();
     simulation.judge.faulty.set(machine, member.id);
     machine.latentDamage = member.id;
-    member.damage.note(new DatabaseDamagedError("a page is damaged"));
+    member.health.damage.note(new DatabaseDamagedError("a page is damaged"));
     story.until(() => {
       for (const { reason } of member.managed.waiting) reasons.add(reason);
       return member.stopping;
@@ -366,7 +366,7 @@ test("a member that was created in managed mode knows that after a restart", () 
 
 test("shrinking moves leadership first, and removed members rejoin only when the size grows", () => {
   play({}, (story, simulation, [, second, third]) => {
-    story.call(story.leader, (member) => member.transferLeader(third!.host.id!));
+    story.call(story.leader, (member) => member.priority.moveForOperator(third!.host.id!));
     simulation.scale(1);
     story.settles();
     expect(story.steps).toEqual([
@@ -391,10 +391,10 @@ test("shrinking moves leadership first, and removed members rejoin only when the
 
 test("the last voter leads again after a power failure, without help from the removed one", () => {
   play({ size: 2, syncMeanMs: 50 }, (story, simulation, [first, second]) => {
-    story.call(story.leader, (member) => member.transferLeader(first!.host.id!));
+    story.call(story.leader, (member) => member.priority.moveForOperator(first!.host.id!));
     const leaving = second!.member!;
     simulation.scale(1);
-    for (let waitedMs = 0; waitedMs < 30_000 && !leaving.isRemoved; waitedMs++) simulation.pass(1);
+    for (let waitedMs = 0; waitedMs < 30_000 && !leaving.view.isRemoved; waitedMs++) simulation.pass(1);
     simulation.restart(first!, true, 2_000);
     simulation.restart(second!, false, never);
     story.settles();
@@ -404,7 +404,7 @@ test("the last voter leads again after a power failure, without help from the re
 
 test("shrinking waits if it would cost the quorum", () => {
   play({}, (story, simulation, [first, second]) => {
-    story.call(story.leader, (member) => member.transferLeader(first!.host.id!));
+    story.call(story.leader, (member) => member.priority.moveForOperator(first!.host.id!));
     simulation.restart(second!, false, never);
     simulation.scale(2);
     simulation.pass(10_000);
@@ -510,7 +510,7 @@ test("a working majority does not follow a member that was forced during a parti
     simulation.pass(10_000);
     expect(story.status(other)).toContain(`${forced.name} runs as a separate cluster`);
     // Unlike real followers, simulated ones do not contact each other, so only a leader notices.
-    story.call(leader, (member) => member.transferLeader(other.host.id!));
+    story.call(leader, (member) => member.priority.moveForOperator(other.host.id!));
     simulation.pass(5_000);
     // Neither a restart nor a long time without a leader changes that.
     simulation.restart(leader, false, 15_000);
@@ -613,7 +613,8 @@ test.each(["leader", "follower"])(
       story.start(original);
       spare!.replaceVolume(original.image());
       story.until(() => original.member !== undefined);
-      if (role === "leader") story.call(story.leader, (member) => member.transferLeader(original.host.id!));
+      if (role === "leader")
+        story.call(story.leader, (member) => member.priority.moveForOperator(original.host.id!));
       spare!.nameFlag = original.name;
       spare!.host.start();
       story.waits(spare!, "duplicate");

@@ -48,7 +48,8 @@ export class Activity {
   }
 
   #own(windowMs: number): Report {
-    const { id, revision, scheduler } = this.#member;
+    const { id, scheduler } = this.#member;
+    const { revision } = this.#member.state;
     return ownReport(this.#sources, windowMs, hex16(id), revision, scheduler.delays.recent());
   }
 
