@@ -139,6 +139,13 @@ test("there is no import cycle, not even through types or dynamic imports", () =
   expect([...new Set(found)]).toEqual([]);
 });
 
+/** Why: a module's `MemberWith<…>` tells the reader what it can reach. Only the code that starts a member needs all of it. */
+test("services do not import all of Member", () => {
+  const importsMember = /^import [^;]*\bMember\b[^;]*\/member\/member";/m;
+  const services = product.filter(({ path }) => !/^src\/(?:server|bootstrap)\//.test(path));
+  expect(services.filter(({ text }) => importsMember.test(text)).map(({ path }) => path)).toEqual([]);
+});
+
 /** Why: certificates, tokens and retries of all connections belong in one place. */
 test("only the client folder connects to servers", () => {
   const connects =

@@ -50,6 +50,27 @@ const levelPollMs = 20;
 
 export type { MemberEvents, MemberOptions } from "./options";
 
+/** What every module may use: the member's identity and options, its clock, and whether it is stopping. */
+type Basics = "id" | "clusterId" | "options" | "stopping" | "onStop" | "monotonicMs" | "pause" | "yield";
+
+/** The subjects that consist of several properties. Any other property, such as `state`, is a subject by itself. */
+interface Subjects {
+  requests: "write" | "linearizable" | "reachesLevel" | "requestTimeoutMs" | "headers" | "randomId";
+  cluster: "view" | "raft" | "calls" | "newestLevelOf";
+  health: "health" | "hasData" | "isStuck" | "keepsUp" | "alarms" | "activeAlarm" | "counters" | "pausedJobs";
+  time: "logTimeMs" | "isLogTimeChecked" | "rollbackLeftMs";
+  leases: "leases" | "renewals";
+  quotas: "quotas" | "quotaMonitor" | "scheduler";
+  membership: "membership" | "updateMember" | "priority" | "managed";
+  storage: "storage" | "log" | "space" | "healer";
+}
+
+/** A member as a module sees it: the basics, and the subjects that the module names. */
+export type MemberWith<Subject extends keyof Subjects | keyof Member = never> = Pick<
+  Member,
+  Basics | (Subject extends keyof Subjects ? Subjects[Subject] : Subject)
+>;
+
 export class Member {
   readonly clusterId: ClusterId;
   readonly id: MemberId;

@@ -4,7 +4,7 @@ import type { ServerOptions } from "../config/server-options";
 import type { EncryptionStatus } from "../member/encryption/status";
 import type { ManagedCluster } from "../member/managed/managed-cluster";
 import { waitReasons } from "../member/managed/protocol";
-import type { Member } from "../member/member";
+import type { MemberWith } from "../member/member";
 import { quotaStates } from "../member/quotas/monitor";
 import type { DelayTotals } from "../member/scheduling/delays";
 import { flowKinds } from "../member/scheduling/flow";
@@ -77,7 +77,7 @@ export function showManaged({ catalogue }: Metrics, managed: ManagedCluster): vo
 }
 
 /** The metrics of quotas. No label names a prefix or a user: there may be thousands, and /metrics needs no login. */
-export function showQuotas({ catalogue }: Metrics, { quotas, quotaMonitor }: Member): void {
+export function showQuotas({ catalogue }: Metrics, { quotas, quotaMonitor }: MemberWith<"quotas">): void {
   exportSamples(catalogue, "keelson_quotas", () =>
     quotaStates.map((state) => ({ labels: { state }, value: quotaMonitor.counts[state] })),
   );

@@ -1,7 +1,7 @@
 /** Updates the metrics of a member: some when an entry is applied, the others at each scrape. */
 import { hexId } from "../base/ids";
 import type { ApplyObserver } from "../member/applier";
-import type { Member } from "../member/member";
+import type { MemberWith } from "../member/member";
 import { stallCauses } from "../member/stall-detector";
 import { freezeMemberId } from "../base/domain/migration-freeze";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
@@ -10,6 +10,8 @@ import { etcdLevel, keelsonVersion } from "../base/version";
 import { exportSamples, exportValue } from "./component-metrics";
 import type { Metrics } from "./metrics";
 import { countPut, countTxn } from "./observe-work";
+
+type Host = MemberWith<"cluster" | "health" | "hub" | "state" | "storage">;
 
 /** The operation names that etcd uses in `etcd_server_apply_duration_seconds`. */
 const operationNames: Readonly<Record<string, string>> = {
@@ -87,7 +89,7 @@ export function logObserver(metrics: Metrics): LogObserver {
 }
 
 /** Registers a callback that reads the member's status at each scrape. */
-export function sampleMember(metrics: Metrics, member: Member): void {
+export function sampleMember(metrics: Metrics, member: Host): void {
   const { mvcc, watch, server, network, keelson } = metrics;
   server.id.of(hexId(member.id)).set(1);
   server.version.of(etcdLevel).set(1);
@@ -149,7 +151,7 @@ export function sampleMember(metrics: Metrics, member: Member): void {
   });
 }
 
-function sampleWritability({ catalogue }: Metrics, member: Member): void {
+function sampleWritability({ catalogue }: Metrics, member: Host): void {
   exportSamples(catalogue, "keelson_read_only", () => {
     const alarms = member.alarms();
     const corrupt = alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT);
@@ -169,7 +171,7 @@ function sampleWritability({ catalogue }: Metrics, member: Member): void {
   });
 }
 
-function sampleVoters({ catalogue }: Metrics, member: Member): void {
+function sampleVoters({ catalogue }: Metrics, member: Host): void {
   const voters = () => member.state.cluster.members().filter(({ isLearner }) => !isLearner);
   exportValue(catalogue, "keelson_cluster_voters", () => voters().length);
   exportValue(catalogue, "keelson_cluster_reachable_voters", () => {
@@ -179,7 +181,7 @@ function sampleVoters({ catalogue }: Metrics, member: Member): void {
   });
 }
 
-function sampleStorage({ catalogue }: Metrics, member: Member): void {
+function sampleStorage({ catalogue }: Metrics, member: Host): void {
   exportValue(catalogue, "keelson_database_damaged", () => member.health.damage.current !== undefined);
   exportValue(catalogue, "keelson_scrub_progress_ratio", () => member.storage.scrub.share ?? 0);
   exportValue(
@@ -202,7 +204,7 @@ function sampleStorage({ catalogue }: Metrics, member: Member): void {
   }
 }
 
-function sampleSnapshots({ keelson, server }: Metrics, member: Member): void {
+function sampleSnapshots({ keelson, server }: Metrics, member: Host): void {
   const { transfers } = member.storage;
   const { consistency } = member.health;
   const { sender, receiver } = transfers;

@@ -1,5 +1,5 @@
 /** Background work that looks after the runtime while a member serves clients. */
-import type { Member } from "../member/member";
+import type { MemberWith } from "../member/member";
 import type { Metrics } from "../metrics/metrics";
 import { startStallMonitor } from "../metrics/stall-monitor";
 import { startBackgroundThreads } from "../storage/background-threads";
@@ -9,7 +9,7 @@ export class RuntimeMonitor {
   #stallMs = 0;
 
   /** Starts the idle collector, the lowering of thread priorities and the stall monitor. Returns a function that stops them. */
-  start(member: Member, metrics: Metrics, heartbeatIntervalMs: number): () => void {
+  start(member: MemberWith<"cluster">, metrics: Metrics, heartbeatIntervalMs: number): () => void {
     const stopIdleCollector = startIdleCollector();
     const stopBackgroundThreads = startBackgroundThreads();
     const stallMonitor = startStallMonitor({

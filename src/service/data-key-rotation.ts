@@ -3,9 +3,11 @@ import { Type } from "@sinclair/typebox";
 import { GrpcCode, messageOf, refuse, StoreError } from "../base/errors";
 import { accountingLevel } from "../base/feature-level";
 import type { MemberId } from "../base/ids";
-import type { Member } from "../member/member";
+import type { MemberWith } from "../member/member";
 import { emptyObject, json, peerMethod, type PeerMethod } from "../member/requests/peer-method";
 import type { JobContext } from "./jobs";
+
+type Host = MemberWith<"cluster" | "requests" | "state" | "storage">;
 
 const Fingerprints = Type.Array(Type.String());
 const KeysShape = Type.Object({
@@ -23,9 +25,9 @@ export interface RotatingMember {
 }
 
 export class DataKeyRotation {
-  readonly #member: Member;
+  readonly #member: Host;
 
-  constructor(member: Member) {
+  constructor(member: Host) {
     const { calls } = member;
     const { encryption } = member.storage;
     this.#member = member;

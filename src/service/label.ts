@@ -9,31 +9,29 @@ import {
 } from "../base/domain/cluster-label";
 import { refuse } from "../base/errors";
 import { hardeningLevel } from "../base/feature-level";
-import type { Member } from "../member/member";
+import type { MemberWith } from "../member/member";
 import { labelIn, labelKind, labelRecordName } from "../state/label-record";
 import { checkRoot } from "./auth/permissions";
 import { RecordService } from "./records";
 
 export class LabelService {
-  readonly #member: Member;
   readonly #records: RecordService;
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"requests" | "state">) {
     this.#records = new RecordService(member);
   }
 
   /** Linearizable. `ClusterView.label` has this member's copy, which needs no quorum. */
   async get(): Promise<ClusterLabel | undefined> {
-    await this.#member.linearizable();
-    return labelIn(this.#member.state.namedRecords);
+    await this.member.linearizable();
+    return labelIn(this.member.state.namedRecords);
   }
 
   /** `name` must be valid. Without a color, the current one is kept. */
   async set(name: string, color: LabelColor | undefined, call: Call): Promise<ClusterLabel> {
     assert(faultOfLabelName(name) === undefined, "the cluster name must be validated by the caller");
-    checkRoot(this.#member, call);
-    if (!(await this.#member.reachesLevel(hardeningLevel))) throw refuse("olderMembers");
+    checkRoot(this.member, call);
+    if (!(await this.member.reachesLevel(hardeningLevel))) throw refuse("olderMembers");
     const label = { name, color: color ?? (await this.get())?.color ?? labelColors[0] };
     await this.#records.put(labelKind, labelRecordName, label, call);
     return label;
@@ -41,7 +39,7 @@ export class LabelService {
 
   /** Does nothing if the cluster has no label. */
   async remove(call: Call): Promise<void> {
-    checkRoot(this.#member, call);
+    checkRoot(this.member, call);
     if ((await this.get()) !== undefined) await this.#records.delete(labelKind, labelRecordName, call);
   }
 }

@@ -1,6 +1,6 @@
 /** Reads and writes named records: replicated values outside the key space (`state/database/named-records.ts`). */
 import type { Call } from "../api/call";
-import type { Member } from "../member/member";
+import type { MemberWith } from "../member/member";
 import { changeRecord } from "../member/requests/change-record";
 import type { RecordKind } from "../state/database/kinds";
 import type { NamedRecord } from "../state/database/named-records";
@@ -10,26 +10,22 @@ type Changer = Pick<Call, "caller">;
 
 /** The read methods do not check permissions. The services that call them must do that. */
 export class RecordService {
-  readonly #member: Member;
-
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: MemberWith<"requests" | "state">) {}
 
   /** Lists the named records of one kind, sorted by name. Reads local state, so it needs no leader but may be stale. */
   local<Value>(kind: RecordKind<Value>): NamedRecord<Value>[] {
-    return this.#member.state.namedRecords.list(kind);
+    return this.member.state.namedRecords.list(kind);
   }
 
   /** Like {@link local}, but linearizable. */
   async list<Value>(kind: RecordKind<Value>): Promise<NamedRecord<Value>[]> {
-    await this.#member.linearizable();
+    await this.member.linearizable();
     return this.local(kind);
   }
 
   async get<Value>(kind: RecordKind<Value>, name: string): Promise<NamedRecord<Value> | undefined> {
-    await this.#member.linearizable();
-    return this.#member.state.namedRecords.get(kind, name);
+    await this.member.linearizable();
+    return this.member.state.namedRecords.get(kind, name);
   }
 
   /**
@@ -44,16 +40,16 @@ export class RecordService {
     call: Changer,
     ifVersion?: number,
   ): Promise<number> {
-    return changeRecord(this.#member, { kind, name, value }, call.caller, ifVersion);
+    return changeRecord(this.member, { kind, name, value }, call.caller, ifVersion);
   }
 
   /** Deleting a record that does not exist is no error, unless `ifVersion` expects one. */
   async delete(kind: RecordKind<unknown>, name: string, call: Changer, ifVersion?: number): Promise<void> {
-    await changeRecord(this.#member, { kind, name }, call.caller, ifVersion);
+    await changeRecord(this.member, { kind, name }, call.caller, ifVersion);
   }
 
   /** Calls `listener` soon after records may have changed. The returned function removes it. */
   onChange(listener: () => void): () => void {
-    return this.#member.state.onRecordChange(() => queueMicrotask(listener));
+    return this.member.state.onRecordChange(() => queueMicrotask(listener));
   }
 }

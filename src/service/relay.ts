@@ -5,7 +5,7 @@
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { hardeningLevel } from "../base/feature-level";
 import { hex16, type MemberId } from "../base/ids";
-import type { Member } from "../member/member";
+import type { MemberWith } from "../member/member";
 import { PeerCallError } from "../member/requests/peer-calls";
 import type { PeerMethod } from "../member/requests/peer-method";
 
@@ -26,16 +26,14 @@ export interface OtherMember {
 
 export class Relay {
   readonly ownPrefix: string;
-  readonly #member: Member;
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"cluster" | "state">) {
     this.ownPrefix = ownerPrefixOf(member.id);
   }
 
   /** The other members that have started. None while the cluster may contain older releases, which lack these calls. */
   others(): OtherMember[] {
-    const { state, id } = this.#member;
+    const { state, id } = this.member;
     if (state.featureLevel < hardeningLevel) return [];
     const others = state.cluster.members().filter(({ ID, name }) => ID !== id && name !== "");
     return others.map(({ ID, name }) => ({ id: ID, name }));
@@ -51,7 +49,7 @@ export class Relay {
     method: PeerMethod<Request, Response>,
     handle: (request: Request) => NoInfer<Response | Promise<Response>>,
   ): void {
-    this.#member.calls.answer(method, handle);
+    this.member.calls.answer(method, handle);
   }
 
   /** Rejects with a `StoreError` that names the member. It is definite if the request was not sent. */
@@ -61,7 +59,7 @@ export class Relay {
     request: NoInfer<Request>,
     timeoutMs?: number,
   ): Promise<Response> {
-    const member = this.#member;
+    const member = this.member;
     const text = `This operation was started on member ${to.name}, which`;
     if (member.newestLevelOf(to.id) === undefined)
       throw new StoreError(GrpcCode.unavailable, `${text} is unreachable.`);

@@ -5,7 +5,7 @@ import { bytesOf, written } from "../../base/text/format";
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import { idOf } from "../../member/managed/facts";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Hello } from "./messages";
 import { ask, survey } from "./survey";
@@ -61,7 +61,7 @@ function lacksSpace(name: string, directory: string, requiredBytes: number | und
 
 /** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
 export async function supervise(
-  member: Member,
+  member: MemberWith<"cluster" | "health" | "membership" | "requests" | "state" | "storage">,
   volume: Volume,
   { name, dataDirectory }: NodeOptions,
   io: NodeIo,

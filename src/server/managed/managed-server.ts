@@ -175,9 +175,8 @@ class ManagedServer {
       throw error;
     }
     this.#member = member;
-    this.#discovery.useStored(
-      member.state.cluster.members().find(({ ID }) => ID === member.id)?.peerURLs ?? [],
-    );
+    const own = member.state.cluster.members().find(({ ID }) => ID === member.id);
+    this.#discovery.useStored(own?.peerURLs ?? []);
     const troubled = node.supervise(member);
     const started = serveMember(this.#currentOptions(), this.#hostForMember(), ends, {
       member,
@@ -287,13 +286,9 @@ class ManagedServer {
     const member = this.#member;
     try {
       const reason = isDamagedData(error) ? error.message : member?.health.damage.current;
+      if (member === undefined || reason === undefined) return;
       // In a smaller cluster, the others have no quorum without this member.
-      if (
-        member === undefined ||
-        reason === undefined ||
-        member.state.cluster.configuration().voters.length < 3
-      )
-        return;
+      if (member.state.cluster.configuration().voters.length < 3) return;
       noteDamage(this.options.dataDirectory, member.id, reason, this.host.disk);
     } catch (failure) {
       this.host.log.warn("could not record that this member's data is damaged", {

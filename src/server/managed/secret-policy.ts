@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { messageOf } from "../../base/errors";
 import { type ClusterId, hexId } from "../../base/ids";
 import type { Logger } from "../../base/log";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { Disk } from "../../base/ports";
 
 /**
@@ -25,7 +25,7 @@ export class SecretPolicy {
     else if (isManaged) this.#remember(clusterId);
   }
 
-  isRequired(member: Member | undefined): boolean {
+  isRequired(member: MemberWith<"membership"> | undefined): boolean {
     if (member === undefined || member.stopping || member.clusterId === this.#managedId) return true;
     if (member.managed.record === undefined) return false;
     this.#remember(member.clusterId);

@@ -2,13 +2,15 @@
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import { hex16 } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { decodeJson } from "../../member/requests/peer-json";
 import { json, peerMethod } from "../../member/requests/peer-method";
 import { readTail } from "../../base/files/outside-files";
 import { checkRoot } from "../auth/permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
 import { type AuditEntry, auditEntryShape } from "./entry";
+
+type Host = MemberWith<"cluster" | "state">;
 
 const [required, added] = [Type.String(), Type.Optional(Type.String())];
 export const entriesMethod = peerMethod(
@@ -56,12 +58,12 @@ function filterOf({ kind, text, before, since = "", user = "", result = "" }: Au
 }
 
 export class AuditReader {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #log: AuditLog;
   #earlier: Promise<readonly AuditEntry[]> | undefined;
 
   constructor(
-    member: Member,
+    member: Host,
     log: AuditLog,
     /** The path of the audit file. Undefined if the audit log is not written to a file. */
     readonly file: string | undefined,
@@ -107,7 +109,7 @@ function firstPage(entries: AuditEntry[], limit: number): AuditEntry[] {
 }
 
 async function entriesIn(
-  member: Member,
+  member: Host,
   file: string | undefined,
   before: string,
 ): Promise<readonly AuditEntry[]> {

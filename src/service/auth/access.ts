@@ -7,13 +7,15 @@ import type { Identification, MemberView } from "../../api/member-view";
 import type { Permission } from "../../api/methods";
 import { compareBytes } from "../../base/bytes";
 import { refuse, type StoreError } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { AuthTable } from "../../state/auth/auth-table";
 import type { AuthResult } from "../../state/results";
 import { Jwt, type JwtOptions } from "./jwt";
 import { LoginThrottle } from "./login-throttle";
 import { systemClock } from "../../base/system";
 import { SimpleTokens } from "./tokens";
+
+type Host = MemberWith<"onAuthChange" | "requests" | "state">;
 
 export interface AccessOptions {
   /** How long a simple token lives after its last use. */
@@ -28,7 +30,7 @@ const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const tokenLetters = 16;
 
 export class Access implements Identification, Pick<MemberView, "refusal"> {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #simple: SimpleTokens;
   readonly #jwt: Jwt | undefined;
   /** The login for each verified JWT, by the token's claims. */
@@ -38,7 +40,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   /** The current auth table. When a snapshot installs a new table, `#replaced` compares the two. */
   #auth: AuthTable;
 
-  constructor(member: Member, options: AccessOptions) {
+  constructor(member: Host, options: AccessOptions) {
     this.#member = member;
     this.#audit = options.audit ?? noAudit;
     this.#simple = new SimpleTokens(options.tokenTtlMs, () => member.monotonicMs());

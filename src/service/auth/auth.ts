@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { type RefusalName, refuse } from "../../base/errors";
 import { usersLevel } from "../../base/feature-level";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import {
   type AuthDisableRequest,
   type AuthDisableResponse,
@@ -60,14 +60,16 @@ import type { Access } from "./access";
 import { hashPassword } from "./passwords";
 import { checkRoot } from "./permissions";
 
+type Host = MemberWith<"requests" | "state">;
+
 type Change = AuthChange["change"];
 
 export class AuthService {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #access: Access;
   readonly #bcryptCost: number;
 
-  constructor(member: Member, access: Access, bcryptCost: number) {
+  constructor(member: Host, access: Access, bcryptCost: number) {
     this.#member = member;
     this.#access = access;
     this.#bcryptCost = bcryptCost;

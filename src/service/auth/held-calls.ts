@@ -7,7 +7,7 @@ import type { Caller } from "../../api/caller";
 import { Cancelable } from "../../api/cancelable";
 import type { BoundMethod, BoundMethods } from "../../api/methods";
 import { type RefusalName, refuse, type StoreError } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { AuthTable } from "../../state/auth/auth-table";
 import { type KeyRange, keyRange } from "../../state/mvcc/key-range";
 
@@ -109,7 +109,7 @@ export class HeldCalls {
   readonly #authority: Authority;
   readonly #open = new Set<HeldCall>();
 
-  constructor(member: Pick<Member, "state" | "onAuthChange">, root: Caller) {
+  constructor(member: MemberWith<"state" | "onAuthChange">, root: Caller) {
     this.#authority = { state: member.state, root };
     member.onAuthChange((result) => {
       if (result?.kind !== "login") for (const call of this.#open) call.check();

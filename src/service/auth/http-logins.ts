@@ -3,8 +3,10 @@
  * (Bearer), or a client certificate.
  */
 import type { Caller } from "../../api/caller";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { Access } from "./access";
+
+type Host = MemberWith<"state">;
 
 interface Basic {
   readonly user: string;
@@ -12,11 +14,11 @@ interface Basic {
 }
 
 export class HttpLogins {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #access: Access;
 
   constructor(
-    member: Member,
+    member: Host,
     access: Access,
     /** Whether the common name of a client certificate is used as the user name. */
     readonly namesUsers = false,

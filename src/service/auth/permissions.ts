@@ -8,12 +8,12 @@ import type { Caller } from "../../api/caller";
 import { emptyBytes, fromBinaryString, prefixRangeEnd } from "../../base/bytes";
 import { type RefusalName, refuse } from "../../base/errors";
 import type { LeaseId } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { keyRange } from "../../state/mvcc/key-range";
 
 /** What the checks need of a member. */
-type Judge = Pick<Member, "state">;
+type Judge = MemberWith<"state">;
 
 /** Throws if the caller may not read these keys. */
 export function checkRead(

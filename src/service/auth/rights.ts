@@ -1,7 +1,7 @@
 /** Permission queries for the console and REST. They use the same auth table that authorizes requests. */
 import type { Call } from "../../api/call";
 import { emptyBytes } from "../../base/bytes";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { type Permission, Permission_Type as Type } from "../../proto/gen/etcd/auth_pb";
 import type { AuthTable } from "../../state/auth/auth-table";
 import { type KeyRange, keyRange } from "../../state/mvcc/key-range";
@@ -42,14 +42,10 @@ const allKeys: Keys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 const everything: Rights = { root: true, read: () => true, write: () => true, ranges: () => [allKeys] };
 
 export class RightsService {
-  readonly #member: Member;
-
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: MemberWith<"state">) {}
 
   of({ caller }: Call): Rights {
-    const { auth } = this.#member.state;
+    const { auth } = this.member.state;
     if (caller.kind === "member" || auth.refusalOfRoot(caller) === undefined) return everything;
     const may =
       (access: KeyAccess) =>
@@ -64,14 +60,14 @@ export class RightsService {
   }
 
   users(call: Call): UserView[] {
-    checkRoot(this.#member, call);
-    return this.#member.state.auth.userNames().map((name) => this.user(name, call)!);
+    checkRoot(this.member, call);
+    return this.member.state.auth.userNames().map((name) => this.user(name, call)!);
   }
 
   /** Lists all roles. "root" is always last, because it can be granted even if it was never created. */
   roles(call: Call): RoleView[] {
-    checkRoot(this.#member, call);
-    const { auth } = this.#member.state;
+    checkRoot(this.member, call);
+    const { auth } = this.member.state;
     const names = auth.roleNames().filter((name) => name !== "root");
     return [
       ...names.map((name) => ({ name, permissions: auth.permissionsOf(name)! })),
@@ -105,15 +101,15 @@ export class RightsService {
 
   /** Whether a user could log in with this password once authentication is on. */
   async hasPassword(name: string, password: string, call: Call): Promise<boolean> {
-    checkRoot(this.#member, call);
-    const user = this.#member.state.auth.user(name);
+    checkRoot(this.member, call);
+    const user = this.member.state.auth.user(name);
     return user !== undefined && (await isPassword(password, user.password));
   }
 
   /** Returns the auth table, after checking that the caller is root or the named user. */
   #tableFor(name: string, call: Call): AuthTable {
-    if (call.caller.user !== name) checkRoot(this.#member, call);
-    return this.#member.state.auth;
+    if (call.caller.user !== name) checkRoot(this.member, call);
+    return this.member.state.auth;
   }
 }
 

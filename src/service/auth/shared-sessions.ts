@@ -3,11 +3,13 @@ import { hash, randomBytes } from "node:crypto";
 import { thisMember } from "../../api/caller";
 import { isRefusal, StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { changeRecord } from "../../member/requests/change-record";
 import { sessionKeyKind, type SignOuts, signOutsKind } from "../../state/auth/session-records";
 import { type NamedRecord, recordLimits } from "../../state/database/named-records";
 import { remember } from "./remember";
+
+type Host = MemberWith<"cluster" | "health" | "requests" | "state">;
 
 /** A session ends after this time, however much it is used. */
 export const loginMs = 8 * 3_600_000;
@@ -38,14 +40,14 @@ const digestOf = (text: string): string => hash("sha256", text, "base64url").sli
 const recordNameOf = ({ user }: SessionIdentity): string => (user === undefined ? "token" : digestOf(user));
 
 export class SharedSessions {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #wallMs: () => number;
   /** Sign-outs that only this member knows so far, by session id. */
   readonly #uncommitted = new Map<string, SessionIdentity>();
   #committing: Promise<void> | undefined;
   #creating: Promise<void> | undefined;
 
-  constructor(member: Member, wallMs: () => number) {
+  constructor(member: Host, wallMs: () => number) {
     this.#member = member;
     this.#wallMs = wallMs;
   }

@@ -1,10 +1,12 @@
 /** Peer calls to the leader about backups. Only the leader takes backups and archives the log. */
 import { type Static, Type } from "@sinclair/typebox";
 import { refuse } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { oneOf } from "../../member/requests/peer-json";
 import { json, peerMethod } from "../../member/requests/peer-method";
 import { answerOf } from "../status/other-member";
+
+type Host = MemberWith<"cluster">;
 
 const QuestionShape = Type.Object({ ask: oneOf("activity", "back-up", "archive", "check") });
 export type Ask = Static<typeof QuestionShape>["ask"];
@@ -29,11 +31,11 @@ const ActivityShape = Type.Object({
 export type Activity = Readonly<Static<typeof ActivityShape>>;
 export const backupsMethod = peerMethod("backups", json(QuestionShape), json(Type.Array(ActivityShape)));
 
-export function askLeader(member: Member, ask: Ask): Promise<Activity[]> {
+export function askLeader(member: Host, ask: Ask): Promise<Activity[]> {
   return answerOf(member.calls.callLeader(backupsMethod, { ask }, timeoutsMs[ask]));
 }
 
-export function answerAsLeader(member: Member, answer: (ask: Ask) => Promise<Activity[]>): void {
+export function answerAsLeader(member: Host, answer: (ask: Ask) => Promise<Activity[]>): void {
   member.calls.answerLazily(backupsMethod, (question) => {
     if (!member.view.isLeader) throw refuse("leaderChanged");
     return answer(question().ask);

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import type { Origin } from "../../backup/leader";
 import { hexId } from "../../base/ids";
 import { forcedFileName } from "../../member/data-directory";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { lockFileName } from "../../storage/lock";
 
-export async function originOf({ id, options: { dataDirectory } }: Member): Promise<Origin> {
+export async function originOf({ id, options: { dataDirectory } }: MemberWith): Promise<Origin> {
   const names = await readdir(dataDirectory);
   // Inode numbers survive a restart, a rename and a remount, but not a copy. Device numbers can change at each boot.
   // The root directories of volumes all have the same inode number, so the lock file's is used too.

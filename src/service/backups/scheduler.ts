@@ -18,7 +18,7 @@ import { Runner } from "../../backup/runner";
 import { messageOf, refuse } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { Rng } from "../../base/rng";
 import type { CancelTimer, Clock } from "../../base/ports";
 import { recordLimits } from "../../state/database/named-records";
@@ -26,12 +26,14 @@ import { storedRestores } from "../../state/restore/restores";
 import { RecordService } from "../records";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 
+type Host = MemberWith<"cluster" | "health" | "requests" | "state" | "storage" | "time">;
+
 const tickMs = 1_000;
 const askIntervalMs = 5_000;
 const clockPollMs = 20;
 
 export interface SchedulerParts {
-  readonly member: Member;
+  readonly member: Host;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly origin: Origin;
@@ -211,7 +213,7 @@ export class Scheduler {
  * so that its backups can continue if it is added again. When the number of records reaches its limit, this function
  * deletes the oldest unused record.
  */
-async function forgetOldDestination(member: Member): Promise<void> {
+async function forgetOldDestination(member: Host): Promise<void> {
   const records = member.state.namedRecords;
   if (records.count(backupProgressKind) < recordLimits.perKind) return;
   const used = storedSchedule(records)?.schedule?.to ?? [];

@@ -4,7 +4,7 @@ import type { Call } from "../../api/call";
 import { toBinaryString } from "../../base/bytes";
 import { GrpcCode, StoreError } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { storedClockJumps, uncertainRevisions, uncertaintyText } from "../../state/history/clock-jumps";
 import type { Writer } from "../../state/history/writers";
@@ -30,11 +30,7 @@ interface KeyHistory {
 }
 
 export class HistoryService {
-  readonly #member: Member;
-
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: MemberWith<"health" | "quotas" | "requests" | "state" | "time">) {}
 
   /** Returns the versions of a key that are older than the revision `before` and not compacted yet. */
   async history(
@@ -44,11 +40,11 @@ export class HistoryService {
     serializable: boolean,
     call: Call,
   ): Promise<KeyHistory> {
-    if (!serializable) await this.#member.linearizable();
-    checkRead(this.#member, call, key);
-    this.#member.quotas.admitRead(call, key);
-    this.#member.health.consistency.refuseWhenDamaged();
-    const { state } = this.#member;
+    if (!serializable) await this.member.linearizable();
+    checkRead(this.member, call, key);
+    this.member.quotas.admitRead(call, key);
+    this.member.health.consistency.refuseWhenDamaged();
+    const { state } = this.member;
     const { records, more } = state.keys.versions(toBinaryString(key), before, versionsMax, answerBytesMax);
     return {
       revision: state.revision,
@@ -59,7 +55,7 @@ export class HistoryService {
 
   /** When a revision was written, exact to a second. Undefined if that time is no longer recorded. */
   timeOf(revision: bigint): number | undefined {
-    return this.#member.state.times.timeOf(Number(revision));
+    return this.member.state.times.timeOf(Number(revision));
   }
 
   /**
@@ -67,12 +63,12 @@ export class HistoryService {
    * read.
    */
   writerOf(revision: bigint): Writer | undefined {
-    return this.#member.state.keys.writerOf(Number(revision));
+    return this.member.state.keys.writerOf(Number(revision));
   }
 
   /** Resolves when this member has applied every write that was acknowledged before this call. */
   catchUp(): Promise<void> {
-    return this.#member.linearizable();
+    return this.member.linearizable();
   }
 
   /**
@@ -80,8 +76,8 @@ export class HistoryService {
    * adjusted within that period by more than the tolerated error.
    */
   timeAgoMs(ageMs: number): number | undefined {
-    const timeMs = this.#member.logTimeMs() - ageMs;
-    const crossesJump = storedClockJumps(this.#member.state.namedRecords).some(
+    const timeMs = this.member.logTimeMs() - ageMs;
+    const crossesJump = storedClockJumps(this.member.state.namedRecords).some(
       ({ offsetMs, end }) =>
         end !== undefined &&
         timeMs < end.atMs + Math.min(0, offsetMs) &&
@@ -95,9 +91,9 @@ export class HistoryService {
    * Rejects with `failedPrecondition` if a clock jump makes the answer uncertain.
    */
   async revisionAt(timeMs: number, serializable: boolean): Promise<Revision | undefined> {
-    if (!serializable) await this.#member.linearizable();
-    this.#member.health.consistency.refuseWhenDamaged();
-    const { state } = this.#member;
+    if (!serializable) await this.member.linearizable();
+    this.member.health.consistency.refuseWhenDamaged();
+    const { state } = this.member;
     const revision = state.times.revisionAt(timeMs);
     const oldest = Math.max(1, state.compactedRevision);
     const jumps = storedClockJumps(state.namedRecords);

@@ -3,7 +3,7 @@ import type { Call } from "../../api/call";
 import { fromBinaryString, prefixRangeEnd } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { ListedRow, ListingQuery } from "../../state/mvcc/listing";
 import type { FairGate } from "../../member/scheduling/fair-gate";
 import { checkRead, checkReadTxn } from "../auth/permissions";
@@ -12,6 +12,8 @@ import { checkTxn } from "../../state/txn/validate";
 import { KeyScanner } from "./key-scanner";
 import { LeaseBrowser } from "./lease-browser";
 import { LockBrowser } from "./lock-browser";
+
+type Host = MemberWith<"cluster" | "health" | "leases" | "quotas" | "requests" | "state">;
 
 export type { ListedKey, ListedPrefix, ListedRow } from "../../state/mvcc/listing";
 
@@ -48,11 +50,9 @@ export class KeyBrowser {
   readonly scans: KeyScanner;
   readonly leases: LeaseBrowser;
   readonly locks: LockBrowser;
-  readonly #member: Member;
   readonly #gate: FairGate;
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: Host) {
     this.#gate = member.scheduler.gate(pagesMax, waitingPagesMax);
     this.scans = new KeyScanner(member);
     this.leases = new LeaseBrowser(member);
@@ -61,7 +61,7 @@ export class KeyBrowser {
 
   /** Whether a transaction of this size is within the limits of {@link writeInOneStep}. */
   fitsOneStep(operations: number, bytes: number): boolean {
-    return operations <= stepOperationsMax && bytes <= this.#member.options.requestBytesMax;
+    return operations <= stepOperationsMax && bytes <= this.member.options.requestBytesMax;
   }
 
   /**
@@ -73,18 +73,18 @@ export class KeyBrowser {
     call: Call,
   ): Promise<{ readonly response: TxnResponse; readonly revision: Revision }> {
     checkTxn(request, stepOperationsMax);
-    return this.#member.write({ case: "txn", value: request }, "txn", call);
+    return this.member.write({ case: "txn", value: request }, "txn", call);
   }
 
   /** Counts a scan of a prefix against the rate quotas. */
   admitScan(prefix: Uint8Array, call: Call): void {
-    this.#member.quotas.admitRead(call, prefix);
+    this.member.quotas.admitRead(call, prefix);
   }
 
   /** Throws if a transaction is malformed, or the caller may not run it. */
   authorizeTxn(request: TxnRequest, operationsMax: number, call: Call): void {
     checkTxn(request, operationsMax);
-    checkReadTxn(this.#member, call, request);
+    checkReadTxn(this.member, call, request);
   }
 
   /**
@@ -92,7 +92,7 @@ export class KeyBrowser {
    * read next may be stale.
    */
   async confirm(): Promise<boolean> {
-    const member = this.#member;
+    const member = this.member;
     if (member.view.leader === 0n) return false;
     const confirmed = member.linearizable().then(
       () => true,
@@ -111,25 +111,25 @@ export class KeyBrowser {
 
   async #page(query: ListingQuery, revision: Revision, call: Call): Promise<KeyPage> {
     const prefix = fromBinaryString(query.prefix);
-    checkRead(this.#member, call, prefix.length === 0 ? Uint8Array.of(0) : prefix, prefixRangeEnd(prefix));
-    this.#member.quotas.admitRead(call, prefix);
-    this.#member.health.consistency.refuseWhenDamaged();
-    const run = this.#member.state.keys.listing(query, revision);
+    checkRead(this.member, call, prefix.length === 0 ? Uint8Array.of(0) : prefix, prefixRangeEnd(prefix));
+    this.member.quotas.admitRead(call, prefix);
+    this.member.health.consistency.refuseWhenDamaged();
+    const run = this.member.state.keys.listing(query, revision);
     try {
       const rows: ListedRow[] = [];
-      const untilMs = this.#member.monotonicMs() + pageMs;
+      const untilMs = this.member.monotonicMs() + pageMs;
       for (let visited = 0; ;) {
-        const sinceMs = this.#member.monotonicMs();
+        const sinceMs = this.member.monotonicMs();
         const slice = run.next(sliceVisitsMax);
         rows.push(...slice.rows);
         visited += slice.visited;
-        const late = visited >= pageVisitsMin && this.#member.monotonicMs() >= untilMs;
+        const late = visited >= pageVisitsMin && this.member.monotonicMs() >= untilMs;
         const enough = late || visited >= pageVisitsMax;
         if (slice.done || enough) {
           return { revision: run.revision, at: run.at, rows, next: slice.next, visited, full: slice.done };
         }
-        await this.#member.scheduler.nextSlice(call, this.#member.monotonicMs() - sinceMs);
-        if (this.#member.stopping) throw refuse("stopped");
+        await this.member.scheduler.nextSlice(call, this.member.monotonicMs() - sinceMs);
+        if (this.member.stopping) throw refuse("stopped");
         if (call.canceled) throw refuse("canceled");
       }
     } finally {

@@ -6,7 +6,7 @@ import type { Call } from "../../api/call";
 import type { FairGate } from "../../member/scheduling/fair-gate";
 import { refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { type ListedKey, listedKey, prefixEndOf } from "../../state/mvcc/listing";
 import {
   type Bounds,
@@ -53,13 +53,11 @@ interface Question {
 }
 
 export class KeyScanner {
-  readonly #member: Member;
   /** Limits concurrent scans. A scan queues again after each time slice, so a long scan does not block short ones. */
   readonly #gate: FairGate;
   readonly #kept = new Map<string, Scan>();
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"health" | "quotas" | "state">) {
     this.#gate = member.scheduler.gate(2, 100);
   }
 
@@ -76,7 +74,7 @@ export class KeyScanner {
   /** The metadata of a key that a search found at revision `at`. */
   row(key: string, at: Revision, call: Call): ListedKey {
     this.#check(keyBounds(key), call);
-    const { store } = this.#member.state;
+    const { store } = this.member.state;
     if (at < store.compactedRevision) throw refuse("compacted");
     return listedKey(store, key, store.index.find(key)!, at);
   }
@@ -84,8 +82,8 @@ export class KeyScanner {
   /** The value of a listed key, for a preview. Bypasses the row cache. Undefined if `at` has been compacted since. */
   value(key: string, at: Revision, call: Call): Uint8Array | undefined {
     this.#check(keyBounds(key), call);
-    this.#member.health.consistency.refuseWhenDamaged();
-    const { store } = this.#member.state;
+    this.member.health.consistency.refuseWhenDamaged();
+    const { store } = this.member.state;
     const sequence = at < store.compactedRevision ? 0 : (store.index.find(key)?.sequenceAt(at) ?? 0);
     return sequence > 0 ? recordValue(store.rows.readOnce(sequence)) : undefined;
   }
@@ -133,7 +131,7 @@ export class KeyScanner {
     if (mayRead) await this.#run(scan, Infinity, call);
     const [before, after] = mayRead ? [scan.last - 1, scan.next] : [at - 1, at + 1];
     const found = side === "before" ? before : after;
-    const { compactedRevision, revision } = this.#member.state;
+    const { compactedRevision, revision } = this.member.state;
     return found >= Math.max(1, compactedRevision) && found <= revision ? found : at;
   }
 
@@ -142,7 +140,7 @@ export class KeyScanner {
    * would miss a deletion whose tombstone has been compacted.
    */
   stamp(bounds: Bounds, call: Call): { readonly revision: Revision; readonly keys: number } {
-    const { index, revision } = this.#member.state.store;
+    const { index, revision } = this.member.state.store;
     // If the caller may not read the whole range, return only the store's revision. This leaks nothing, because every
     // response header contains that revision.
     if (this.#refusal(bounds, call) !== undefined) return { revision, keys: 0 };
@@ -155,7 +153,7 @@ export class KeyScanner {
   #refusal({ low, high }: Bounds, { caller }: Call) {
     return caller.kind === "member"
       ? undefined
-      : this.#member.state.auth.refusalOf(caller, { low: low || "\0", high }, "read");
+      : this.member.state.auth.refusalOf(caller, { low: low || "\0", high }, "read");
   }
 
   #check(bounds: Bounds, call: Call): void {
@@ -178,7 +176,7 @@ export class KeyScanner {
 
   /** Returns the cached scan for this query, or else `fresh`. */
   #resumed<Kind extends Scan>(question: Question & SearchOptions, { caller }: Call, fresh: Kind): Kind {
-    const { auth, revision } = this.#member.state;
+    const { auth, revision } = this.member.state;
     if (question.at > revision) throw refuse("futureRev");
     if (question.rowsMax > keptRowsMax) return fresh;
     const name = JSON.stringify([question, caller.kind, caller.user, String(auth.revision)]);
@@ -190,7 +188,7 @@ export class KeyScanner {
   }
 
   async #run(scan: Scan, effortMs: number, call: Call): Promise<Progress> {
-    const member = this.#member;
+    const member = this.member;
     const untilMs = member.monotonicMs() + effortMs;
     // Limit the steps as well as the time, so that a large scan returns partial results even on a fast machine. A step
     // takes about a millisecond.

@@ -5,7 +5,7 @@ import { Gate } from "../../api/gate";
 import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import { hex16, hexId, type LeaseId } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { HexId } from "../../member/requests/peer-json";
 import { json, peerMethod } from "../../member/requests/peer-method";
 import { type Candidate, SortedRuns } from "../../state/mvcc/sorted-runs";
@@ -54,13 +54,11 @@ export interface ListedLease {
 }
 
 export class LeaseBrowser {
-  readonly #member: Member;
   readonly #gate = new Gate(2, 100);
   readonly #selections = new Map<string, { readonly ids: LeaseId[]; readonly untilMs: number }>();
   #queues = { names: [] as string[], revision: 0, untilMs: 0 };
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"cluster" | "leases" | "quotas" | "state">) {
     member.calls.answer(timesMethod, (ids) =>
       ids.map((id) => member.leases.remainingMs(BigInt.asIntN(64, BigInt(`0x${id}`))) ?? null),
     );
@@ -68,8 +66,8 @@ export class LeaseBrowser {
 
   /** Returns a lease with at most `keysMax` of its keys. Undefined if the lease does not exist. */
   get(id: LeaseId, keysMax: number, call: Call): ListedLease | undefined {
-    checkLease(this.#member, call, id, "read");
-    const lease = this.#member.state.store.leases.get(id);
+    checkLease(this.member, call, id, "read");
+    const lease = this.member.state.store.leases.get(id);
     if (lease === undefined) return undefined;
     const { grantedTtlSeconds, keys } = lease;
     return { id, grantedTtlSeconds, keyCount: keys.size, keys: keys.values().take(keysMax).toArray().sort() };
@@ -77,13 +75,13 @@ export class LeaseBrowser {
 
   /** Whether the lease exists, and the caller may access all its keys. */
   may(id: LeaseId, access: "read" | "write", { caller }: Call): boolean {
-    const { state } = this.#member;
+    const { state } = this.member;
     return state.leases.info(id) !== undefined && state.refusalOfLease(caller, id, access) === undefined;
   }
 
   /** The ids of the leases that match and that the caller may read, in the requested order. */
   async select(question: LeaseQuestion, call: Call): Promise<LeaseId[]> {
-    this.#member.quotas.admitRead(call);
+    this.member.quotas.admitRead(call);
     return this.#gate.pass(async () => (await this.#select(question, call)).ids, call);
   }
 
@@ -97,7 +95,7 @@ export class LeaseBrowser {
     rowsMax: number,
     call: Call,
   ): Promise<{ readonly rows: ListedLease[]; readonly count: number }> {
-    const member = this.#member;
+    const member = this.member;
     member.quotas.admitRead(call);
     const name = JSON.stringify([
       question,
@@ -122,7 +120,7 @@ export class LeaseBrowser {
     { search, sort, descending }: LeaseQuestion,
     call: Call,
   ): Promise<{ ids: LeaseId[]; visits: number }> {
-    const { leases } = this.#member.state.store;
+    const { leases } = this.member.state.store;
     const matches = filterOf({ text: search, inValues: false, matchCase: false })!;
     const ids: LeaseId[] = [];
     const ranks: number[] = [];
@@ -167,7 +165,7 @@ export class LeaseBrowser {
   async remainingMs(ids: readonly LeaseId[]): Promise<ReadonlyMap<LeaseId, number | undefined>> {
     if (ids.length === 0) return new Map();
     try {
-      const times = await this.#member.calls.callLeader(timesMethod, ids.map(hexId));
+      const times = await this.member.calls.callLeader(timesMethod, ids.map(hexId));
       return new Map(ids.map((id, at) => [id, times[at] ?? undefined]));
     } catch {
       // There is no leader, or it is unreachable or runs an older release without this call.
@@ -181,9 +179,9 @@ export class LeaseBrowser {
    */
   async queueNames(from: string, namesMax: number, call: Call): Promise<string[]> {
     const { caller } = call;
-    const { state, quotas } = this.#member;
+    const { state, quotas } = this.member;
     quotas.admitRead(call);
-    if (this.#queues.revision !== state.revision && this.#member.monotonicMs() >= this.#queues.untilMs)
+    if (this.#queues.revision !== state.revision && this.member.monotonicMs() >= this.#queues.untilMs)
       await this.#findQueues();
     const page: string[] = [];
     let visits = 0;
@@ -197,7 +195,7 @@ export class LeaseBrowser {
   }
 
   async #findQueues(): Promise<void> {
-    const { store, revision } = this.#member.state;
+    const { store, revision } = this.member.state;
     const names: string[] = [];
     let visits = 0;
     for (const { id } of store.leases.each()) {
@@ -211,7 +209,7 @@ export class LeaseBrowser {
     this.#queues = {
       names: await this.#sortedOnce(names),
       revision,
-      untilMs: visits < sliceVisits ? 0 : this.#member.monotonicMs() + visits / visitsPerMs,
+      untilMs: visits < sliceVisits ? 0 : this.member.monotonicMs() + visits / visitsPerMs,
     };
   }
 
@@ -242,7 +240,7 @@ export class LeaseBrowser {
   }
 
   async #yield(): Promise<void> {
-    await this.#member.yield();
-    if (this.#member.stopping) throw refuse("stopped");
+    await this.member.yield();
+    if (this.member.stopping) throw refuse("stopped");
   }
 }

@@ -1,6 +1,6 @@
 /** Lists locks and elections with their holders and waiters. */
 import type { Call } from "../../api/call";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { ListedKey } from "../../state/mvcc/listing";
 import { type KeyScanner, prefixBounds } from "./key-scanner";
 import type { LeaseBrowser } from "./lease-browser";
@@ -26,7 +26,7 @@ export interface LockQueue {
 
 export class LockBrowser {
   constructor(
-    private readonly member: Member,
+    private readonly member: MemberWith<"state">,
     private readonly scans: KeyScanner,
     private readonly leases: LeaseBrowser,
   ) {}

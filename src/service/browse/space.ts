@@ -3,13 +3,15 @@ import type { Call } from "../../api/call";
 import { refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { AutoCompaction } from "../../member/housekeeping/auto-compaction";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import { type Findings, Survey } from "../../state/mvcc/survey";
 import type { Usage } from "../../state/mvcc/usage";
 import { checkReadPrefix, checkRoot } from "../auth/permissions";
 import type { ClusterStatus } from "../status/cluster-status";
 import type { MemberStatus } from "../status/member-status";
+
+type Host = MemberWith<"state">;
 
 export type { Cause, Group, RankedKey } from "../../state/mvcc/survey";
 
@@ -41,14 +43,14 @@ interface Remembered {
 }
 
 export class SpaceService {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #status: Pick<ClusterStatus, "view">;
   readonly #wallMs: () => number;
   readonly #remembered = new Map<string, Remembered>();
   #queue: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
-  constructor(member: Member, status: Pick<ClusterStatus, "view">, wallMs: () => number) {
+  constructor(member: Host, status: Pick<ClusterStatus, "view">, wallMs: () => number) {
     this.#member = member;
     this.#status = status;
     this.#wallMs = wallMs;

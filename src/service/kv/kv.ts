@@ -1,5 +1,5 @@
 /** The KV service: ranges, puts, deletes, transactions, compaction (E7–E10, E13). */
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { SlowApplyFields } from "../../member/slow-apply";
 import { refuse, StoreError } from "../../base/errors";
 import type { Revision } from "../../base/ids";
@@ -33,6 +33,8 @@ import { type Found, RangeMeter } from "./range-meter";
 import { firstKeysOf } from "../../state/txn/first-keys";
 import { keysIn, TracedReadIndex } from "./tracing";
 import { RangeStreams, refuseUnstreamable } from "./range-stream";
+
+type Host = MemberWith<"health" | "quotas" | "requests" | "state" | "storage">;
 
 /**
  * Ranges over more keys than this, or with more bytes, are read in slices, so that
@@ -82,7 +84,7 @@ interface KvServiceOptions {
 
 export class KvService {
   readonly largeResponses = new LargeResponses();
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #options: KvServiceOptions;
   readonly #largeRanges: FairGate;
   /** Bytes of the large ranges that are being read. */
@@ -96,7 +98,7 @@ export class KvService {
   #turnBytes = 0;
   #nextTurn: Promise<void> | undefined;
 
-  constructor(member: Member, options: KvServiceOptions) {
+  constructor(member: Host, options: KvServiceOptions) {
     this.#member = member;
     this.#options = options;
     this.#largeRanges = member.scheduler.gate(largeRangesMax, waitingRangesMax, { reserves: true });

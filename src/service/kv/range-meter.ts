@@ -1,4 +1,4 @@
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { type SlowApplyFields, slowRange } from "../../member/slow-apply";
 import type { RangeRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { RangeAnswer } from "../../state/mvcc/range";
@@ -17,12 +17,12 @@ export interface Found {
  * only every 64th single-key read is timed. The other single-key reads report the last measured duration.
  */
 export class RangeMeter {
-  readonly #member: Member;
+  readonly #member: MemberWith;
   readonly #slow: (fields: SlowApplyFields) => void;
   #keys = 0;
   #keyMs = 0;
 
-  constructor(member: Member, slow: (fields: SlowApplyFields) => void) {
+  constructor(member: MemberWith, slow: (fields: SlowApplyFields) => void) {
     this.#member = member;
     this.#slow = slow;
   }

@@ -6,7 +6,7 @@
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import { unreadRangeBytesMax, waitingRangesMax } from "../../base/limits";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import {
   type RangeRequest,
   type RangeRequestSchema,
@@ -22,6 +22,8 @@ import { checkRead, checkStillReadable } from "../auth/permissions";
 import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
 import { Gate } from "../../api/gate";
 import type { FairGate } from "../../member/scheduling/fair-gate";
+
+type Host = MemberWith<"health" | "quotas" | "requests" | "state">;
 
 /**
  * The maximum number of keys in a stream's first message. For later messages, the limit is doubled or halved to bring
@@ -41,13 +43,13 @@ const openStreamsMax = Math.max(8, Math.floor(unreadRangeBytesMax / (16 * 1024 *
 type Stream = ServerStream<typeof RangeRequestSchema, typeof RangeStreamResponseSchema>;
 
 export class RangeStreams {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #requestBytesMax: number;
   /** Without fair scheduling, lets only one stream read keys in each turn of the event loop. */
   readonly #parts = new Gate(1);
   readonly #open: FairGate;
 
-  constructor(member: Member, requestBytesMax: number) {
+  constructor(member: Host, requestBytesMax: number) {
     this.#member = member;
     this.#open = member.scheduler.gate(openStreamsMax, waitingRangesMax);
     this.#requestBytesMax = requestBytesMax;

@@ -1,21 +1,23 @@
 /** What the KV service needs to fill in the trace of a request. */
 import type { Call } from "../../api/call";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { TxnResponse } from "../../proto/gen/etcd/rpc_pb";
+
+type Host = MemberWith<"requests">;
 
 /** Waits for a read index and measures the wait. The clock is read only once for each batch of reads. */
 export class TracedReadIndex {
-  readonly #member: Member;
+  readonly #member: Host;
   #round: Promise<void> | undefined;
   #timed: Promise<number> | undefined;
   readonly #now = (): number => this.#member.monotonicMs();
 
-  constructor(member: Member) {
+  constructor(member: Host) {
     this.#member = member;
   }
 
   /**
-   * Like {@link Member.linearizable}, but resolves with the time at which the wait ended. The caller must then record
+   * Like `Member.linearizable`, but resolves with the time at which the wait ended. The caller must then record
    * this time in the trace by calling {@link passed}.
    */
   wait({ trace }: Call): Promise<number> {

@@ -8,10 +8,12 @@ import type { Call } from "../../api/call";
 import { StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import type { LeaseId, Revision } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { LeaseGrantRequestSchema, RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { parseRecord } from "../../state/mvcc/record";
 import type { LeaseService } from "../rpc/lease";
+
+type Host = MemberWith<"state">;
 
 const sweepPauseMs = 1_000;
 /** How many leases are checked in one step of the sweep. */
@@ -25,7 +27,7 @@ interface TtlPut<Result> {
 }
 
 export class TtlLeases {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #service: LeaseService;
   /** The leases whose put has finished, in the order in which the sweep checks them. */
   readonly #granted = new Set<LeaseId>();
@@ -35,7 +37,7 @@ export class TtlLeases {
   #restoredLeases = new Map<Revision, LeaseId>();
   #isSweeping = false;
 
-  constructor(member: Member, service: LeaseService) {
+  constructor(member: Host, service: LeaseService) {
     this.#member = member;
     this.#service = service;
   }

@@ -3,7 +3,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { hex16 } from "../../base/ids";
 import { type Facts, idOf, type Place, placesOf, surplusOf, votersOf } from "../../member/managed/facts";
 import { resized } from "../../member/managed/resize";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { ManagedRecord, ManagedStep, StepKind } from "../../state/managed-record";
 
 export { clusterSizeMax } from "../../member/managed/protocol";
@@ -88,14 +88,14 @@ export function stepOf({ sequence, kind, atMs, member, memberId, reason }: Manag
 }
 
 /** The record outlives managed mode, so it counts only on a member that runs with `--peers`. */
-export function recordOf({ managed }: Pick<Member, "managed">): ManagedRecord | undefined {
+export function recordOf({ managed }: MemberWith<"managed">): ManagedRecord | undefined {
   return managed.isEnabled ? managed.record : undefined;
 }
 
 const nameOf = ({ name, member }: Place): string => name || hex16(member!.ID);
 
 export function managedStateOf(
-  host: Pick<Member, "managed" | "state">,
+  host: MemberWith<"managed" | "state">,
   reported: readonly Wait[],
 ): ManagedState {
   const record = recordOf(host);

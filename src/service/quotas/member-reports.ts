@@ -1,7 +1,7 @@
 /** Collects what each member has measured for the quotas: rates, watches and refusals. */
 import { type Static, Type } from "@sinclair/typebox";
 import { hexId } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { quotaStates } from "../../member/quotas/monitor";
 import { oneOf } from "../../member/requests/peer-json";
 import { emptyObject, json, peerMethod } from "../../member/requests/peer-method";
@@ -35,11 +35,9 @@ export interface MemberReport {
 }
 
 export class MemberReports {
-  readonly #member: Member;
   #running: Promise<MemberReport[]> | undefined;
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"cluster" | "quotas">) {
     member.calls.answer(usageMethod, () => this.#own());
   }
 
@@ -49,7 +47,7 @@ export class MemberReports {
   }
 
   async #collect(): Promise<MemberReport[]> {
-    const answers = await this.#member.calls.callAll(usageMethod, undefined, () => this.#own());
+    const answers = await this.member.calls.callAll(usageMethod, undefined, () => this.#own());
     return answers.map(({ id, name, response }) => ({
       member: name || hexId(id),
       rows: response && new Map(response.map((row) => [row.name, row])),
@@ -57,8 +55,8 @@ export class MemberReports {
   }
 
   #own(): ReportRow[] {
-    const { quotas, quotaMonitor: monitor } = this.#member;
-    const nowMs = this.#member.monotonicMs();
+    const { quotas, quotaMonitor: monitor } = this.member;
+    const nowMs = this.member.monotonicMs();
     const rows: ReportRow[] = [];
     for (const meter of quotas.meters.all()) {
       const { rates, watches, exceeded } = meter;

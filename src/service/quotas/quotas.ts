@@ -6,7 +6,7 @@ import { pacer } from "../../api/pacer";
 import { isRefusal, QuotaError, refuse } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { type LimitName, type QuotaLimits, type QuotaTarget, targetText } from "../../base/domain/quota";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { Meter } from "../../member/quotas/meter";
 import { type QuotaState, quotaStates } from "../../member/quotas/monitor";
 import { changeRecord } from "../../member/requests/change-record";
@@ -19,6 +19,8 @@ import { checkRoot } from "../auth/permissions";
 import { txnOf, type Write } from "../kv/batches";
 import { type MemberReport, MemberReports, type ReportRow } from "./member-reports";
 import { checkTarget, limitEntries, type QuotaInput, readLimits } from "./quota-input";
+
+type Host = MemberWith<"cluster" | "quotas" | "requests" | "state">;
 
 /** The most attempts at a change that conflicts with concurrent changes of the same quota. */
 const attemptsMax = 10;
@@ -48,11 +50,11 @@ export interface QuotaList {
 }
 
 export class QuotaService {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #audit: Audit;
   readonly #reports: MemberReports;
 
-  constructor(member: Member, audit: Audit) {
+  constructor(member: Host, audit: Audit) {
     this.#member = member;
     this.#audit = audit;
     this.#reports = new MemberReports(member);

@@ -10,7 +10,7 @@ import type { Call } from "../../api/call";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import { previewsFolderName } from "../../member/encryption/files";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { ReportProgress } from "../../base/ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { hardeningLevel } from "../../base/feature-level";
@@ -29,6 +29,8 @@ import { boundsOf, copyBack, type CopyForecast, type CopyOrder, findExpired } fr
 import { type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
 import type { Restores } from "./restores";
+
+type Host = MemberWith<"health" | "requests" | "state" | "storage">;
 
 export type { Counts, Level, LevelRow };
 
@@ -52,7 +54,7 @@ type Load = (
 ) => Promise<{ readonly facts: Omit<PreviewFacts, "keys">; readonly warnings: readonly string[] }>;
 
 interface PreviewsParts {
-  readonly member: Member;
+  readonly member: Host;
   readonly kv: KvService;
   readonly jobs: Jobs;
   readonly snapshots: StoredSnapshots;
@@ -80,7 +82,7 @@ const sourceLengthMax = 200;
 const missingKeyText = "key not found in the snapshot";
 
 /** The folder for temporary copies of snapshots. It is emptied at each start. */
-export function previewFolderOf({ options }: Pick<Member, "options">): string {
+export function previewFolderOf({ options }: Pick<Host, "options">): string {
   return join(options.dataDirectory, previewsFolderName);
 }
 

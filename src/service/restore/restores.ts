@@ -1,9 +1,11 @@
 /** Offers restores of the running cluster as jobs. `member/restore/` carries them out. */
 import type { Call } from "../../api/call";
 import { GrpcCode, StoreError } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { DoneRestore, RestoreCoordinator, RestoreRequest } from "../../member/restore/coordinator";
 import type { Jobs, JobView } from "../jobs";
+
+type Host = MemberWith<"state" | "storage">;
 
 export type { DoneRestore };
 
@@ -16,11 +18,11 @@ interface Restored {
 const jobKind = "restore";
 
 export class Restores {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #jobs: Jobs;
   readonly #coordinator: RestoreCoordinator;
 
-  constructor(member: Member, jobs: Jobs) {
+  constructor(member: Host, jobs: Jobs) {
     this.#member = member;
     this.#jobs = jobs;
     this.#coordinator = member.storage.restore.coordinator;

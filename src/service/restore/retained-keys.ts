@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { fromBinaryString, prefixRangeEnd } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Moment } from "../../state/safeguards/moments";
@@ -20,7 +20,7 @@ const sliceBytes = 512 * 1024;
 
 /** Yields encoded `KeyValue` messages in small batches. A compaction does not affect a read that has started. */
 export function* retainedRecords(
-  { state, health }: Member,
+  { state, health }: MemberWith<"health" | "state">,
   { revision, prefix, moment }: RetainedKeys,
 ): Generator<readonly Uint8Array[]> {
   health.consistency.refuseWhenDamaged();

@@ -4,7 +4,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { refuse } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import {
   type MemberAddRequest,
   type MemberAddResponse,
@@ -25,29 +25,25 @@ import {
 import { checkedPeerUrls } from "./peer-urls";
 
 export class ClusterService {
-  readonly #member: Member;
-
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: MemberWith<"membership" | "requests" | "state">) {}
 
   #header() {
-    return this.#member.headers.message(0);
+    return this.member.headers.message(0);
   }
 
   /** Returns the members, sorted by id. */
   async memberList(request: MemberListRequest): Promise<MemberListResponse> {
-    if (request.linearizable) await this.#member.linearizable();
+    if (request.linearizable) await this.member.linearizable();
     return create(MemberListResponseSchema, {
       header: this.#header(),
-      members: this.#member.state.cluster.members(),
+      members: this.member.state.cluster.members(),
     });
   }
 
   /** Adds a member. Its name and client URLs are empty until it has started. */
   async memberAdd({ peerURLs, isLearner }: MemberAddRequest): Promise<MemberAddResponse> {
     const peerUrls = checkedPeerUrls(peerURLs);
-    const { id, members } = await this.#member.membership.add({ peerUrls, isLearner });
+    const { id, members } = await this.member.membership.add({ peerUrls, isLearner });
     return create(MemberAddResponseSchema, {
       header: this.#header(),
       member: { ID: id, peerURLs: peerUrls, isLearner },
@@ -56,18 +52,18 @@ export class ClusterService {
   }
 
   async memberPromote({ ID }: MemberPromoteRequest): Promise<MemberPromoteResponse> {
-    const members = await this.#member.membership.promote(ID);
+    const members = await this.member.membership.promote(ID);
     return create(MemberPromoteResponseSchema, { header: this.#header(), members: [...members] });
   }
 
   async memberRemove({ ID }: MemberRemoveRequest): Promise<MemberRemoveResponse> {
-    const members = await this.#member.membership.remove(ID);
+    const members = await this.member.membership.remove(ID);
     return create(MemberRemoveResponseSchema, { header: this.#header(), members: [...members] });
   }
 
   /** Changes the peer URLs of a member. Refuses invalid URLs, unlike etcd, which stores them and fails later. */
   async memberUpdate({ ID, peerURLs }: MemberUpdateRequest): Promise<MemberUpdateResponse> {
-    const members = await this.#member.updateMember(ID, this.#urlsFor(ID, peerURLs));
+    const members = await this.member.updateMember(ID, this.#urlsFor(ID, peerURLs));
     return create(MemberUpdateResponseSchema, { header: this.#header(), members: [...members] });
   }
 
@@ -79,7 +75,7 @@ export class ClusterService {
     try {
       return checkedPeerUrls(peerURLs);
     } catch (error) {
-      throw this.#member.state.cluster.members().some((member) => member.ID === ID)
+      throw this.member.state.cluster.members().some((member) => member.ID === ID)
         ? error
         : refuse("memberNotFound");
     }

@@ -5,7 +5,7 @@ import { fromBinaryString } from "../../base/bytes";
 import { refuse, StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { leaseTtlSecondsMax, waitingRangesMax } from "../../base/limits";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import {
   type LeaseGrantRequest,
   type LeaseGrantResponse,
@@ -41,7 +41,6 @@ interface DescribedLease {
 }
 
 export class LeaseService {
-  readonly #member: Member;
   /**
    * Only one call at a time may list all leases. A listing does some work in every event loop turn, so many concurrent
    * listings would delay other requests.
@@ -51,8 +50,7 @@ export class LeaseService {
   /** The number of answered renewals, for metrics. */
   renewed = 0;
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"health" | "leases" | "quotas" | "requests" | "state">) {
     this.#ttlSecondsMin = Math.ceil((3 * member.options.electionTimeoutMs) / 2 / 1_000);
   }
 
@@ -63,17 +61,17 @@ export class LeaseService {
   async leaseGrant(request: LeaseGrantRequest, call: Call): Promise<LeaseGrantResponse> {
     if (request.TTL > BigInt(leaseTtlSecondsMax)) {
       // etcd checks alarms before it checks the request.
-      throw refuse(this.#member.activeAlarm() ?? "leaseTTLTooLarge");
+      throw refuse(this.member.activeAlarm() ?? "leaseTTLTooLarge");
     }
     const ttl = request.TTL < BigInt(this.#ttlSecondsMin) ? BigInt(this.#ttlSecondsMin) : request.TTL;
     const ID = request.ID === 0n ? this.#unusedId() : request.ID;
-    const result = await this.#member.write(
+    const result = await this.member.write(
       { case: "leaseGrant", value: { $typeName: "etcdserverpb.LeaseGrantRequest", ID, TTL: ttl } },
       "lease-grant",
       call,
     );
     return create(LeaseGrantResponseSchema, {
-      header: this.#member.headers.message(result.revision),
+      header: this.member.headers.message(result.revision),
       ID: result.id,
       TTL: BigInt(result.ttlSeconds),
     });
@@ -81,13 +79,13 @@ export class LeaseService {
 
   #unusedId(): bigint {
     for (;;) {
-      const id = this.#member.randomId();
-      if (id > 0n && this.#member.state.leases.info(id) === undefined) return id;
+      const id = this.member.randomId();
+      if (id > 0n && this.member.state.leases.info(id) === undefined) return id;
     }
   }
 
   async leaseRevoke(request: LeaseRevokeRequest, call: Call): Promise<LeaseRevokeResponse> {
-    const result = await this.#member.write(
+    const result = await this.member.write(
       {
         case: "leaseRevoke",
         value: { $typeName: "keelson.LeaseRevoke", id: request.ID, expiredInTerm: 0n, ifUnused: false },
@@ -95,23 +93,23 @@ export class LeaseService {
       "lease-revoke",
       call,
     );
-    return create(LeaseRevokeResponseSchema, { header: this.#member.headers.message(result.revision) });
+    return create(LeaseRevokeResponseSchema, { header: this.member.headers.message(result.revision) });
   }
 
   /** Revokes a lease unless a key is attached when the command is applied. Requires feature level 5. */
   async revokeIfUnused(id: bigint): Promise<void> {
     assert(
-      this.#member.state.featureLevel >= hardeningLevel,
+      this.member.state.featureLevel >= hardeningLevel,
       "cannot revoke an unused lease at this feature level: an older release would delete the lease's keys",
     );
     const value = { $typeName: "keelson.LeaseRevoke", id, expiredInTerm: 0n, ifUnused: true } as const;
-    await this.#member.write({ case: "leaseRevoke", value });
+    await this.member.write({ case: "leaseRevoke", value });
   }
 
   /** Revokes a lease that was granted for a request which then failed. If that is not possible, the lease expires. */
   async discard(id: bigint): Promise<void> {
     try {
-      if (this.#member.state.featureLevel >= hardeningLevel) await this.revokeIfUnused(id);
+      if (this.member.state.featureLevel >= hardeningLevel) await this.revokeIfUnused(id);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
     }
@@ -123,10 +121,10 @@ export class LeaseService {
     call: Call,
   ): Promise<void> {
     for await (const { ID } of stream.requests) {
-      if (this.#member.stopping) throw refuse("stopped");
-      checkLease(this.#member, call, ID, "write");
-      const header = this.#member.headers.field(this.#member.state.revision);
-      const renewed = this.#member.renewals.renew(ID);
+      if (this.member.stopping) throw refuse("stopped");
+      checkLease(this.member, call, ID, "write");
+      const header = this.member.headers.field(this.member.state.revision);
+      const renewed = this.member.renewals.renew(ID);
       const ttlSeconds = typeof renewed === "number" ? renewed : await renewed;
       this.renewed++;
       if (call.canceled) return;
@@ -139,9 +137,9 @@ export class LeaseService {
     call: Call,
   ): Promise<Answer<typeof LeaseTimeToLiveResponseSchema>> {
     const { ID } = request;
-    if (request.keys) checkLease(this.#member, call, ID, "read");
+    if (request.keys) checkLease(this.member, call, ID, "read");
     const lease = await this.describe(ID, 0, call);
-    const { headers, state } = this.#member;
+    const { headers, state } = this.member;
     const { revision } = state;
     const header = headers.message(revision);
     if (lease === undefined) return create(LeaseTimeToLiveResponseSchema, { header, ID, TTL: -1n });
@@ -152,7 +150,7 @@ export class LeaseService {
       grantedTTL: BigInt(lease.grantedTtlSeconds),
     });
     if (!request.keys) return answer;
-    checkLease(this.#member, call, ID, "read");
+    checkLease(this.member, call, ID, "read");
     const keys = state.leases.keysOf(ID);
     if (keys.length <= sliceMax) {
       answer.keys = keys.sort().map(fromBinaryString);
@@ -168,11 +166,11 @@ export class LeaseService {
 
   /** Returns a lease and at most `keysMax` of its keys, sorted; fewer if they are long. Undefined if it does not exist. */
   async describe(id: bigint, keysMax: number, call: Call): Promise<DescribedLease | undefined> {
-    const { state, quotas } = this.#member;
+    const { state, quotas } = this.member;
     quotas.admitRead(call);
-    const left = await this.#member.renewals.timeToLive(id);
+    const left = await this.member.renewals.timeToLive(id);
     if (left === undefined || state.leases.info(id) === undefined) return undefined;
-    if (keysMax > 0) checkLease(this.#member, call, id, "read");
+    if (keysMax > 0) checkLease(this.member, call, id, "read");
     const all = keysMax > 0 ? state.leases.keysOf(id, keysMax + 1) : [];
     let bytes = 0;
     const keys = all
@@ -184,8 +182,8 @@ export class LeaseService {
 
   /** Lists all leases, soonest expiry first. As in etcd, the list comes from local state and may be stale. */
   async leaseLeases(_request: unknown, call: Call): Promise<Answer<typeof LeaseLeasesResponseSchema>> {
-    this.#member.quotas.admitRead(call);
-    const header = this.#member.headers.message(this.#member.state.revision);
+    this.member.quotas.admitRead(call);
+    const header = this.member.headers.message(this.member.state.revision);
     const ids = await this.#lists.pass(() => this.#leaseIds(call), call);
     if (ids.length <= sliceMax) {
       return create(LeaseLeasesResponseSchema, { header, leases: ids.map((ID) => ({ ID })) });
@@ -202,12 +200,12 @@ export class LeaseService {
 
   /** Returns the ids of all leases that this member knows, soonest expiry first. */
   async #leaseIds(call: Call): Promise<bigint[]> {
-    const { state, leases } = this.#member;
+    const { state, leases } = this.member;
     const found: bigint[] = [];
     const sorted = new SortedRuns(false);
     let run: Candidate[] = [];
     for (const { id, grantedTtlSeconds } of state.leases.each()) {
-      checkLease(this.#member, call, id, "read");
+      checkLease(this.member, call, id, "read");
       const rank = leases.remainingMs(id) ?? grantedTtlSeconds * 1_000;
       run.push({ sequence: found.length, position: found.length, rank });
       found.push(id);
@@ -227,8 +225,8 @@ export class LeaseService {
 
   /** Lets other work run. Throws if the call was canceled or the member stops. */
   async #yieldToOthers(call: Call): Promise<void> {
-    await this.#member.yield();
-    if (this.#member.stopping) throw refuse("stopped");
+    await this.member.yield();
+    if (this.member.stopping) throw refuse("stopped");
     if (call.canceled) throw refuse("canceled");
   }
 }

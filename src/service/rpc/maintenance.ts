@@ -4,7 +4,7 @@ import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { toCounter } from "../../base/ids";
 import { waitingRangesMax } from "../../base/limits";
 import type { WorkContext } from "../../member/housekeeping/waiters";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import {
   type AlarmMember,
   type AlarmRequest,
@@ -41,6 +41,8 @@ import { noteDownload } from "../status/last-backup";
 import { Gate } from "../../api/gate";
 import { checkRoot } from "../auth/permissions";
 
+type Host = MemberWith<"cluster" | "health" | "membership" | "requests" | "state" | "storage">;
+
 /** How many key versions are hashed before yielding to the event loop. */
 const hashSliceRows = 2_000;
 /** How many database bytes one SnapshotResponse carries. */
@@ -63,7 +65,6 @@ const stalledMsMax = 60_000;
 const hashesMax = 2;
 
 export class MaintenanceService {
-  readonly #member: Member;
   /**
    * Limits the snapshots that are sent at the same time. Each one needs a Worker thread, and keeps
    * compaction from removing rows.
@@ -71,25 +72,23 @@ export class MaintenanceService {
   readonly #snapshots = new Gate(snapshotsMax, waitingSnapshotsMax);
   readonly #hashes = new Gate(hashesMax, waitingRangesMax);
 
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: Host) {}
 
   async alarm(request: AlarmRequest, call: Call): Promise<AlarmResponse> {
     if (request.action === AlarmRequest_AlarmAction.GET) {
       // Reads the alarms without a log entry, because the log may have no space left for one.
-      await this.#member.linearizable();
+      await this.member.linearizable();
       const wanted = ({ alarm }: AlarmMember): boolean =>
         request.alarm === AlarmType.NONE || alarm === request.alarm;
       return create(AlarmResponseSchema, {
-        header: this.#member.headers.message(this.#member.state.revision),
-        alarms: this.#member.alarms().filter(wanted),
+        header: this.member.headers.message(this.member.state.revision),
+        alarms: this.member.alarms().filter(wanted),
       });
     }
-    checkRoot(this.#member, call);
-    const result = await this.#member.write({ case: "alarm", value: request }, "alarm", call);
+    checkRoot(this.member, call);
+    const result = await this.member.write({ case: "alarm", value: request }, "alarm", call);
     return create(AlarmResponseSchema, {
-      header: this.#member.headers.message(result.revision),
+      header: this.member.headers.message(result.revision),
       alarms: [...result.alarms],
     });
   }
@@ -99,16 +98,16 @@ export class MaintenanceService {
    * 0, because etcdctl divides by it.
    */
   async status(): Promise<StatusResponse> {
-    const { state, headers, options } = this.#member;
+    const { state, headers, options } = this.member;
     const { revision } = state;
-    const { leader, term } = this.#member.view;
-    const { commit } = this.#member.raft.status();
+    const { leader, term } = this.member.view;
+    const { commit } = this.member.raft.status();
     const sizes = state.sizes();
     const errors = leader === 0n ? [refuse("noLeader").message] : [];
-    for (const { memberID, alarm } of this.#member.alarms()) {
+    for (const { memberID, alarm } of this.member.alarms()) {
       errors.push(`memberID:${memberID} alarm:${AlarmType[alarm] ?? alarm} `);
     }
-    if (!this.#member.hasData) errors.push(refuse("noDataYet").message);
+    if (!this.member.hasData) errors.push(refuse("noDataYet").message);
     if (state.migration.isRunning) errors.push(refuse("movingIn").message);
     return create(StatusResponseSchema, {
       header: headers.message(revision),
@@ -120,7 +119,7 @@ export class MaintenanceService {
       raftAppliedIndex: BigInt(state.appliedIndex),
       errors,
       dbSizeInUse: BigInt(sizes.inUseBytes),
-      isLearner: this.#member.view.isLearner,
+      isLearner: this.member.view.isLearner,
       storageVersion: etcdClusterVersion,
       dbSizeQuota: BigInt(options.quotaBytes),
       downgradeInfo: {},
@@ -132,7 +131,7 @@ export class MaintenanceService {
    * etcd, the response has no header.
    */
   async defragment(_request: unknown, _call: Call, by?: WorkContext): Promise<DefragmentResponse> {
-    await this.#member.storage.housekeeping.defragmentation.run(by);
+    await this.member.storage.housekeeping.defragmentation.run(by);
     return create(DefragmentResponseSchema);
   }
 
@@ -141,7 +140,7 @@ export class MaintenanceService {
    * etcd, the response has no header.
    */
   async moveLeader({ targetID }: MoveLeaderRequest): Promise<MoveLeaderResponse> {
-    await this.#member.priority.moveForOperator(targetID);
+    await this.member.priority.moveForOperator(targetID);
     return create(MoveLeaderResponseSchema);
   }
 
@@ -158,7 +157,7 @@ export class MaintenanceService {
         );
       case DowngradeAction.CANCEL:
         return create(DowngradeResponseSchema, {
-          header: this.#member.headers.message(this.#member.state.revision),
+          header: this.member.headers.message(this.member.state.revision),
           version: etcdClusterVersion.replace(/\.\d+$/, ""),
         });
       default:
@@ -172,7 +171,7 @@ export class MaintenanceService {
    */
   async hash(_request: unknown, call: Call): Promise<HashResponse> {
     const { hash, revision } = await this.#hashes.pass(() => this.#hash(0, call, false), call);
-    return create(HashResponseSchema, { header: this.#member.headers.message(revision), hash });
+    return create(HashResponseSchema, { header: this.member.headers.message(revision), hash });
   }
 
   async hashKV(request: HashKVRequest, call: Call): Promise<HashKVResponse> {
@@ -185,7 +184,7 @@ export class MaintenanceService {
       call,
     );
     return create(HashKVResponseSchema, {
-      header: this.#member.headers.message(revision),
+      header: this.member.headers.message(revision),
       hash,
       compactRevision: BigInt(compactRevision),
       hashRevision: negative && hashRevision === -1 ? request.revision : BigInt(hashRevision),
@@ -193,19 +192,19 @@ export class MaintenanceService {
   }
 
   async #hash(revision: number, call: Call, atRevision: boolean): Promise<HashAnswer> {
-    const { observer } = this.#member.options;
-    const startedAtMs = this.#member.monotonicMs();
-    const { state } = this.#member;
+    const { observer } = this.member.options;
+    const startedAtMs = this.member.monotonicMs();
+    const { state } = this.member;
     const sliced = state.keys.hashBeforeCompaction(revision) ?? state.keys.hashKV(revision);
     try {
       for (;;) {
         const answer = sliced.next(hashSliceRows);
         if (answer !== undefined) {
-          observer?.hashed(this.#member.monotonicMs() - startedAtMs, atRevision);
+          observer?.hashed(this.member.monotonicMs() - startedAtMs, atRevision);
           return answer;
         }
-        await this.#member.yield();
-        if (this.#member.stopping) throw refuse("stopped");
+        await this.member.yield();
+        if (this.member.stopping) throw refuse("stopped");
         if (call.canceled) throw refuse("canceled");
       }
     } finally {
@@ -230,10 +229,10 @@ export class MaintenanceService {
     stream: ServerStream<typeof SnapshotRequestSchema, typeof SnapshotResponseSchema>,
     call: Call,
   ): Promise<void> {
-    if (this.#member.stopping) throw refuse("stopped");
+    if (this.member.stopping) throw refuse("stopped");
     let snapshot: PinnedSnapshot | undefined;
     try {
-      snapshot = await this.#member.storage.snapshots.pin((listener) => call.onCancel(listener));
+      snapshot = await this.member.storage.snapshots.pin((listener) => call.onCancel(listener));
       const taken = { takenAtMs: Date.now(), revision: snapshot.revision };
       const databaseBytes = snapshot.bytes - digestBytes;
       let offset = 0;
@@ -250,9 +249,9 @@ export class MaintenanceService {
         }
       }
       this.#send(stream, await snapshot.digest(), 0);
-      if (!call.canceled) await noteDownload(this.#member.options.dataDirectory, taken);
+      if (!call.canceled) await noteDownload(this.member.options.dataDirectory, taken);
     } catch (error) {
-      if (this.#member.stopping) throw refuse("stopped");
+      if (this.member.stopping) throw refuse("stopped");
       if (call.canceled) throw refuse("canceled");
       throw error;
     } finally {
@@ -267,8 +266,8 @@ export class MaintenanceService {
     // unhandled.
     stalled.promise.catch(() => {});
     const look = async (before: number): Promise<void> => {
-      await this.#member.pause(stalledMsMax);
-      if (call.canceled || this.#member.stopping) return;
+      await this.member.pause(stalledMsMax);
+      if (call.canceled || this.member.stopping) return;
       if (sentBytes() > before) return look(sentBytes());
       stalled.reject(
         new StoreError(GrpcCode.deadlineExceeded, "the client has not read any snapshot data for a minute"),

@@ -5,18 +5,20 @@ import type { Call } from "../../api/call";
 import { refuse } from "../../base/errors";
 import { recordsLevel } from "../../base/feature-level";
 import { hexId } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import {
   type MoveInRequest,
   type MoveInResponse,
   MoveInResponseSchema,
 } from "../../proto/gen/keelson/move_pb";
 
+type Host = MemberWith<"requests" | "state">;
+
 export class MigrationService {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #audit: Audit;
 
-  constructor(member: Member, audit: Audit) {
+  constructor(member: Host, audit: Audit) {
     this.#audit = audit;
     this.#member = member;
   }
@@ -27,11 +29,8 @@ export class MigrationService {
     else if (await member.reachesLevel(recordsLevel)) await this.#step(request, call);
     else throw refuse("olderMembers");
     const { source, step } = member.state.migration.status();
-    return create(MoveInResponseSchema, {
-      source,
-      step: BigInt(step),
-      revision: BigInt(member.state.revision),
-    });
+    const revision = BigInt(member.state.revision);
+    return create(MoveInResponseSchema, { source, step: BigInt(step), revision });
   }
 
   /**

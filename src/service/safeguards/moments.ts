@@ -9,7 +9,7 @@ import { emptyBytes } from "../../base/bytes";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { recordsLevel } from "../../base/feature-level";
 import { faultOfName } from "../../base/domain/history-point";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { NameMomentSchema } from "../../proto/gen/keelson/command_pb";
 import { type Moment, momentKind } from "../../state/safeguards/moments";
@@ -18,6 +18,8 @@ import { prefixEndOf } from "../../state/mvcc/listing";
 import { checkRead } from "../auth/permissions";
 import { RecordService } from "../records";
 import { overlaps, RightsService } from "../auth/rights";
+
+type Host = MemberWith<"health" | "quotas" | "requests" | "state" | "time">;
 
 export const momentRetentionMsDefault = 7 * 86_400_000;
 /** Soft size limit of a response. The response ends with the key that takes its size over the limit. */
@@ -46,12 +48,12 @@ interface MomentRange {
 }
 
 export class MomentService {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #records: RecordService;
   readonly #wallMs: () => number;
   readonly #reads = new Gate(4, 100);
 
-  constructor(member: Member, wallMs: () => number) {
+  constructor(member: Host, wallMs: () => number) {
     this.#member = member;
     this.#records = new RecordService(member);
     this.#wallMs = wallMs;

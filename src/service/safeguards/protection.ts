@@ -6,7 +6,7 @@ import type { Call } from "../../api/call";
 import { PlainCall } from "../../api/plain-call";
 import { toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { keyRange } from "../../state/mvcc/key-range";
 import {
   confirmationOf,
@@ -32,23 +32,21 @@ export function confirming(call: Call, prefixes: readonly string[]): Call {
 }
 
 export class ProtectionService {
-  readonly #member: Member;
   readonly #records: RecordService;
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"requests" | "state">) {
     this.#records = new RecordService(member);
   }
 
   /** Lists the protected prefixes from local state. */
   list(call: Call): string[] {
-    checkRoot(this.#member, call);
+    checkRoot(this.member, call);
     return this.#records.local(protectedKind).map(({ name }) => name);
   }
 
   /** The protected prefixes that a client must name in `keelson-confirm` to delete this range. */
   covering(key: Uint8Array, rangeEnd: Uint8Array): string[] {
-    return protectedIn(this.#member.state.namedRecords, keyRange(key, rangeEnd));
+    return protectedIn(this.member.state.namedRecords, keyRange(key, rangeEnd));
   }
 
   async protect(prefix: Uint8Array, call: Call): Promise<void> {
@@ -59,7 +57,7 @@ export class ProtectionService {
   /** Removes the protection of a prefix. Returns false if it was not protected. */
   async unprotect(prefix: Uint8Array, call: Call): Promise<boolean> {
     const record = await this.#records.get(protectedKind, toBinaryString(prefix));
-    checkRoot(this.#member, call);
+    checkRoot(this.member, call);
     if (record !== undefined) await this.#records.delete(protectedKind, record.name, call);
     return record !== undefined;
   }

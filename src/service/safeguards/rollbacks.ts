@@ -7,7 +7,7 @@ import { emptyBytes, fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import { recordsLevel } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { PutRequest } from "../../proto/gen/etcd/rpc_pb";
 import { EndRollbackSchema, PutWithRollbackSchema } from "../../proto/gen/keelson/command_pb";
 import type { Rollback as StoredRollback } from "../../state/safeguards/rollback-records";
@@ -23,11 +23,7 @@ export const rollbackSecondsDefault = 300;
 export const rollbackSecondsMax = 86_400;
 
 export class RollbackService {
-  readonly #member: Member;
-
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: MemberWith<"requests" | "state" | "time">) {}
 
   /**
    * Puts a key. The put is rolled back after `seconds` unless it is confirmed. If `ifModRevision` is set, the key must
@@ -40,20 +36,20 @@ export class RollbackService {
     call: Call,
   ): Promise<{ revision: Revision }> {
     checkPut(put);
-    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+    if (!(await this.member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
     const value = create(PutWithRollbackSchema, { put, ...options });
-    return this.#member.write({ case: "putWithRollback", value }, "put", call);
+    return this.member.write({ case: "putWithRollback", value }, "put", call);
   }
 
   /** Lists pending rollbacks from local state, earliest deadline first. Omits keys that the caller may not read. */
   list(call: Call): Rollback[] {
-    const { rollbacks } = this.#member.state;
+    const { rollbacks } = this.member.state;
     const mayRead = ({ key }: StoredRollback) =>
-      refusalOfRead(this.#member, call, fromBinaryString(key), emptyBytes) === undefined;
+      refusalOfRead(this.member, call, fromBinaryString(key), emptyBytes) === undefined;
     // If the previous version's lease has expired, the rollback deletes the key instead of restoring that version.
     const hasLostLease = (one: StoredRollback) => {
       const lease = rollbacks.leaseOf(one);
-      return lease !== 0n && this.#member.state.leases.info(lease) === undefined;
+      return lease !== 0n && this.member.state.leases.info(lease) === undefined;
     };
     return rollbacks
       .list()
@@ -61,15 +57,15 @@ export class RollbackService {
       .map((one) => ({
         ...one,
         previousRevision: hasLostLease(one) ? 0 : one.previousRevision,
-        leftMs: Math.max(0, Math.round(this.#member.rollbackLeftMs(one))),
+        leftMs: Math.max(0, Math.round(this.member.rollbackLeftMs(one))),
       }))
       .sort((a, b) => a.untilMs - b.untilMs);
   }
 
   /** Confirms or rolls back the pending put that was made at `revision`. Resolves with the store's revision. */
   async end(revision: bigint, how: "keep" | "roll-back", call: Call): Promise<Revision> {
-    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("rollbackNotFound");
+    if (!(await this.member.reachesLevel(recordsLevel))) throw refuse("rollbackNotFound");
     const value = create(EndRollbackSchema, { revision, keep: how === "keep" });
-    return (await this.#member.write({ case: "endRollback", value }, "record", call)).revision;
+    return (await this.member.write({ case: "endRollback", value }, "record", call)).revision;
   }
 }

@@ -1,7 +1,7 @@
 /** What each section of a setup implements: its JSON shape, how it is read, and how the cluster is made to match it. */
 import { create } from "@bufbuild/protobuf";
 import { type Static, type TProperties, type TSchema, Type } from "@sinclair/typebox";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { type SetupChange, SetupChangeSchema } from "../../proto/gen/keelson/command_pb";
 import type { RecordKind } from "../../state/database/kinds";
 import type { Field } from "./field";
@@ -63,7 +63,7 @@ export class Plan {
   readonly command: SetupChange;
 
   constructor(
-    readonly member: Pick<Member, "state" | "logTimeMs">,
+    readonly member: MemberWith<"state" | "time">,
     readonly passwords: PasswordHashes,
     private readonly prunes: boolean,
   ) {

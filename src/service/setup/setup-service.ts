@@ -4,7 +4,7 @@ import type { Call } from "../../api/call";
 import type { BackupSchedule } from "../../destination/options";
 import { isRefusal, refuse } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { checkRoot } from "../auth/permissions";
 import { changeText } from "./diff";
 import { PasswordHashes } from "./password-hashes";
@@ -21,7 +21,7 @@ interface ApplyOutcome {
 }
 
 interface SetupParts {
-  readonly member: Member;
+  readonly member: MemberWith<"requests" | "state" | "time">;
   readonly audit: Audit;
   readonly bcryptCost: number;
 }

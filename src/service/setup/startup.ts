@@ -5,18 +5,20 @@ import { isRefusal, messageOf, refuse } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { appliedFilesKind, appliedFilesName } from "../../state/setup";
 import { changeText } from "./diff";
 import type { Plan } from "./section";
 import { planSetup, type Setup, setupWarnings } from "./setup";
 import type { SetupService } from "./setup-service";
 
+type Host = MemberWith<"cluster" | "state">;
+
 const retryMs = 500;
 const pollMs = 20;
 
 interface StartupParts {
-  readonly member: Member;
+  readonly member: Host;
   readonly service: SetupService;
   readonly log: Logger;
   readonly path: string;
@@ -94,7 +96,7 @@ export class StartupApply {
 }
 
 /** Plans the setup unless it has been applied before, and records it as this member's. Returns whether it was planned. */
-async function planAtStart(setup: Setup, member: Member, plan: Plan): Promise<boolean> {
+async function planAtStart(setup: Setup, member: Host, plan: Plan): Promise<boolean> {
   const { namedRecords, auth } = member.state;
   const record = namedRecords.get(appliedFilesKind, appliedFilesName);
   const ids = new Set(member.state.cluster.members().map(({ ID }) => hex16(ID)));

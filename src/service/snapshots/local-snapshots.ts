@@ -1,20 +1,22 @@
 /** The snapshots of this member: those in its data directory, and temporary ones. */
 import { GrpcCode, StoreError } from "../../base/errors";
 import { hex16 } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
 import { noteDownload } from "../status/last-backup";
 import { SnapshotFolder } from "./snapshot-folder";
 import { pieceBytesMax, type SnapshotInfo, type SnapshotVerdict } from "./snapshot-info";
 import { TemporarySnapshots } from "./temporary-snapshots";
 
+type Host = MemberWith<"requests" | "storage">;
+
 export class LocalSnapshots {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #wallMs: () => number;
   readonly #folder: SnapshotFolder;
   readonly #temporary: TemporarySnapshots;
 
-  constructor(member: Member, wallMs: () => number) {
+  constructor(member: Host, wallMs: () => number) {
     this.#member = member;
     this.#wallMs = wallMs;
     this.#folder = new SnapshotFolder(member);

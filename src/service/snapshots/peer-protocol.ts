@@ -3,13 +3,15 @@ import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import type { MemberId } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { decodeJson, encodeJson, HexId, oneOf } from "../../member/requests/peer-json";
 import { json, peerMethod, rawBytes } from "../../member/requests/peer-method";
 import type { JobContext } from "../jobs";
 import { answerOf } from "../status/other-member";
 import type { LocalSnapshots } from "./local-snapshots";
 import { InfoShape, type SnapshotInfo, type SnapshotVerdict, VerdictShape } from "./snapshot-info";
+
+type Host = MemberWith<"cluster" | "requests">;
 
 /** Timeout for taking or checking a snapshot on another member, which takes minutes for many gigabytes. */
 const longCallTimeoutMs = 30 * 60_000;
@@ -64,7 +66,7 @@ class RequestedJob extends PlainCall implements JobContext {
 }
 
 /** Answers the calls of other members. */
-export function answerSnapshotCalls(member: Member, local: LocalSnapshots): void {
+export function answerSnapshotCalls(member: Host, local: LocalSnapshots): void {
   const jobs = new Map<string, RequestedJob>();
   const run = async <Outcome>(
     id: string | undefined,
@@ -105,10 +107,10 @@ export function answerSnapshotCalls(member: Member, local: LocalSnapshots): void
 
 /** The snapshots of one member, reached through peer calls. */
 export class PeerSnapshots {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #to: MemberId;
 
-  constructor(member: Member, to: MemberId) {
+  constructor(member: Host, to: MemberId) {
     this.#member = member;
     this.#to = to;
   }

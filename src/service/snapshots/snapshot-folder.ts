@@ -8,7 +8,7 @@ import { mkdir, open, readdir, readFile, rename, rm, writeFile } from "node:fs/p
 import { join } from "node:path";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { snapshotsFolderName } from "../../member/encryption/files";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { BadSnapshot } from "../../storage/bad-snapshot";
 import { ContentReader } from "../../storage/encryption/content-reader";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
@@ -32,13 +32,11 @@ async function syncFolder(path: string): Promise<void> {
 }
 
 export class SnapshotFolder {
-  readonly #member: Member;
   readonly #directory: string;
   /** The total size of the snapshots being written, for the check of free disk space. */
   #writingBytes = 0;
 
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: MemberWith<"requests" | "storage">) {
     this.#directory = join(member.options.dataDirectory, snapshotsFolderName);
     this.#removeUnfinished();
   }
@@ -79,7 +77,7 @@ export class SnapshotFolder {
     context: JobContext,
   ): Promise<SnapshotInfo> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    const scratch = join(this.#directory, `taking-${this.#member.randomId()}.tmp`);
+    const scratch = join(this.#directory, `taking-${this.member.randomId()}.tmp`);
     const written = [scratch];
     try {
       const snapshot = await pin();
@@ -94,7 +92,7 @@ export class SnapshotFolder {
       return info;
     } catch (error) {
       for (const path of written) await rm(path, { force: true });
-      if (this.#member.stopping) throw refuse("stopped");
+      if (this.member.stopping) throw refuse("stopped");
       const { code } = error as { code?: unknown };
       if (!(error instanceof DatabaseFullError) && !noSpaceCodes.has(String(code))) throw error;
       throw new StoreError(
@@ -114,7 +112,7 @@ export class SnapshotFolder {
       // Without space for the next database checkpoint, the member would refuse client writes.
       refuseWithoutSpace(
         this.#directory,
-        this.#writingBytes + this.#member.storage.housekeeping.checkpointBytes,
+        this.#writingBytes + this.member.storage.housekeeping.checkpointBytes,
       );
       const digest = await snapshot.writeFile(path, (done, total) => context.progress(done, total));
       return { digest, fileSha256: await snapshot.fileSha256() };
@@ -145,7 +143,7 @@ export class SnapshotFolder {
   }
 
   #open(name: string): Promise<ContentReader> {
-    return ContentReader.open(this.#path(name, "snapshot"), this.#member.storage.encryption.keys);
+    return ContentReader.open(this.#path(name, "snapshot"), this.member.storage.encryption.keys);
   }
 
   /** Reads the whole file and checks that it ends with the SHA-256 of everything before. */
@@ -175,8 +173,8 @@ export class SnapshotFolder {
       hash.update(piece);
       offset += piece.length;
       context.progress(offset, digestAt);
-      if (context.canceled || this.#member.stopping) throw refuse("canceled");
-      await this.#member.yield();
+      if (context.canceled || this.member.stopping) throw refuse("canceled");
+      await this.member.yield();
     }
     const digest = hash.digest();
     const isIntact =

@@ -1,17 +1,19 @@
 /** Snapshots that members keep. Any member can take, list, read, verify and remove snapshots on any other member. */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { hex16, type MemberId } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
 import { LocalSnapshots } from "./local-snapshots";
 import { answerSnapshotCalls, PeerSnapshots } from "./peer-protocol";
 import { pieceBytesMax, type SnapshotInfo, snapshotOwner, type SnapshotVerdict } from "./snapshot-info";
 
+type Host = MemberWith<"cluster" | "requests" | "state" | "storage">;
+
 export class StoredSnapshots {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #local: LocalSnapshots;
 
-  constructor(member: Member, wallMs: () => number) {
+  constructor(member: Host, wallMs: () => number) {
     this.#member = member;
     this.#local = new LocalSnapshots(member, wallMs);
     answerSnapshotCalls(member, this.#local);

@@ -4,7 +4,7 @@
  * ends.
  */
 import { GrpcCode, StoreError } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
 import type { SnapshotInfo } from "./snapshot-info";
 import type { PinnedSnapshot } from "../../storage/ports";
@@ -25,13 +25,10 @@ interface OpenSnapshot {
 }
 
 export class TemporarySnapshots {
-  readonly #member: Member;
   readonly #open = new Map<string, OpenSnapshot>();
   #taking = 0;
 
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: MemberWith) {}
 
   /** Takes a temporary snapshot. `describe` builds its name and metadata once its SHA-256 is known. */
   async take(
@@ -51,7 +48,7 @@ export class TemporarySnapshots {
       try {
         const digest = await snapshot.digest((done, total) => context.progress(done, total));
         const info = describe(snapshot, digest);
-        const open = { info, snapshot, readAtMs: this.#member.monotonicMs() };
+        const open = { info, snapshot, readAtMs: this.member.monotonicMs() };
         this.#open.set(info.name, open);
         void this.#forgetWhenUnread(open);
         return info;
@@ -66,9 +63,9 @@ export class TemporarySnapshots {
 
   async #forgetWhenUnread(open: OpenSnapshot): Promise<void> {
     const { name } = open.info;
-    while (this.#open.get(name) === open && !this.#member.stopping) {
-      if (this.#member.monotonicMs() - open.readAtMs >= unreadMsMax) this.remove(name);
-      await this.#member.pause(checkIntervalMs);
+    while (this.#open.get(name) === open && !this.member.stopping) {
+      if (this.member.monotonicMs() - open.readAtMs >= unreadMsMax) this.remove(name);
+      await this.member.pause(checkIntervalMs);
     }
   }
 
@@ -80,7 +77,7 @@ export class TemporarySnapshots {
   read(name: string, offset: number, length: number): Promise<Uint8Array> | undefined {
     const open = this.#open.get(name);
     if (open === undefined) return undefined;
-    open.readAtMs = this.#member.monotonicMs();
+    open.readAtMs = this.member.monotonicMs();
     return open.snapshot.read(offset, length);
   }
 

@@ -9,7 +9,7 @@ import type { ClusterLabel } from "../../base/domain/cluster-label";
 import { hex16, type MemberId } from "../../base/ids";
 import { isLoopbackUrl } from "../../base/net/loopback";
 import { RightsService } from "../auth/rights";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { json, noBody, peerMethod } from "../../member/requests/peer-method";
 import type { Clock } from "../../base/ports";
 import { labelIn } from "../../state/label-record";
@@ -31,6 +31,8 @@ import { type LastBackup, lastBackupOf, lastSnapshotIn, placed, scheduledBackups
 import { type ManagedState, managedStateOf, type Wait } from "../managed/state";
 import { freshMs, type MemberView } from "./member-state";
 import { judge, type Verdict } from "./verdict";
+
+type Host = MemberWith<"cluster" | "health" | "hub" | "membership" | "quotas" | "state" | "storage" | "time">;
 
 export type { MemberView };
 
@@ -112,7 +114,7 @@ function waitingOf(members: readonly MemberView[], self: string, leader: string 
 
 export class ClusterStatus {
   readonly clusterId: string;
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #clock: Clock;
   readonly #own: OwnStatus;
   readonly #measures: Measures;
@@ -126,7 +128,7 @@ export class ClusterStatus {
   #snapshotBeganAtMs = Number.NEGATIVE_INFINITY;
   #snapshotsSeenAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(member: Member, clock: Clock, measures: Measures, activity: ActivitySources) {
+  constructor(member: Host, clock: Clock, measures: Measures, activity: ActivitySources) {
     this.#member = member;
     this.#clock = clock;
     this.#own = new OwnStatus(member, measures, activity);

@@ -1,6 +1,8 @@
 /** The readiness check `in_sync`: whether the cluster can rely on this member when the next one stops. */
 import { noMember } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
+
+type Host = MemberWith<"cluster" | "health" | "requests" | "state">;
 
 const pollMs = 10;
 const notVoter = "this member is not a voting member";
@@ -9,7 +11,7 @@ const notVoter = "this member is not a voting member";
  * Resolves when this member is a voter, and has applied and synced what the leader has committed. Waits through an
  * election, so that one does not make all members unready. Rejects with the reason.
  */
-export async function confirmInSync(member: Member, timeoutMs: number): Promise<void> {
+export async function confirmInSync(member: Host, timeoutMs: number): Promise<void> {
   const endMs = member.monotonicMs() + timeoutMs;
   for (let startedAtMs = member.monotonicMs(); startedAtMs < endMs; startedAtMs = member.monotonicMs()) {
     if (member.view.isLearner) throw new Error(notVoter);
@@ -29,7 +31,7 @@ export async function confirmInSync(member: Member, timeoutMs: number): Promise<
   throw new Error(lagOf(member));
 }
 
-function lagOf(member: Member): string {
+function lagOf(member: Host): string {
   if (member.view.leader === noMember) return "there is no leader";
   return `not caught up with the leader: applied index ${member.state.appliedIndex}, synced index ${member.raft.briefStatus().persisted}`;
 }

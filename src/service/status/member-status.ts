@@ -2,7 +2,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
 import { hex16, type MemberId } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { etcdLevel, keelsonVersion } from "../../base/version";
 import { WaitShape } from "../managed/state";
@@ -28,6 +28,8 @@ import { methodKinds } from "./activity/sampler";
 import { byBusyTime } from "./activity/tally";
 import { comparableSettings, type Setting } from "./settings";
 import { type Pace, PaceShape } from "./slowness";
+
+type Host = MemberWith<"cluster" | "health" | "hub" | "membership" | "quotas" | "state" | "storage">;
 
 /** Which protections are on. The console warns if one is missing. */
 const PostureShape = Type.Object({
@@ -196,7 +198,7 @@ export class OwnStatus {
   readonly series = new Series();
   readonly day = new Series("day");
   readonly #activity: ActivitySources;
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #measures: Measures;
   readonly #self: string;
   readonly #startedAtMs: number;
@@ -222,7 +224,7 @@ export class OwnStatus {
   lastSnapshot: MemberStatus["lastSnapshot"];
   #grown: { readonly step: number; readonly growth: Growth | undefined } | undefined;
 
-  constructor(member: Member, measures: Measures, activity: ActivitySources) {
+  constructor(member: Host, measures: Measures, activity: ActivitySources) {
     this.#activity = activity;
     this.#member = member;
     this.#measures = measures;

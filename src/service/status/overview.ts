@@ -7,7 +7,7 @@ import { messageOf, type RefusalName, refusals, refuse } from "../../base/errors
 import { hex16, type MemberId, noMember } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
 import { hashMethod } from "../../member/consistency";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { moveLeaderMethod } from "../../member/membership/leader-priority";
 import { judgeMethod } from "../../member/membership/membership";
 import type { MembershipChange } from "../../member/membership/membership-rules";
@@ -15,6 +15,8 @@ import { noBody, peerMethod, rawBytes } from "../../member/requests/peer-method"
 import type { JobContext } from "../jobs";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import { answerOf } from "./other-member";
+
+type Host = MemberWith<"cluster" | "membership" | "state">;
 
 export const pingMethod = peerMethod("ping", noBody, rawBytes, 1_000);
 
@@ -180,10 +182,7 @@ export function quorumView(voters: readonly string[], reachable: readonly string
 }
 
 export class Overview {
-  readonly #member: Member;
-
-  constructor(member: Member) {
-    this.#member = member;
+  constructor(private readonly member: Host) {
     member.calls.answer(pingMethod, () => emptyBytes);
     member.calls.answer(moveLeaderMethod, (to) => member.priority.moveForOperator(to));
   }
@@ -193,28 +192,28 @@ export class Overview {
    * already leads. Throws `noLeader`, or an error of `LeaderPriority.moveForOperator`.
    */
   async moveLeader(to: MemberId): Promise<void> {
-    const { id, options } = this.#member;
-    const { leader } = this.#member.view;
+    const { id, options } = this.member;
+    const { leader } = this.member.view;
     if (leader === to) return;
-    if (leader === id) return this.#member.priority.moveForOperator(to);
+    if (leader === id) return this.member.priority.moveForOperator(to);
     const timeoutMs = 2 * options.electionTimeoutMs + pingMethod.timeoutMs;
-    await answerOf(this.#member.calls.callLeader(moveLeaderMethod, to, timeoutMs));
+    await answerOf(this.member.calls.callLeader(moveLeaderMethod, to, timeoutMs));
   }
 
   /** The members with this id or name, as far as this member has applied the membership changes. */
   membersCalled(text: string): MemberRecord[] {
-    return membersCalled(this.#member.state.cluster.members(), text);
+    return membersCalled(this.member.state.cluster.members(), text);
   }
 
   /** Returns the members that answer within a second. */
   async reachable(): Promise<ReadonlySet<MemberId>> {
-    const answers = await this.#member.calls.callAll(pingMethod, undefined);
+    const answers = await this.member.calls.callAll(pingMethod, undefined);
     return new Set(answers.filter(({ response }) => response !== undefined).map(({ id }) => id));
   }
 
   async preview(change: PlannedChange): Promise<Preview> {
-    const { state } = this.#member;
-    const { leader } = this.#member.view;
+    const { state } = this.member;
+    const { leader } = this.member.view;
     const [reachable, refusal] = await Promise.all([this.reachable(), this.#refusal(change)]);
     const members = state.cluster.members();
     const preview = previewOf(change, members, reachable, leader);
@@ -226,7 +225,7 @@ export class Overview {
   /** Why the leader would refuse the change. Undefined if the change is acceptable or the leader cannot be asked. */
   async #refusal(change: PlannedChange): Promise<RefusalName | undefined> {
     const judged = judgedChange(change);
-    return judged && this.#member.calls.callLeader(judgeMethod, judged).catch(() => undefined);
+    return judged && this.member.calls.callLeader(judgeMethod, judged).catch(() => undefined);
   }
 
   /**
@@ -237,13 +236,13 @@ export class Overview {
     const { promise: givenUp, reject } = Promise.withResolvers<never>();
     givenUp.catch(() => {});
     job.onCancel(() => reject(refuse("canceled")));
-    const members = this.#member.state.cluster.members();
+    const members = this.member.state.cluster.members();
     let done = 0;
     job.progress(done, members.length);
     const all = Promise.all(
       members.map(async ({ ID }) => {
         try {
-          const { hash, compactRevision } = await this.#member.calls.call(ID, hashMethod, { revision });
+          const { hash, compactRevision } = await this.member.calls.call(ID, hashMethod, { revision });
           return { member: hex16(ID), hash, compactRevision, problem: undefined };
         } catch (error) {
           const problem = messageOf(error);

@@ -5,10 +5,12 @@ import { shortened } from "../../base/text/format";
 import { messageOf } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
 import { fieldsText, type LogFields, type Logger } from "../../base/log";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { oneOf } from "../../member/requests/peer-json";
 import { json, noBody, peerMethod } from "../../member/requests/peer-method";
 import { checkRoot } from "../auth/permissions";
+
+type Host = MemberWith<"cluster" | "state">;
 
 const linesMax = 16;
 const charactersMax = 300;
@@ -31,7 +33,7 @@ const subjectFields = ["member", "remote-peer-id", "quota", "file"];
 export function withRecentLines(
   log: Logger,
   wallMs: () => number,
-): Logger & { answerFor(member: Member): void } {
+): Logger & { answerFor(member: Host): void } {
   /** Oldest first. */
   const lines = new Map<string, LogLine>();
   const keeping = (level: LogLine["level"]) => (message: string, all?: LogFields) => {
@@ -56,7 +58,7 @@ export function withRecentLines(
 }
 
 export class MemberLogs {
-  constructor(private readonly member: Member) {}
+  constructor(private readonly member: Host) {}
 
   /** Fetches a member's recent log lines, newest first. Undefined if the member does not answer. */
   of(id: MemberId, call: Call): Promise<readonly LogLine[] | undefined> {

@@ -2,7 +2,7 @@
 import { refuse, StoreError } from "../../base/errors";
 import { hex16, type MemberId, noMember } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { PeerCallError } from "../../member/requests/peer-calls";
 import { statusMethod } from "./cluster-status";
 import { judgeStop, type StopVerdict, unknownVerdict, type VoterReport } from "./stop-verdict";
@@ -19,15 +19,11 @@ export interface StopReport extends StopVerdict {
 }
 
 export class StopCheck {
-  readonly #member: Member;
-
-  constructor(member: Member) {
-    this.#member = member;
-  }
+  constructor(private readonly member: MemberWith<"cluster" | "requests" | "state">) {}
 
   /** `wanted` is a member's name or its hexadecimal id. Refusal: `memberNotFound`. */
   async of(wanted: string): Promise<StopReport> {
-    const member = this.#member;
+    const member = this.member;
     const isCurrent = await this.#confirm();
     const members = member.state.cluster.members();
     const [found, namesake] = membersCalled(members, wanted);
@@ -57,21 +53,21 @@ export class StopCheck {
   }
 
   #votersNow(): string {
-    return this.#member.state.cluster
+    return this.member.state.cluster
       .members()
       .flatMap(({ ID, isLearner }) => (isLearner ? [] : [ID]))
       .join();
   }
 
   async #confirm(): Promise<boolean> {
-    const member = this.#member;
+    const member = this.member;
     if (member.view.leader === noMember) return false;
     const confirmed = member.linearizable().then(() => true);
     return (await unlessExpected(Promise.race([confirmed, member.pause(confirmTimeoutMs)]))) === true;
   }
 
   async #ask(id: MemberId): Promise<VoterReport | undefined> {
-    const member = this.#member;
+    const member = this.member;
     if (member.newestLevelOf(id) === undefined) return undefined;
     return unlessExpected(member.calls.call(id, statusMethod, undefined));
   }

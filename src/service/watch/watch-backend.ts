@@ -1,17 +1,19 @@
 /** Connects watches to a member, and checks their permissions. */
 import { type Audit, noAudit } from "../../api/audit";
 import { refuse } from "../../base/errors";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { WatchCreateRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { described } from "../audit/audited-rpcs";
 import type { WatchBackend } from "../backend";
 import { refusalOfRead } from "../auth/permissions";
 import type { HeldCalls } from "../auth/held-calls";
 
+type Host = MemberWith<"hub" | "onAuthChange" | "quotas" | "state">;
+
 /** The smallest possible key. If a watch request has an empty key, the permission check uses this key instead. */
 const firstKey = Uint8Array.of(0);
 
-export function watchBackendOf(member: Member, audit: Audit = noAudit, heldCalls?: HeldCalls): WatchBackend {
+export function watchBackendOf(member: Host, audit: Audit = noAudit, heldCalls?: HeldCalls): WatchBackend {
   return {
     hub: member.hub,
     heldCalls,

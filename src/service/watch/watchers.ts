@@ -3,12 +3,14 @@ import { type Static, Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import { toBinaryString } from "../../base/bytes";
 import { hexId, type Revision } from "../../base/ids";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { json, peerMethod } from "../../member/requests/peer-method";
 import { wantsKey } from "../../watch/interest";
 import { type Watcher } from "../../watch/stream";
 import { checkRead, checkRoot } from "../auth/permissions";
 import type { WatchService } from "./watch";
+
+type Host = MemberWith<"cluster" | "state">;
 
 const clientsMax = 50;
 const sliceWatchers = 10_000;
@@ -28,10 +30,10 @@ export interface FoundWatchers {
 }
 
 export class WatcherService {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #watch: Pick<WatchService, "streams">;
 
-  constructor(member: Member, watch: Pick<WatchService, "streams">) {
+  constructor(member: Host, watch: Pick<WatchService, "streams">) {
     this.#member = member;
     this.#watch = watch;
     member.calls.answer(watchersMethod, (question) => this.#own(question));

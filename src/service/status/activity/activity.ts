@@ -3,13 +3,15 @@ import { Type } from "@sinclair/typebox";
 import type { Call } from "../../../api/call";
 import { refuse } from "../../../base/errors";
 import { hex16, type MemberId } from "../../../base/ids";
-import type { Member } from "../../../member/member";
+import type { MemberWith } from "../../../member/member";
 import { json, peerMethod } from "../../../member/requests/peer-method";
 import { type ActivitySources, ownReport } from "./own-report";
 import { type Report, reportRowsMax, ReportShape, type Row, type Subject, type TableName } from "./report";
 import { type Visibility, visibilityOf } from "./visibility";
 import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
 import { type WindowName, windowsMs } from "./windows";
+
+type Host = MemberWith<"cluster" | "quotas" | "state">;
 
 const Question = Type.Object({ windowMs: Type.Number({ minimum: 0 }) });
 export const activityMethod = peerMethod("activity", json(Question), json(ReportShape), 1_500);
@@ -34,14 +36,14 @@ interface Asked {
 }
 
 export class Activity {
-  readonly #member: Member;
+  readonly #member: Host;
   readonly #sources: ActivitySources;
   /** The latest report by member id and time window, cached for all callers. */
   readonly #asked = new Map<string, Asked>();
   readonly #views = new WeakMap<Report, { reports: readonly (Report | undefined)[]; view: ActivityView }>();
   readonly #silent = new Set<MemberId>();
 
-  constructor(member: Member, sources: ActivitySources) {
+  constructor(member: Host, sources: ActivitySources) {
     this.#member = member;
     this.#sources = sources;
     member.calls.answer(activityMethod, ({ windowMs }) => this.#own(windowMs));
