@@ -62,7 +62,7 @@ export function openSecureSocket(
     ...(tunnel && { socket: tunnel }),
   });
   socket.once("secureConnect", () => {
-    const problem = serverProblem(socket.getPeerCertificate(true), server.host, tls);
+    const problem = serverProblem(socket, server.host, tls);
     if (problem === undefined) verified();
     else if (rejected === undefined) socket.destroy(problem);
     else rejected(problem);

@@ -1,7 +1,6 @@
 /** Opens native Bun sockets to servers. */
 import type { Socket, SocketHandler } from "bun";
 import type { TlsOptions } from "./tls";
-import type { SentCertificate } from "./x509/handshake";
 
 /** A server to connect to. */
 export interface Target {
@@ -44,9 +43,7 @@ async function secured({ host, tls = { rejectUnauthorized: true } }: Target, han
     handshake(opened, _success, error) {
       // Other errors are the runtime's opinion of the certificate, which does not count.
       const isBroken = error !== null && /^(?:E[A-Z]+|ERR_SSL_\w+)$/.test(String(Object(error).code));
-      // Unlike in `node:tls`, the argument means "abbreviated".
-      const sent = opened as unknown as { getPeerCertificate(abbreviated: boolean): SentCertificate };
-      const problem = isBroken ? error : serverProblem(sent.getPeerCertificate(false), host, tls);
+      const problem = isBroken ? error : serverProblem(opened, host, tls);
       if (problem === undefined) isVerified = true;
       else handlers.error(opened, problem);
     },

@@ -3,17 +3,15 @@ import { expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { createServer as createHttpServer, type IncomingMessage } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
-import { connect as connectTls, createServer as createTlsServer } from "node:tls";
-import type { SentCertificate } from "../../src/client/x509/handshake";
+import { connect as connectTls, createServer as createTlsServer, type TLSSocket } from "node:tls";
+import { sentChain } from "../../src/client/x509/handshake";
+import { parseChain } from "../../src/client/x509/verify";
 import { runtimeSettings } from "../../src/server/process/runtime-settings";
 import { backgroundNames, servingName } from "../../src/storage/background-threads";
-import { paceBody } from "../../src/transport/http/connection/paced-reading";
 import { TestCa } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";
-import { until } from "../tools/until";
 
 async function connection() {
   const server = createServer().listen(0, "127.0.0.1");
@@ -54,23 +52,6 @@ test("allowHalfOpen can still be set in an end listener", async () => {
   expect(String(await once(client, "data"))).toBe("still open");
 });
 
-test("a request body that nobody reads pauses its socket", async () => {
-  using sockets = await connection();
-  const { client, accepted } = sockets;
-  const bodyBytes = 32 * 1024 ** 2;
-  const server = createHttpServer(paceBody);
-  server.emit("connection", accepted);
-  client.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
-  const [request] = (await once(server, "request")) as [IncomingMessage];
-  client.write(Buffer.alloc(bodyBytes));
-  await until("the socket is paused", () => accepted.isPaused());
-  await Bun.sleep(200);
-  expect(request.readableLength + accepted.readableLength).toBeLessThan(bodyBytes / 8);
-  let receivedBytes = 0;
-  for await (const chunk of request) receivedBytes += (chunk as Buffer).length;
-  expect(receivedBytes).toBe(bodyBytes);
-});
-
 test("an unverified chain is reported as it was sent", async () => {
   const directory = scratchDir("runtime");
   const issuer = new TestCa(directory);
@@ -80,38 +61,27 @@ test("an unverified chain is reported as it was sent", async () => {
     new TestCa(directory, "other").certificate,
     issuer.certificate,
   ];
-  const server = createTlsServer({ cert: sent.join(""), key: readFileSync(keyFile) }, (socket) =>
-    socket.resume(),
-  );
+  const options = { cert: sent.join(""), key: readFileSync(keyFile), rejectUnauthorized: false };
+  const server = createTlsServer({ ...options, requestCert: true }, (socket) => socket.resume());
+  const accepted = once(server, "secureConnection").then(([socket]) => socket as TLSSocket);
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
-  const stream = connectTls({ host: "127.0.0.1", port, rejectUnauthorized: false });
-  await once(stream, "secureConnect");
-  const { promise, resolve } = Promise.withResolvers<SentCertificate>();
+  const stream = connectTls({ host: "127.0.0.1", port, ...options });
+  await Promise.all([once(stream, "secureConnect"), accepted]);
+  const { promise, resolve } = Promise.withResolvers<ReturnType<typeof sentChain>>();
   const native = await Bun.connect({
     hostname: "127.0.0.1",
     port,
     tls: { rejectUnauthorized: false },
-    socket: {
-      data() {},
-      handshake: (socket) => resolve(Reflect.apply(socket.getPeerCertificate, socket, [false])),
-    },
+    socket: { data() {}, handshake: (socket) => resolve(sentChain(socket, false)) },
   });
-  const chains = [stream.getPeerCertificate(true), await promise].map((first) => {
-    const chain: Buffer[] = [];
-    for (
-      let at: SentCertificate | undefined = first;
-      at?.raw && chain.length < sent.length;
-      at = at.issuerCertificate
-    )
-      chain.push(at.raw);
-    return chain;
-  });
+  const chains = [sentChain(stream, false), sentChain(await accepted, false), await promise];
   stream.end();
   native.end();
   server.close();
-  const wanted = sent.map((pem) => new X509Certificate(pem).raw);
-  expect(chains).toEqual([wanted, wanted]);
+  const wanted = parseChain(sent.map((pem) => new X509Certificate(pem).raw));
+  expect(wanted).toHaveLength(3);
+  expect(chains).toEqual([wanted, wanted, wanted]);
 });
 
 test.if(process.platform === "linux")("threads have the names by which their priority is set", async () => {

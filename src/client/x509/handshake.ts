@@ -1,4 +1,5 @@
 /** Verifies the other side of a TLS connection after the handshake. */
+import { derChildren, readDer } from "../../base/crypto/der";
 import type { TlsOptions } from "../tls";
 import { withoutCover } from "./key-usage";
 import type { Certificate } from "./parse";
@@ -16,34 +17,37 @@ export const handshakeOptions = {
   ecdhCurve: "X25519MLKEM768:X25519:P-256:P-384:P-521",
 } as const;
 
-/** The result of `getPeerCertificate`. The runtime links the certificates in the order in which they were sent. */
-export interface SentCertificate {
-  readonly raw?: Buffer;
-  readonly issuerCertificate?: SentCertificate;
+/** A TLS socket of `node:tls` or of `Bun.connect`, after its handshake. */
+interface Secured {
+  getSession(): unknown;
 }
 
-/** The certificates that the other side sent, its own first. See `key-usage.ts` for covers. */
-export function sentChain(
-  first: SentCertificate | null | undefined,
-  allowsCover: boolean,
-): readonly Certificate[] | CertificateError {
-  // A root certificate links to itself.
-  const sent = new Set<SentCertificate>();
-  for (let at = first; at?.raw !== undefined && !sent.has(at); at = at.issuerCertificate) {
-    if (sent.add(at).size === chainLengthMax) break;
-  }
-  const chain = parseChain([...sent].map(({ raw }) => raw!));
+/** The fields of a serialized BoringSSL session that hold the other side's own certificate, and the rest of its chain. */
+const certificateTags: ReadonlySet<number> = new Set([0xa3, 0xb3]);
+
+/**
+ * The certificates that the other side sent, its own first. They are read from the session, because
+ * `getPeerCertificate` may follow only one path of issuers, and omit the others. See `key-usage.ts` for covers.
+ */
+export function sentChain(socket: Secured, allowsCover: boolean): readonly Certificate[] | CertificateError {
+  const session = socket.getSession();
+  if (!Buffer.isBuffer(session) || session.length === 0) return [];
+  const sent = derChildren(session, readDer(session, 0))
+    .flatMap((field) => (certificateTags.has(field.tag) ? derChildren(session, field) : []))
+    .slice(0, chainLengthMax);
+  // Copies, because the session also holds its secret.
+  const chain = parseChain(sent.map(({ at, end }) => Buffer.from(session.subarray(at, end))));
   return chain instanceof CertificateError || !allowsCover ? chain : withoutCover(chain);
 }
 
 /** Why the server's certificate is rejected. Undefined if it is valid for `host`, or if `tls` turns the check off. */
 export function serverProblem(
-  first: SentCertificate | null | undefined,
+  socket: Secured,
   host: string,
   { rejectUnauthorized, ca, verifiedName = host, acceptsAnyName = false }: TlsOptions,
 ): CertificateError | undefined {
   if (!rejectUnauthorized) return undefined;
-  const chain = sentChain(first, true);
+  const chain = sentChain(socket, true);
   if (chain instanceof CertificateError) return chain;
   return verifyChain(chain, {
     trust: trustStoreOf(ca),

@@ -50,7 +50,7 @@ export function outgoingTls(settings: TlsSettings, dataDirectory?: string): Outg
   return {
     options: () => ({ ...read(), ciphers, minVersion, maxVersion }),
     problemOf(socket) {
-      const chain = sentChain(socket.getPeerCertificate(true), true);
+      const chain = sentChain(socket, true);
       if (chain instanceof CertificateError) return chain.message;
       return chain[0] && nameProblem(chain[0], settings);
     },

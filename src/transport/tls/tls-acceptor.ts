@@ -126,7 +126,7 @@ export class TlsAcceptor {
     const { trust, revoked } = this.#content;
     socket.on("error", () => {});
     if (trust === undefined || this.#options.skipsClientCertificate === true) return this.#admit(socket);
-    const chain = sentChain(socket.getPeerCertificate(true), kind === "peer");
+    const chain = sentChain(socket, kind === "peer");
     if (chain instanceof CertificateError) return this.#refuse(socket, chain.message);
     const [own] = chain;
     if (own === undefined) return this.#refuse(socket, "tls: client didn't provide a certificate");
