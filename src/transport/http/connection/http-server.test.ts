@@ -1,26 +1,84 @@
-/** Tests with a client that sends thousands of requests at once. */
+/** Tests with a client that sends more than the server reads. */
 import { expect, test } from "bun:test";
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { Duplex } from "node:stream";
 import fc from "fast-check";
+import { until } from "../../../../test/tools/until";
 import { ConnectionDeadlines, timeoutsDefault } from "./connection-deadlines";
 import { createHttpServer } from "./http-server";
 import { cutBehindHeads } from "./paced-reading";
 import { WaitingAnswers } from "./waiting-answers";
 
+function serverWith(serve: Parameters<typeof createHttpServer>[1]) {
+  const deadlines = new ConnectionDeadlines(timeoutsDefault);
+  return createHttpServer({ headerBytesMax: 65_536, deadlines, waiting: new WaitingAnswers() }, serve);
+}
+
+/** A TCP connection to an HTTP server that collects its requests, and neither reads nor answers them. */
+async function silentServer() {
+  const requests: IncomingMessage[] = [];
+  const http = serverWith(() => {}).on("request", (request) => requests.push(request));
+  const server = createServer((socket) => http.emit("connection", socket)).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const client = connect((server.address() as AddressInfo).port, "127.0.0.1").on("error", () => {});
+  const [accepted] = (await once(server, "connection")) as [Socket];
+  server.close();
+  return {
+    requests,
+    client,
+    accepted,
+    [Symbol.dispose]() {
+      client.destroy();
+      accepted.destroy();
+    },
+  };
+}
+
+const manyRequests = "GET / HTTP/1.1\r\nHost: a\r\n\r\n".repeat(3_000);
+
+test("a TCP connection is paused while pipelined requests wait", async () => {
+  using server = await silentServer();
+  const { requests, client, accepted } = server;
+  client.write(manyRequests);
+  await until("the socket is paused", () => accepted.isPaused());
+  for (let round = 0; round < 10; round++) {
+    accepted.resume();
+    await Bun.sleep(1);
+  }
+  expect(requests.length).toBeWithin(16, 50);
+  expect(accepted.destroyed).toBe(false);
+});
+
+test("a connection is closed if the runtime parses pipelined requests without a pause", async () => {
+  using server = await silentServer();
+  server.accepted.emit("data", Buffer.from(manyRequests));
+  expect(server.accepted.destroyed).toBe(true);
+});
+
+test("a request body that nobody reads pauses its socket", async () => {
+  using server = await silentServer();
+  const { requests, client, accepted } = server;
+  const bodyBytes = 32 * 1024 ** 2;
+  client.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
+  client.write(Buffer.alloc(bodyBytes));
+  await until("the socket is paused", () => accepted.isPaused());
+  await Bun.sleep(200);
+  const request = requests[0]!;
+  expect(request.readableLength + accepted.readableLength).toBeLessThan(bodyBytes / 8);
+  let receivedBytes = 0;
+  for await (const chunk of request) receivedBytes += (chunk as Buffer).length;
+  expect(receivedBytes).toBe(bodyBytes);
+});
+
 test("pipelined requests start a few at a time, and are all answered in order", async () => {
   let parsed = 0;
   const asked: string[] = [];
-  const server = createHttpServer(
-    {
-      headerBytesMax: 65_536,
-      deadlines: new ConnectionDeadlines(timeoutsDefault),
-      waiting: new WaitingAnswers(),
-    },
-    (request, response) => {
-      asked.push(request.url!);
-      setImmediate(() => response.end(request.url));
-    },
-  );
+  const server = serverWith((request, response) => {
+    asked.push(request.url!);
+    setImmediate(() => response.end(request.url));
+  });
   server.on("request", () => parsed++);
   let answers = "";
   const socket = new Duplex({

@@ -6,8 +6,8 @@ import { createServer, type IncomingMessage, type Server, ServerResponse } from 
 import type { Duplex } from "node:stream";
 import { type ConnectionDeadlines, watchConnections } from "./connection-deadlines";
 import { PipelinedRequests } from "./pipelining";
-import { Lingering } from "./lingering";
-import { paceBody, paceReading } from "./paced-reading";
+import { lingerOnClose } from "./lingering";
+import { paceBodies, paceReading } from "./paced-reading";
 import type { WaitingAnswers } from "./waiting-answers";
 
 /** Handles requests that switch the connection to another protocol. */
@@ -70,7 +70,7 @@ export function createHttpServer(
 ): Server {
   const { headerBytesMax, deadlines, bodyIsStream = () => false, upgrades } = options;
   const pipeline = new PipelinedRequests();
-  const lingering = new Lingering();
+  const latestRequests = new WeakMap<Duplex, IncomingMessage>();
   const server = createServer(
     {
       ServerResponse: wholeResponses(options),
@@ -86,8 +86,7 @@ export function createHttpServer(
         upgrades?.takes(request) === true && !pipeline.isBusy(request.socket),
     },
     (request, response) => {
-      paceBody(request);
-      lingering.asked(request);
+      latestRequests.set(request.socket, request);
       pipeline.take(request, response, () => {
         begun(request, response);
         serve(request, response);
@@ -95,8 +94,11 @@ export function createHttpServer(
     },
   );
   server.on("connection", (socket: Duplex) => {
+    const latest = (): IncomingMessage | undefined => latestRequests.get(socket);
     paceReading(socket);
-    lingering.watch(socket);
+    paceBodies(socket, latest);
+    pipeline.watch(socket);
+    lingerOnClose(socket, latest);
   });
   const begun = watchConnections(server, deadlines, bodyIsStream);
   if (upgrades !== undefined) {

@@ -8,27 +8,21 @@ import type { Duplex } from "node:stream";
 
 const lingerMs = 10_000;
 
-export class Lingering {
-  /** The latest request of each connection. */
-  readonly #asked = new WeakMap<Duplex, IncomingMessage>();
-
-  /** Wraps `socket.destroySoon`, so that closing is delayed while a request body is still arriving. */
-  watch(socket: Duplex & { destroySoon?: () => void }): void {
-    const { destroySoon } = socket;
-    if (destroySoon === undefined) return;
-    socket.destroySoon = (): void => {
-      if (this.#asked.get(socket)?.complete !== false) {
-        destroySoon.call(socket);
-        return;
-      }
-      socket.end();
-      const timer = setTimeout(() => socket.destroy(), lingerMs);
-      timer.unref();
-      socket.on("close", () => clearTimeout(timer));
-    };
-  }
-
-  asked(request: IncomingMessage): void {
-    this.#asked.set(request.socket, request);
-  }
+/** Wraps `socket.destroySoon`, so that closing is delayed while the body of the latest request is still arriving. */
+export function lingerOnClose(
+  socket: Duplex & { destroySoon?: () => void },
+  latest: () => IncomingMessage | undefined,
+): void {
+  const { destroySoon } = socket;
+  if (destroySoon === undefined) return;
+  socket.destroySoon = (): void => {
+    if (latest()?.complete !== false) {
+      destroySoon.call(socket);
+      return;
+    }
+    socket.end();
+    const timer = setTimeout(() => socket.destroy(), lingerMs);
+    timer.unref();
+    socket.on("close", () => clearTimeout(timer));
+  };
 }

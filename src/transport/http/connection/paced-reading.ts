@@ -4,7 +4,7 @@
  * The parser starts all pipelined requests in a socket chunk without yielding. There may be thousands, at 50 µs each.
  * So `paceReading` splits the chunks.
  *
- * The parser also keeps reading a request body that no handler consumes. So `paceBody` pauses the socket.
+ * The parser may also keep reading a request body that no handler consumes. So `paceBodies` pauses the socket.
  */
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
@@ -53,18 +53,13 @@ export function paceReading(socket: Duplex): void {
 }
 
 /**
- * Pauses the socket when the request's body buffer is full, so that the client has to stop sending. The socket resumes
- * when a handler reads the body.
+ * Pauses the socket while the body buffer of its latest request is full, so that the client has to stop sending.
+ * `node:http` resumes the socket when a handler reads the body.
  */
-export function paceBody(request: IncomingMessage): void {
-  const { push, socket } = request;
-  let isHeld = false;
-  request.push = (chunk: unknown, encoding?: BufferEncoding): boolean => {
-    const takesMore = push.call(request, chunk, encoding);
-    if (chunk !== null && !takesMore) {
-      isHeld = true;
-      socket.pause();
-    } else if (chunk === null && isHeld) socket.resume();
-    return takesMore;
-  };
+export function paceBodies(socket: Duplex, latest: () => IncomingMessage | undefined): void {
+  // This listener runs after the parser's.
+  socket.on("data", () => {
+    const request = latest();
+    if (request?.complete === false && request.readableLength > request.readableHighWaterMark) socket.pause();
+  });
 }

@@ -7,6 +7,11 @@ import { type Duplex, Readable } from "node:stream";
 
 /** When this many requests of a connection are queued, the server stops reading from the connection. */
 const queuedMax = 16;
+/**
+ * A connection with more queued requests is closed. `paceReading` keeps the queue far shorter, so this only bounds the
+ * memory on a runtime that bypasses it.
+ */
+const queuedLimit = 256;
 
 interface PipelinedRequest {
   /** Absent if `begin` takes over the socket, for example for a WebSocket upgrade. */
@@ -17,6 +22,17 @@ interface PipelinedRequest {
 /** Keeps a queue of waiting requests for each connection. */
 export class PipelinedRequests {
   readonly #queues = new WeakMap<Duplex, PipelinedRequest[]>();
+
+  /** Keeps the socket paused while its queue is full. Call this after `node:http` has added its listeners. */
+  watch(socket: Duplex): void {
+    const hold = (): void => {
+      // Use `Readable`'s pause, because after `socket.pause()` a disconnect would go unnoticed. The socket still stops
+      // reading once the stream's buffer is full.
+      if ((this.#queues.get(socket)?.length ?? 0) >= queuedMax) Readable.prototype.pause.call(socket);
+    };
+    // `node:http` may resume the socket whenever it has parsed a request, or a handler reads a body.
+    socket.on("data", hold).on("resume", hold);
+  }
 
   /** Whether a request of this connection is being answered. */
   isBusy(socket: Duplex): boolean {
@@ -35,9 +51,7 @@ export class PipelinedRequests {
       return;
     }
     queue.push({ response, begin });
-    // Use `Readable`'s pause, because after `socket.pause()` a disconnect would go unnoticed. The socket still stops
-    // reading once the stream's buffer is full.
-    if (queue.length >= queuedMax) Readable.prototype.pause.call(socket);
+    if (queue.length > queuedLimit) socket.destroy();
   }
 
   /**
