@@ -6,7 +6,7 @@ import { Glob } from "bun";
 import { repositoryDir, runToEnd } from "./tools/install";
 import { quickPath } from "./tools/requirements";
 import { scratchDir } from "./tools/server";
-import { exclusiveFiles, isTestFile, slowPaths, testFiles } from "./tools/suites";
+import { exclusiveFiles, isTestFile, runtimePaths, slowPaths, testFiles } from "./tools/suites";
 
 const filesIn = (pattern: string): string[] => [...new Glob(pattern).scanSync(repositoryDir)].sort();
 
@@ -27,7 +27,7 @@ test("every file that bun test would run belongs to exactly one command", () => 
 });
 
 test("the scheduler's lists name system tests that exist", () => {
-  const unknown = [...exclusiveFiles, ...slowPaths].filter(
+  const unknown = [...exclusiveFiles, ...runtimePaths, ...slowPaths].filter(
     (path) => testFiles("system", [path]).length === 0,
   );
   expect(unknown).toEqual([]);

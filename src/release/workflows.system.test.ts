@@ -13,12 +13,19 @@ test("actionlint accepts the workflows", () => {
   expect({ exitCode, output: stdout.toString() }).toEqual({ exitCode: 0, output: "" });
 });
 
-test("the workflows call the checks, both test commands and the release scripts", () => {
+test("the workflows call the checks, the test commands and the release scripts", () => {
   const text = workflows.map((path) => readFileSync(path, "utf8")).join("\n");
   const called = Array.from(
-    text.matchAll(/\bnpm (?:run (?:--silent )?|(?=test))([\w:]+)/g),
+    text.matchAll(/\bnpm (?:run (?:--silent )?|(?=test))([\w:-]+)/g),
     ([, name]) => name!,
   );
-  expect(called.toSorted()).toEqual(["check", "release:files", "release:images", "test", "test:system"]);
+  expect(called.toSorted()).toEqual([
+    "check",
+    "release:files",
+    "release:images",
+    "test",
+    "test:newest-bun",
+    "test:system",
+  ]);
   expect(Object.keys(scripts)).toEqual(expect.arrayContaining(called));
 });

@@ -3,6 +3,8 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
+import { dependencies } from "../../package.json";
+import { runtimePaths, testFiles } from "../tools/suites";
 
 const root = join(import.meta.dir, "../..");
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
@@ -22,8 +24,13 @@ function titlesIn(path: string): string[] {
   return Array.from(read(path).matchAll(/\btest(?:\.if\(.*?\))?\(\s*"(.+?)",/g), ([, title]) => title!);
 }
 
-test("the list matches the running version of Bun", () => {
-  expect(list).toContain(`runs on Bun ${Bun.version},`);
+test("the list is for the pinned version of Bun", () => {
+  expect(list).toContain(`pins Bun ${dependencies.bun}`);
+});
+
+test("every listed test also runs on the newest Bun", () => {
+  const run = new Set([...testFiles("quick"), ...testFiles("system", runtimePaths)]);
+  expect(entries.filter(({ file }) => !run.has(file))).toEqual([]);
 });
 
 test("every behaviour names its source files and a test that exists", () => {
@@ -40,11 +47,11 @@ test("every test of the runtime's behaviour is listed", () => {
 
 test("every source file that reaches into the runtime's internals is listed", () => {
   const internals =
-    /\._(?:handle|parent|\w+State)\b|\.(?:push|unshift) = |\bbinding\(|Bun\.gc\(false\)|"bun:jsc"|\/proc\/self\/task|undocumented|not documented/;
+    /\._(?:handle|parent|\w+State)\b|\.(?:push|unshift|destroySoon) = |\.getSession\(|\bbinding\(|Bun\.gc\(false\)|"bun:jsc"|\/proc\/self\/task|undocumented|not documented/;
   const listed = new Set(entries.flatMap(({ sources }) => sources));
   const found = [...new Glob("src/**/*.{ts,tsx}").scanSync(root)].filter(
     (path) => !/\.test\.tsx?$|\/gen\//.test(path) && internals.test(read(path)),
   );
-  expect(found).toContain("src/transport/write-socket.ts");
+  expect(found).toContain("src/transport/http/connection/paced-reading.ts");
   expect(found.filter((path) => !listed.has(path))).toEqual([]);
 });

@@ -38,6 +38,23 @@ export const exclusiveFiles: readonly string[] = [
   "test/faults/strangers.test.ts",
 ];
 
+/** The system tests of protocols and limits, which `npm run test:newest-bun` runs after the quick tests. */
+export const runtimePaths: readonly string[] = [
+  "test/compat/certificates/matrix",
+  "test/compat/etcd3-client",
+  "test/compat/probes",
+  "test/compat/process",
+  "test/compat/tls",
+  "test/faults/connections",
+  "test/faults/overload",
+  "test/faults/strangers",
+  "test/fuzz/",
+  "test/rest/connections",
+  "test/rest/kv",
+  "test/rest/watch",
+  "test/rest/web-socket",
+];
+
 /** Beginnings of the paths of slow system tests, slowest first. They start first, so that no core is idle at the end. */
 export const slowPaths: readonly string[] = [
   "test/sim/",

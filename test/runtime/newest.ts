@@ -1,0 +1,39 @@
+/**
+ * `npm run test:newest-bun`: runs `npm test` and the protocol and limit tests on the newest published Bun. It is
+ * installed into a temporary folder, so the pinned version stays as it is. Arguments select other files instead.
+ */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { repositoryDir, runToEnd } from "../tools/install";
+import { scratchDir } from "../tools/server";
+import { runtimePaths, testFiles } from "../tools/suites";
+
+const folder = scratchDir("bun");
+const manifest = { dependencies: { bun: "latest" }, allowScripts: { bun: true } };
+writeFileSync(join(folder, "package.json"), JSON.stringify(manifest));
+runToEnd(["npm", "install", "--no-audit", "--no-fund"], { cwd: folder });
+const bun = join(folder, "node_modules/.bin/bun");
+const version = runToEnd([bun, "--version"]).trim();
+console.log(`Testing on Bun ${version}; ${Bun.version} is pinned.`);
+
+const executable = join(folder, "keelson");
+console.log(runToEnd([bun, "src/build.ts", "--outfile", executable]));
+
+function passes(...args: readonly string[]): boolean {
+  return Bun.spawnSync([bun, "test/run.ts", ...args], {
+    cwd: repositoryDir,
+    env: { ...process.env, KEELSON_BINARY: executable },
+    stdio: ["ignore", "inherit", "inherit"],
+  }).success;
+}
+
+const filters = process.argv.slice(2);
+const quick = testFiles("quick", filters);
+const system = testFiles("system", filters.length === 0 ? runtimePaths : filters);
+const results = [
+  ...(quick.length > 0 ? [passes(...quick)] : []),
+  ...(system.length > 0 ? [passes("--system", ...system)] : []),
+];
+const hasPassed = results.length > 0 && !results.includes(false);
+console.log(`Bun ${version}: ${hasPassed ? "passed" : "FAILED"}`);
+process.exit(hasPassed ? 0 : 1);
