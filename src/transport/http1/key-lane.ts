@@ -8,7 +8,6 @@ import type { Duplex } from "node:stream";
 import type { Caller } from "../../api/caller";
 import type { ConnectionDeadlines } from "../http/connection/connection-deadlines";
 import type { WaitingAnswers } from "../http/connection/waiting-answers";
-import { writeSocket } from "../write-socket";
 import { answerBytes, type LaneAnswer } from "./answer-bytes";
 import { type HeaderBlock, headBytesMax, readHead, type RequestHead } from "./request-head";
 import { remoteAddress as addressOf } from "../remote-address";
@@ -209,7 +208,7 @@ class LaneConnection {
       this.#hangUp(bytes);
       return;
     }
-    this.#blocked = !writeSocket(this.socket, bytes);
+    this.#blocked = !this.socket.write(bytes);
     const { deadlines } = this.lane;
     if (this.#blocked) {
       deadlines.set(this.socket, deadlines.timeouts.idleMs);

@@ -1,7 +1,6 @@
 /** Runs an HTTP/2 connection over a socket of `node:net` or `node:tls`. */
 import type { Duplex } from "node:stream";
 import { isEncrypted } from "../is-encrypted";
-import { writeSocket } from "../write-socket";
 import type { ClientSocket, SocketEvents } from "../../client/http2/client-session";
 import type { TurnEnded } from "../../proto/http2/output";
 
@@ -17,7 +16,7 @@ export class NodeSocket implements ClientSocket {
   }
 
   write(bytes: Uint8Array, length: number): boolean {
-    return this.socket.destroyed || writeSocket(this.socket, bytes, length);
+    return this.socket.destroyed || this.socket.write(bytes.subarray(0, length));
   }
 
   end(done: () => void): void {

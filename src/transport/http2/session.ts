@@ -4,7 +4,6 @@
  * the session never throws or uses unbounded memory.
  */
 import type { Duplex } from "node:stream";
-import { readSocket } from "../read-socket";
 import { AnswerHeaders } from "./answer-headers";
 import { connectionWindowBytes, Http2Connection, periodMs } from "../../proto/http2/connection";
 import { closeWhenEnded } from "./ended-sockets";
@@ -118,7 +117,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   start(handler: SessionHandler): void {
     this.#handler = handler;
     const socket = this.socket;
-    readSocket(socket, (chunk) => this.#receive(chunk));
+    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("drain", () => this.#drained());
     closeWhenEnded(socket, () => this.destroy());
     socket.on("error", (error: Error) => {
