@@ -2,16 +2,14 @@
 import type { MemberWith } from "../member/member";
 import type { Metrics } from "../metrics/metrics";
 import { startStallMonitor } from "../metrics/stall-monitor";
-import { startBackgroundThreads } from "../storage/background-threads";
 import { startIdleCollector } from "./idle-collector";
 
 export class RuntimeMonitor {
   #stallMs = 0;
 
-  /** Starts the idle collector, the lowering of thread priorities and the stall monitor. Returns a function that stops them. */
+  /** Starts the idle collector and the stall monitor. Returns a function that stops them. */
   start(member: MemberWith<"cluster">, metrics: Metrics, heartbeatIntervalMs: number): () => void {
     const stopIdleCollector = startIdleCollector();
-    const stopBackgroundThreads = startBackgroundThreads();
     const stallMonitor = startStallMonitor({
       histogram: metrics.keelson.stall,
       longest: metrics.keelson.longestStall,
@@ -25,7 +23,6 @@ export class RuntimeMonitor {
     return () => {
       stallMonitor.stop();
       stopIdleCollector();
-      stopBackgroundThreads();
     };
   }
 

@@ -9,7 +9,6 @@ import { connect as connectTls, createServer as createTlsServer, type TLSSocket 
 import { sentChain } from "../../src/client/x509/handshake";
 import { parseChain } from "../../src/client/x509/verify";
 import { runtimeSettings } from "../../src/server/process/runtime-settings";
-import { backgroundNames, servingName } from "../../src/storage/background-threads";
 import { TestCa } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";
 
@@ -82,32 +81,6 @@ test("an unverified chain is reported as it was sent", async () => {
   const wanted = parseChain(sent.map((pem) => new X509Certificate(pem).raw));
   expect(wanted).toHaveLength(3);
   expect(chains).toEqual([wanted, wanted, wanted]);
-});
-
-test.if(process.platform === "linux")("threads have the names by which their priority is set", async () => {
-  const path = program(`
-    import { readdirSync, readFileSync } from "node:fs";
-    import { open } from "node:fs/promises";
-    const wanted = ${JSON.stringify([...backgroundNames])};
-    const names = new Set();
-    const file = await open(import.meta.path);
-    for (let round = 0; round < 200 && (round < 3 || !wanted.every((name) => names.has(name))); round++) {
-      new Function("let sum = 0; for (let at = 0; at < 1e6; at++) sum += at % " + (round + 2) + "; return sum")();
-      await file.sync();
-      await Bun.sleep(20);
-      for (const thread of readdirSync("/proc/self/task")) {
-        try {
-          names.add(readFileSync("/proc/self/task/" + thread + "/comm", "utf8").trim());
-        } catch {
-          continue;
-        }
-      }
-    }
-    await file.close();
-    console.log(JSON.stringify([...names]));
-  `);
-  const names = (await Bun.$`${process.execPath} ${path}`.json()) as string[];
-  expect(names).toEqual(expect.arrayContaining([...backgroundNames, expect.stringMatching(servingName)]));
 });
 
 test("small byte arrays stay inside the heap until subarray is called", async () => {

@@ -17,7 +17,6 @@ import { type BenchOptions, type Workload, workloads } from "./options";
 import { type ProfileName, profiles } from "./profiles";
 import { jsonReport, passed, textReport } from "./report";
 import { type Progress, runBenchmark, warmingUp } from "./run";
-import { startBackgroundThreads } from "../../storage/background-threads";
 
 /** Either signal ends the benchmark early. The report is still printed. */
 const endingSignals = ["SIGINT", "SIGTERM"] as const;
@@ -200,8 +199,6 @@ async function bench(options: BenchOptions): Promise<number> {
     process.exit(128 + constants.signals[signal]);
   };
   for (const signal of endingSignals) process.on(signal, interrupt);
-  // Otherwise requests wait behind this process's compiler threads, and that counts as the server's latency.
-  const stopBackgroundThreads = startBackgroundThreads();
   try {
     const result = await withProgress(
       (report) => runBenchmark(options, progressTo(report, options), interrupted.signal),
@@ -210,7 +207,6 @@ async function bench(options: BenchOptions): Promise<number> {
     print(options.json ? `${JSON.stringify(jsonReport(result))}\n` : textReport(result));
     return passed(result) ? 0 : 1;
   } finally {
-    stopBackgroundThreads();
     for (const signal of endingSignals) process.off(signal, interrupt);
   }
 }
