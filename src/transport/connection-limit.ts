@@ -2,6 +2,7 @@
  * Limits the number of open connections. If the process ran out of file descriptors, it could not open files
  * either. So some descriptors are reserved for files, for other members and for monitoring.
  */
+import { assert } from "../base/assert";
 
 /** Descriptors that client connections never use. etcd reserves the same number. */
 const reservedMax = 150;
@@ -73,6 +74,8 @@ export class ConnectionLimit {
 export function openFilesMax(): number {
   const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } };
   const soft = report.userLimits?.open_files?.soft;
+  // Without this check, a runtime that reports the limit differently would turn off the limit of connections.
+  assert(typeof soft === "number" || soft === "unlimited", "the runtime reports the limit of open files");
   return typeof soft === "number" ? soft : Infinity;
 }
 

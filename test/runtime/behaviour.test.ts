@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls, createServer as createTlsServer, type TLSSocket } from "node:tls";
 import { sentChain } from "../../src/client/x509/handshake";
@@ -12,44 +12,12 @@ import { runtimeSettings } from "../../src/server/process/runtime-settings";
 import { TestCa } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";
 
-async function connection() {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const client = connect({
-    port: (server.address() as AddressInfo).port,
-    host: "127.0.0.1",
-    allowHalfOpen: true,
-  });
-  const [accepted] = (await once(server, "connection")) as [Socket];
-  server.close();
-  return {
-    client,
-    accepted,
-    [Symbol.dispose]() {
-      client.destroy();
-      accepted.destroy();
-    },
-  };
-}
-
 /** Writes a program to a file, to run it in a process whose threads and heap no other test has touched. */
 function program(text: string): string {
   const path = join(scratchDir("runtime"), "program.js");
   writeFileSync(path, text);
   return path;
 }
-
-test("allowHalfOpen can still be set in an end listener", async () => {
-  using sockets = await connection();
-  const { client, accepted } = sockets;
-  accepted.on("end", () => (accepted.allowHalfOpen = true)).resume();
-  client.end();
-  await once(accepted, "end");
-  await Bun.sleep(20);
-  expect(accepted.writable).toBe(true);
-  accepted.write("still open");
-  expect(String(await once(client, "data"))).toBe("still open");
-});
 
 test("an unverified chain is reported as it was sent", async () => {
   const directory = scratchDir("runtime");

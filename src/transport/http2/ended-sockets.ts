@@ -12,12 +12,9 @@ let closedInTurn = 0;
 
 /** Calls `close` when the client ends the socket. If this turn has reached `closesPerTurn`, the call is postponed. */
 export function closeWhenEnded(socket: Duplex, close: () => void): void {
-  socket.on("end", () => {
-    if (closedInTurn < closesPerTurn) return closeNow(close);
-    // Without `allowHalfOpen`, Bun would close the socket itself in this event-loop turn.
-    socket.allowHalfOpen = true;
-    waiting.push(close);
-  });
+  // Without `allowHalfOpen`, Bun would close the socket itself in the event-loop turn in which it ends.
+  socket.allowHalfOpen = true;
+  socket.on("end", () => (closedInTurn < closesPerTurn ? closeNow(close) : waiting.push(close)));
 }
 
 function closeNow(close: () => void): void {

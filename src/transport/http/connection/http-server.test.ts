@@ -11,15 +11,17 @@ import { createHttpServer } from "./http-server";
 import { cutBehindHeads } from "./paced-reading";
 import { WaitingAnswers } from "./waiting-answers";
 
-function serverWith(serve: Parameters<typeof createHttpServer>[1]) {
+type Serve = Parameters<typeof createHttpServer>[1];
+
+function serverWith(serve: Serve) {
   const deadlines = new ConnectionDeadlines(timeoutsDefault);
   return createHttpServer({ headerBytesMax: 65_536, deadlines, waiting: new WaitingAnswers() }, serve);
 }
 
-/** A TCP connection to an HTTP server that collects its requests, and neither reads nor answers them. */
-async function silentServer() {
+/** A TCP connection to an HTTP server that collects its requests. By default it neither reads nor answers them. */
+async function connectionTo(serve: Serve = () => {}) {
   const requests: IncomingMessage[] = [];
-  const http = serverWith(() => {}).on("request", (request) => requests.push(request));
+  const http = serverWith(serve).on("request", (request) => requests.push(request));
   const server = createServer((socket) => http.emit("connection", socket)).listen(0, "127.0.0.1");
   await once(server, "listening");
   const client = connect((server.address() as AddressInfo).port, "127.0.0.1").on("error", () => {});
@@ -39,7 +41,7 @@ async function silentServer() {
 const manyRequests = "GET / HTTP/1.1\r\nHost: a\r\n\r\n".repeat(3_000);
 
 test("a TCP connection is paused while pipelined requests wait", async () => {
-  using server = await silentServer();
+  using server = await connectionTo();
   const { requests, client, accepted } = server;
   client.write(manyRequests);
   await until("the socket is paused", () => accepted.isPaused());
@@ -52,13 +54,13 @@ test("a TCP connection is paused while pipelined requests wait", async () => {
 });
 
 test("a connection is closed if the runtime parses pipelined requests without a pause", async () => {
-  using server = await silentServer();
+  using server = await connectionTo();
   server.accepted.emit("data", Buffer.from(manyRequests));
   expect(server.accepted.destroyed).toBe(true);
 });
 
 test("a request body that nobody reads pauses its socket", async () => {
-  using server = await silentServer();
+  using server = await connectionTo();
   const { requests, client, accepted } = server;
   const bodyBytes = 32 * 1024 ** 2;
   client.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
@@ -70,6 +72,16 @@ test("a request body that nobody reads pauses its socket", async () => {
   let receivedBytes = 0;
   for await (const chunk of request) receivedBytes += (chunk as Buffer).length;
   expect(receivedBytes).toBe(bodyBytes);
+});
+
+test("a connection stays open after its last response while the client is still sending", async () => {
+  using server = await connectionTo((_request, response) => response.setHeader("connection", "close").end());
+  const { client, accepted } = server;
+  client.allowHalfOpen = true;
+  client.resume().write("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\nx");
+  await once(client, "end");
+  await Bun.sleep(20);
+  expect(accepted.destroyed).toBe(false);
 });
 
 test("pipelined requests start a few at a time, and are all answered in order", async () => {
