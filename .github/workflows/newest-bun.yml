@@ -17,10 +17,10 @@ jobs:
     name: Quick, protocol and limit tests
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    # The tests install Debian's packages.
+    # The tests install Debian's packages, and mount small file systems.
     container:
       image: node:22-bookworm
-      options: --init
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
