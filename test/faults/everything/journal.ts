@@ -19,8 +19,6 @@ export const checkNames = [
 type CheckName = (typeof checkNames)[number];
 
 const pollMs = 200;
-/** After a problem the cluster may never recover, so the seed does not wait for long. */
-const afterProblemMs = 30_000;
 
 export class Journal {
   readonly counts: Record<string, number> = {};
@@ -33,7 +31,7 @@ export class Journal {
   /** A wait that is not over `limitMs` after the start counts as a hang. */
   constructor(
     readonly file: string,
-    limitMs: number,
+    private readonly limitMs: number,
   ) {
     this.#endMs = this.#startMs + limitMs;
   }
@@ -63,7 +61,8 @@ export class Journal {
     if (this.problems.includes(text)) return;
     this.problems.push(text);
     this.note(`PROBLEM ${text}`);
-    this.#endMs = Math.min(this.#endMs, performance.now() + afterProblemMs);
+    // The cluster may never recover now, so the seed does not wait for as long.
+    this.#endMs = Math.min(this.#endMs, performance.now() + this.limitMs / 3);
   }
 
   /** Records a problem after which the seed cannot continue. */

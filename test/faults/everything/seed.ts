@@ -46,9 +46,8 @@ export async function runSeed(seed: number, options: SeedOptions): Promise<SeedR
   try {
     await world.start(actions[plan[0]!]!.masterKey);
     for (const name of plan) {
-      const isLate =
-        options.actions === undefined && started.length > 0 && journal.elapsedMs > 1000 * options.seconds;
-      if (isLate || journal.problems.length > 0) break;
+      const isLate = options.actions === undefined && journal.elapsedMs > 1000 * options.seconds;
+      if (started.length > 0 && (isLate || journal.problems.length > 0)) break;
       const action = actions[name]!;
       if (action.isCalm) {
         await world.weather.calm();

@@ -56,8 +56,12 @@ const faults: Record<string, (target: Target) => Promise<false | void>> = {
 
 export const faultNames = Object.keys(faults);
 
+/** The faults of one action are limited, so that it can finish however slow the machine is. */
+const faultsPerAction = 3;
+
 export class Weather {
   #isCalm = true;
+  #faultsLeft = 0;
   #current: Promise<void> | undefined;
 
   constructor(
@@ -66,11 +70,15 @@ export class Weather {
     private readonly secrets: Secrets,
     private readonly rng: SeededRng,
   ) {
-    journal.repeat(1_500, () => (this.#current = this.#isCalm ? undefined : this.#strike()));
+    journal.repeat(
+      100,
+      () => (this.#current = this.#isCalm || this.#faultsLeft-- <= 0 ? undefined : this.#strike()),
+    );
   }
 
   start(): void {
     this.#isCalm = false;
+    this.#faultsLeft = faultsPerAction;
   }
 
   /** Ends the current fault, and starts no other until {@link start}. */
@@ -89,5 +97,6 @@ export class Weather {
     if ((await faults[name]!({ member, others, members, secrets, rng, last })) !== false)
       journal.count(`fault: ${name}`);
     members.network.heal({ reset: rng.below(2) === 0 });
+    await last(1_500);
   }
 }

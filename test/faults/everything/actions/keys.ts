@@ -158,7 +158,10 @@ export const rotateCertificates: Action = {
   async run({ secrets, members, journal }) {
     const [old, next] = [secrets.authorities, secrets.newAuthorities()];
     secrets.trust(old, next);
+    // Members reload the files every second. One that is slower only rejects connections for a while.
+    await journal.linger(1_500);
     secrets.issueCertificates(next);
+    await journal.linger(1_500);
     secrets.trust((secrets.authorities = next));
     for (const member of members.serving) {
       await journal.until(`${member.name} uses the new certificates`, async () => {

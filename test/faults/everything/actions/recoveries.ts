@@ -112,7 +112,7 @@ export const forceSurvivor: Action = {
     const [survivor, ...lost] = shuffled(rng, members.serving) as [ClusterMember, ...ClusterMember[]];
     await epoch.write(survivor);
     const received = epoch.auditor.told(survivor.name);
-    if (rng.below(2) === 0) await members.stop(survivor);
+    if (rng.below(2) === 0) await members.stop(survivor, "stop");
     members.serve(lost);
     await world.closeEpoch();
     await members.stop(survivor, "stop");
@@ -217,7 +217,7 @@ export const restoreStore: Action = {
       "GET",
       "/restores",
     );
-    await world.plainData.check();
+    await world.plainData.check(false);
     for (const { id, confirmed } of restores)
       if (!confirmed) await operator.send("POST", `/restores/${id}/confirm`);
   },

@@ -25,6 +25,8 @@ interface Target {
 /** Resolves with whether the request succeeded. Rejects if there was no response. */
 type Probe = (target: Target) => Promise<boolean>;
 
+/** A member that has not received the cluster's data serves its own status, which has this error. */
+const noDataYet = refuse("noDataYet").message;
 const timeoutMs = 12_000;
 const key = utf8("anonymous");
 const idOf = ({ id }: ListedMember): bigint => BigInt(`0x${id}`);
@@ -47,8 +49,9 @@ function http(method: string, path: string, body?: (target: Target) => object): 
       redirect: "manual",
       signal: AbortSignal.timeout(timeoutMs),
     });
-    const isSignInPage = (await response.text()).includes('action="/ui/login');
-    return response.ok && !isSignInPage;
+    const text = await response.text();
+    const isOwnStatus = path === "/api/v1/status" && text.includes(noDataYet);
+    return response.ok && !isOwnStatus && !text.includes('action="/ui/login');
   };
   return [`${method} ${path}`, probe];
 }
@@ -70,10 +73,9 @@ const snapshot: Probe = async ({ client }) => {
   return first !== undefined;
 };
 
-/** A member that has not received the cluster's data serves its own status, which says so. */
 const status: Probe = async ({ client }) => {
   const reply = await client.unary(Maintenance.method.status, {}, { timeoutMs });
-  return reply.ok && !reply.message.errors.includes(refuse("noDataYet").message);
+  return reply.ok && !reply.message.errors.includes(noDataYet);
 };
 
 const restPaths =

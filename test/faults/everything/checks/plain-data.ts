@@ -1,5 +1,5 @@
 /** Searches the files of members and the backups for the marked values, wherever they must be encrypted. */
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { closeSync, openSync, readdirSync, readFileSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { isAgeFile } from "../../../../src/base/crypto/age/header";
 import type { ClusterMember } from "../../../tools/cluster";
@@ -16,6 +16,24 @@ const earlierData = /^(?:set-aside|previous)-/;
 
 const hasMark = (bytes: Uint8Array): boolean => marksIn(bytes, [mark]).length > 0;
 
+const zeros = Buffer.alloc(64 * 1024);
+
+/** Reads up to the first long run of zeros. Most of a log segment is preallocated, and would take most of the time. */
+function readUsedPart(path: string): Buffer {
+  const file = openSync(path, "r");
+  try {
+    const chunks: Buffer[] = [];
+    for (;;) {
+      const chunk = Buffer.allocUnsafe(zeros.length);
+      const length = readSync(file, chunk);
+      if (length === 0 || chunk.equals(zeros)) return Buffer.concat(chunks);
+      chunks.push(chunk.subarray(0, length));
+    }
+  } finally {
+    closeSync(file);
+  }
+}
+
 export class PlainData {
   /** The size and time of each file when it was last found clean. */
   readonly #clean = new Map<string, string>();
@@ -28,15 +46,18 @@ export class PlainData {
     private readonly destinations: Destinations,
     private readonly schedule: Schedule,
   ) {
-    journal.repeat(2_000, () => this.check());
+    journal.repeat(2_000, () => this.check(false));
   }
 
-  async check(): Promise<void> {
+  /** Without `isThorough`, files are searched only if they have changed, and only in their used part. */
+  async check(isThorough = true): Promise<void> {
     this.checkBackups();
-    for (const member of this.members.all) await this.checkMember(member);
+    for (const member of this.members.all) await this.checkMember(member, isThorough);
   }
 
-  async checkMember(member: ClusterMember): Promise<void> {
+  async checkMember(member: ClusterMember, isThorough = false): Promise<void> {
+    // The forwarders share this event loop.
+    await Bun.sleep(5);
     const { server } = member;
     const wasPlain = this.members.wasPlain.has(member);
     if (wasPlain) {
@@ -48,7 +69,7 @@ export class PlainData {
     for (const directory of [member.dataDir, temporaryDirectory(member)]) {
       for (const name of namesIn(directory)) {
         if (wasPlain && earlierData.test(name)) continue;
-        const isMarked = this.#search(join(directory, name));
+        const isMarked = this.#search(join(directory, name), isThorough);
         if (isMarked === undefined) continue;
         const problem = `${join(directory, name)} has a marked value`;
         this.journal.check("no plain data on members", isMarked ? [problem] : []);
@@ -58,12 +79,12 @@ export class PlainData {
   }
 
   /** Undefined if the file is gone, or is unchanged since its last search. */
-  #search(path: string): boolean | undefined {
+  #search(path: string, isThorough: boolean): boolean | undefined {
     try {
       const stats = statSync(path);
       const version = `${stats.ino} ${stats.size} ${stats.mtimeMs}`;
-      if (!stats.isFile() || this.#clean.get(path) === version) return undefined;
-      if (hasMark(readFileSync(path))) return true;
+      if (!stats.isFile() || (!isThorough && this.#clean.get(path) === version)) return undefined;
+      if (hasMark(isThorough ? readFileSync(path) : readUsedPart(path))) return true;
       this.#clean.set(path, version);
       return false;
     } catch (error) {

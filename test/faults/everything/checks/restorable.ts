@@ -69,8 +69,11 @@ export class Restorable {
     const { destinations, journal } = this;
     const keys = this.schedule.keys!;
     const untilMs = Date.parse(archivedUntil ?? "") - clockErrorMs - (Date.now() - performance.now());
-    const archived =
-      this.epochs.at(-1)?.recorder.operations.filter(({ returnAt }) => returnAt < untilMs) ?? [];
+    // A forced recovery may already have discarded the last writes of an epoch that has ended.
+    const operations = this.epochs.flatMap(({ isStopped, recorder }) =>
+      isStopped ? [] : recorder.operations,
+    );
+    const archived = operations.filter(({ returnAt }) => returnAt < untilMs);
     const revisionMin = Math.max(Number(newest!.revision), ...archived.map((one) => revisionOf(one) ?? 0));
     const work = mkdtempSync(join(this.directory, "restore-"));
     const [copy, dataDir] = [join(work, "backups"), join(work, "data")];

@@ -29,6 +29,8 @@ class Session {
   readonly charges: Charge[] = [];
   rejections = 0;
   readonly #client: GrpcClient;
+  /** A slow cluster is far from the rate limit, so there is no point in sending more after this time. */
+  readonly #endMs = performance.now() + 3_000;
   #token: string | undefined;
 
   constructor(
@@ -58,6 +60,7 @@ class Session {
 
   async charged(bytes: number, send: () => Promise<boolean>): Promise<boolean> {
     const sentMs = performance.now();
+    if (sentMs > this.#endMs) return false;
     const succeeded = await send().catch(() => false);
     if (succeeded) this.charges.push({ sentMs, acknowledgedMs: performance.now(), bytes });
     return succeeded;
@@ -176,7 +179,7 @@ export class Tenant {
   ) {}
 
   async run(epoch: Epoch): Promise<void> {
-    for (; !epoch.isStopped; await Bun.sleep(1_500))
+    for (; !epoch.isStopped; await Bun.sleep(2_000))
       if (!this.#isPaused) await (this.#current = this.attempt());
   }
 

@@ -1,0 +1,23 @@
+/** One short seed. `npm run faults -- --profile everything` runs the others. */
+import { expect, test } from "bun:test";
+import { buildExecutable } from "../../tools/executable";
+import { runSeed } from "./seed";
+
+test("with every feature on, a cluster keeps its guarantees through a repair, new recipients and a restore", async () => {
+  process.env["KEELSON_BINARY"] ??= buildExecutable();
+  const actions = ["wipe-volume", "change-recipients", "restore-store"];
+  const { problems, counts } = await runSeed(1, { actions, seconds: 400 });
+  expect(problems).toEqual([]);
+  const checks = [
+    "linearizable history",
+    "acknowledged writes kept",
+    "state after a recovery",
+    "no access without credentials",
+    "no plain data on members",
+    "no plain data in backups",
+    "healthy backups restore",
+    "byte limit",
+    "write rate limit",
+  ];
+  expect(checks.filter((name) => !(counts[`check: ${name}`]! > 0))).toEqual([]);
+});
