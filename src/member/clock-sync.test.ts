@@ -148,3 +148,16 @@ test("a single member that restarts with its clock ahead keeps its moments, and 
   expect(pending()).toEqual([1, 0]);
   expect(Math.abs(cluster.leader().logTimeMs() - clock.wallMs())).toBeLessThan(1_000);
 });
+
+test("a period stays uncertain if log time and the majority's clocks converge gradually", () => {
+  const { cluster, clock, write, setSkew, revisionAt } = started(3);
+  let duringMs = 0;
+  for (const skewMs of [3_000, 2_300, 1_600, 900]) {
+    for (const member of cluster.running()) setSkew(member, skewMs);
+    write(put);
+    duringMs ||= clock.wallMs() + 3_000;
+    clock.run(6_000);
+  }
+  expect(storedClockJumps(cluster.leader().state.namedRecords)).toMatchObject([{ end: expect.anything() }]);
+  expect(revisionAt(duringMs)).toBeTypeOf("object");
+});

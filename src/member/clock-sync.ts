@@ -63,6 +63,8 @@ interface Reading {
 interface OpenJump {
   readonly jump: ClockJump;
   readonly sinceMs: number;
+  /** The last offset on which a majority agreed. */
+  majorityOffsetMs?: number | undefined;
 }
 
 export class ClockSync {
@@ -175,13 +177,14 @@ export class ClockSync {
       const older = readings.filter((reading) => reading === "unsupported").length;
       if (2 * (agreeing + older) > voters.length) this.#confirmedTerm = term;
       if (this.#confirmedTerm !== term) return this.#doubt(all.filter((one) => !isNear(one, 0)));
-      this.#open = undefined;
+      this.#close();
       this.#agreedAtMs = logClock.nowMs();
       if (majorityMs !== undefined) this.#confirm();
       return;
     }
     const offsetMs = majorityMs ?? ownMs;
     const open = this.#keepOpen(offsetMs);
+    open.majorityOffsetMs = majorityMs;
     const lastedMs = clock.monotonicMs() - open.sinceMs;
     const isDue =
       majorityMs === undefined
@@ -219,6 +222,19 @@ export class ClockSync {
     }
     this.#confirmedTerm = 0;
     return this.#open!;
+  }
+
+  /**
+   * Called when the clocks agree with log time again. If they jumped back, log time was right. If the gap closed
+   * gradually, either side may have drifted, so the period stays uncertain.
+   */
+  #close(): void {
+    const { member, logClock } = this.#parts;
+    const open = this.#open;
+    this.#open = undefined;
+    if (open?.majorityOffsetMs === undefined || Math.abs(open.majorityOffsetMs) > 2 * toleranceMs) return;
+    const end = { atMs: logClock.nowMs(), revision: member.state.revision };
+    this.#ended.push({ ...open.jump, offsetMs: 0, end });
   }
 
   #confirm(): void {
