@@ -59,6 +59,10 @@ export function connect(
   const { clusterId, id: memberId, state } = member;
   const { transfers, restore } = member.storage;
   const isFresh = () => member.raft.briefStatus().lastTerm <= foundingTerm;
+  // A learner never campaigns, so it does not forget a leader that is gone.
+  const isStrandedLearner = () =>
+    state.cluster.members().some(({ ID, isLearner }) => ID === memberId && isLearner) &&
+    peers.activeSinceMs(member.view.leader) === undefined;
   peers.start(
     {
       clusterId,
@@ -80,7 +84,7 @@ export function connect(
       isRemoved: (id) => state.cluster.isRemoved(id),
       removed(by) {
         // A peer that was forced into a cluster of its own says the same, while this cluster still works.
-        if (by === member.view.leader) removed();
+        if (by === member.view.leader || isStrandedLearner()) removed();
         else if (managed.isEnabled) managed.isReportedRemoved = true;
         else if (member.view.leader === noMember) removed();
       },
