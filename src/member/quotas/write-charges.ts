@@ -34,31 +34,21 @@ export class WriteCharges {
     this.#unsettled++;
     return (outcome) => {
       this.#unsettled--;
-      const written = this.#writtenBy(outcome);
-      if (written === undefined) return;
-      const putBytes = this.#putBytesOf(user, written);
+      const isUnlogged =
+        outcome.kind === "failed" && outcome.error instanceof StoreError && outcome.error.definite;
+      const written = outcome.kind === "failed" ? undefined : this.#written.get(outcome);
+      const putBytes = this.#putBytesOf(user, written?.changes);
       for (const [meter, estimate] of estimates) {
-        const extraBytes = (putBytes.get(meter) ?? 0) + written.copiedBytes - estimate;
+        const storedBytes = (putBytes.get(meter) ?? 0) + (written?.copiedBytes ?? 0);
+        // A request that changes nothing is still written to the Raft log, so it keeps its estimate.
+        const extraBytes = isUnlogged ? -estimate : Math.max(0, storedBytes - estimate);
         meter.buckets.writeBytesPerSecond.take(extraBytes);
         meter.admitted.writeBytesPerSecond += extraBytes;
       }
     };
   }
 
-  /** Undefined if the estimate stands, for example because the outcome is unknown. */
-  #writtenBy(outcome: Outcome): Written | undefined {
-    if (outcome.kind === "failed") {
-      const isRejected = outcome.error instanceof StoreError && outcome.error.definite;
-      return isRejected ? { changes: undefined, copiedBytes: 0 } : undefined;
-    }
-    // The limits on bytes and keys are checked after the append. Only the write rate keeps a tenant whose prefix is full
-    // from filling the Raft log with retries.
-    return outcome.kind === "refused" && outcome.breach !== undefined
-      ? undefined
-      : this.#written.get(outcome);
-  }
-
-  #putBytesOf(user: string, { changes }: Written): Map<Meter, number> {
+  #putBytesOf(user: string, changes: RevisionChanges | undefined): Map<Meter, number> {
     const sums = new Map<Meter, number>();
     for (const change of changes?.changes ?? []) {
       if (change.type !== "put") continue;

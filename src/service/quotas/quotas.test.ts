@@ -177,21 +177,20 @@ describe("the write rate is charged for the bytes that are written", () => {
     });
   }
 
-  test("only the executed branch of a transaction is charged", () => {
+  test("an unused branch is charged, because it is written to the Raft log", () => {
     const { set, outcomes, write } = start();
     set(prefix("a"), { writeBytesPerSecond: 1_000 });
     const large = [{ request: { case: "requestPut", value: putOf("a", 900).value } } as const];
-    for (const value of [{ failure: large }, { failure: large }, { success: large }])
-      expect(outcomes(write({ case: "txn", value }))).toEqual(["ok"]);
-    expect(outcomes(write(putOf("a", 900)))).toMatchObject([overRate]);
+    expect(outcomes(write({ case: "txn", value: { failure: large } }))).toEqual(["ok"]);
+    expect(outcomes(write({ case: "txn", value: { failure: large } }))).toMatchObject([overRate]);
   });
 
-  test("a rejected write is refunded, unless a quota rejected it after it entered the log", () => {
+  test("a write that is rejected after it entered the log is charged", () => {
     const { clock, set, outcomes, write } = start();
     set(prefix("a"), { writeBytesPerSecond: 1_000, bytes: 500 });
-    expect(() => clock.settle(write(putOf("a", 900, 7n)))).toThrow("lease not found");
-    expect(outcomes(write(putOf("a", 900)))).toMatchObject([{ limit: "bytes" }]);
-    expect(outcomes(write(putOf("a", 400)))).toMatchObject([overRate]);
+    expect(() => clock.settle(write(putOf("a", 300, 7n)))).toThrow("lease not found");
+    expect(outcomes(write(putOf("a", 600)))).toMatchObject([{ limit: "bytes" }]);
+    expect(outcomes(write(putOf("a", 300)))).toMatchObject([overRate]);
   });
 
   test("a delete is never rejected, but the values in its stored result are charged", () => {
