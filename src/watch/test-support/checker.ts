@@ -210,6 +210,7 @@ export class StreamChecker {
       assert(expected !== undefined, "an event that never happened, or was seen before");
       assert(expected.revision <= revision, () => `event ${expected.revision} under header ${revision}`);
       for (const change of expected.changes) {
+        if (this.#isCompactedAway(change, expected.changes, events[at])) continue;
         const event = events[at++];
         assert(event !== undefined, () => `revision ${expected.revision} was cut in two`);
         this.#compare(watched.request, change, event);
@@ -218,6 +219,15 @@ export class StreamChecker {
       watched.reached = expected.revision;
       watched.position++;
     }
+  }
+
+  /** A compaction at a revision keeps only the last change that this revision made to a key. */
+  #isCompactedAway(change: Change, all: readonly Change[], next: ReceivedEvent | undefined): boolean {
+    return (
+      change.revision <= this.truth.compactedRevision &&
+      all.some(({ key, sub }) => key === change.key && sub > change.sub) &&
+      (next?.kv === undefined || Buffer.compare(recordOf(next.kv), change.record) !== 0)
+    );
   }
 
   #compare(request: WatchCreateRequest, change: Change, event: ReceivedEvent): void {
