@@ -34,7 +34,7 @@ const rotateCommand = command({
     });
     const result = await followJob<{ members: string[] }>(client, body!.id, {
       what: "the rotation",
-      progress: progressOf(flags),
+      progress: { ...progressOf(flags), unit: undefined },
       ifCanceled: "stopped waiting; the members continue to re-encrypt their data",
       checkWith,
     });

@@ -11,7 +11,7 @@ export type Report = (done: number, total: number, text?: string) => void;
 
 export interface ProgressOptions {
   /** Shows a rate in this unit. */
-  readonly unit?: "bytes" | "keys";
+  readonly unit?: "bytes" | "keys" | undefined;
   /** Prints a line every few seconds if standard error is not a terminal. Otherwise nothing is shown there. */
   readonly logsLines?: boolean;
   readonly isHidden?: boolean;
