@@ -36,7 +36,7 @@ test("the command is run again after a failure, but not after a success", async 
 });
 
 test("a command that prints a new key each time wraps nothing", async () => {
-  const key = commandMasterKey("od -An -N32 -tx1 /dev/urandom | tr -d ' \\n'", "--flag");
+  const key = commandMasterKey(`printf '%s%08x' ${material.toHex().slice(0, 56)} $$`, "--flag");
   await expect(key.wrap(material)).rejects.toThrow("--flag: the command prints a different key each time");
 });
 
