@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { dependencies } from "../../package.json";
 import { etcdLevel, keelsonVersion } from "../base/version";
 import { releaseNotes } from "./plan";
 
@@ -59,7 +60,7 @@ test("the files of a release have their checksums, and the SBOM lists the runtim
   const sbom = JSON.parse(readFileSync(join(out, published[1]!), "utf8"));
   expect(sbom.metadata.component).toMatchObject({ name: "keelson", version: keelsonVersion });
   const packages = sbom.components.map((component: { "bom-ref": string }) => component["bom-ref"]);
-  expect(packages).toContain(`bun@${Bun.version}`);
+  expect(packages).toContain(`bun@${dependencies.bun}`);
   expect(packages.filter((name: string) => /^(?:oxlint|playwright-core)@/.test(name))).toEqual([]);
 
   expect(script("files.ts", ...flags)).toMatchObject({
