@@ -153,12 +153,6 @@ test("a corrupt or oversized compressed message fails the call with grpc-go's er
 test("large messages are processed off the event loop, and skipped for cancelled calls", async () => {
   const gzip = new Gzip();
   const large = Buffer.alloc(2_000_000, "large");
-  let turns = 0;
-  let counting = true;
-  const count = (): void => {
-    turns++;
-    if (counting) setImmediate(count);
-  };
   const call = new FakeCall();
   const first = gzip.decompress(gzipSync(large), messageBytesMax, call);
   const left = new FakeCall();
@@ -167,9 +161,9 @@ test("large messages are processed off the event loop, and skipped for cancelled
     (error: unknown) => String(error),
   );
   left.cancel();
-  count();
+  // Work on this thread would be finished after a few microtasks. Another thread's result needs the event loop.
+  for (let round = 0; round < 100; round++) await Promise.resolve();
+  expect(Bun.peek.status(first)).toBe("pending");
   expect(await first).toEqual(large);
-  counting = false;
-  expect(turns).toBeGreaterThan(3);
   expect(await second).toContain("canceled");
 });
