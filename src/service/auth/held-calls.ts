@@ -76,8 +76,8 @@ class HeldCall extends Cancelable implements Call {
     if (!auth.enabled) return undefined;
     const caller = this.#login ?? this.#identify();
     if (caller.kind === "member") return undefined;
-    if (caller.authRevision === undefined) return "authJustEnabled";
     if (caller.hasBadToken === true) return "invalidAuthToken";
+    if (caller.authRevision === undefined) return "authJustEnabled";
     if (this.#userExisted && auth.user(caller.user) === undefined) return "permissionDenied";
     const isPermitted = this.#needs.every(({ range, access }) => auth.permits(caller.user, range, access));
     if (!isPermitted) return "permissionDenied";
