@@ -151,7 +151,7 @@ test("a cluster of 0.3.0 with every feature upgrades under a writer, and its bac
         await status("/api/v1/keys?prefix=web/", { method: "DELETE" }),
       ]).toEqual([403, 429, 409]);
     }
-    expect(await succeed(own, "status")).toMatch(/Encryption +encrypted on (all|m1, m2, m3)/);
+    expect((await run(own, "status")).output).toMatch(/Encryption +encrypted on (all|m1, m2, m3)/);
 
     // The only backup is that of 0.3.0, so this replays the log that both releases archived.
     await succeed(own, "backup verify --identity identity.txt");

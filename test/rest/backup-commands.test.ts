@@ -225,7 +225,7 @@ test("a stored snapshot is taken, downloaded, uploaded, restored, undone and del
     // A member that is cut off from the leader may not have the latest writes.
     const cutOff = () => Promise.reject(refuse("noLeader"));
     using _reads = spyOn(member.server.member, "linearizable").mockImplementation(cutOff);
-    expect(await fails(`restore --snapshot ${name} --prefix s/ --yes`)).toContain("may be stale");
+    expect(await fails(`restore --snapshot ${name} --prefix s/ --yes`)).toContain("no leader");
     expect(await keelson(`restore --snapshot ${name} --prefix s/ --dry-run`)).toMatchObject({
       code: 0,
       error: expect.stringContaining("may be stale"),
