@@ -62,7 +62,10 @@ export class Catalog {
       const segment = parseSegmentName(series, name);
       if (segment !== undefined) segments.push(segment);
     }
-    return segments.sort((a, b) => a.firstIndex - b.firstIndex || a.lastIndex - b.lastIndex);
+    // Empty segments share their indexes, and a directory lists them in any order.
+    return segments.sort(
+      (a, b) => a.firstIndex - b.firstIndex || a.lastIndex - b.lastIndex || a.untilMs - b.untilMs,
+    );
   }
 
   /**
