@@ -17,6 +17,7 @@ export async function awaitCurrentState(member: Host, withoutQuorum: boolean): P
   const confirmed = member.linearizable().then(
     () => true,
     (error: unknown) => {
+      if (withoutQuorum && isRefusal(error, "noLeader")) return true;
       // The call has not begun, so its outcome is known.
       throw isRefusal(error, "timeout") ? refuse("timeout", true) : error;
     },
