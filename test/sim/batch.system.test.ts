@@ -35,14 +35,35 @@ function numbered(count: number, options: Omit<SeedRequest, "seed">): SeedReques
   return Array.from({ length: count }, (_, i) => ({ seed: i + 1, ...options }));
 }
 
-test("100 seeds of a virtual minute satisfy every invariant and reach their coverage goals", async () => {
+/** Any change to the product shifts what a seed does, so a search for a rare event may go on to this seed. */
+const lastSearchedSeed = 400;
+
+/** Returns the failures of further seeds, and the goals that neither they nor `results` reach. */
+async function searchGoals(
+  goals: readonly string[],
+  results: readonly SeedResult[],
+  options: Omit<SeedRequest, "seed">,
+): Promise<string[]> {
+  const all = [...results];
+  const unreached = (): string[] =>
+    goals.filter((goal) => !all.some(({ counts }) => (counts[goal] ?? 0) > 0));
+  if (unreached().length > 0)
+    await runPool({
+      workers,
+      seeds: numbered(lastSearchedSeed, options).slice(results.length),
+      done: (result) => {
+        all.push(result);
+        return unreached().length > 0;
+      },
+    });
+  return [...failures(all), ...unreached()];
+}
+
+test("100 seeds of a virtual minute satisfy every invariant, and the coverage goals are reached", async () => {
   const results = await run(numbered(100, { seconds: 60 }));
   expect(failures(results)).toEqual([]);
-  const totals = new Map<string, number>();
-  for (const { counts } of results)
-    for (const [name, count] of Object.entries(counts)) totals.set(name, (totals.get(name) ?? 0) + count);
   // If one of these never happened, the simulator's options would be wrong.
-  for (const name of [
+  const goals = [
     "fault: crash",
     "fault: powerCut",
     "fault: powerCut of all",
@@ -89,31 +110,30 @@ test("100 seeds of a virtual minute satisfy every invariant and reach their cove
     "watch: resumed",
     "load: stale",
     "network: repeated",
-  ])
-    expect(`${name} ${totals.get(name) ?? 0}`).not.toBe(`${name} 0`);
+  ];
+  expect(await searchGoals(goals, results, { seconds: 60 })).toEqual([]);
 });
 
-test("30 seeds in managed mode reproducibly satisfy every invariant and reach their coverage goals", async () => {
+test("30 seeds in managed mode reproducibly satisfy every invariant, and the coverage goals are reached", async () => {
   const seeds = numbered(30, { seconds: 60, managed: true });
   const results = await run(seeds.map((seed, at) => ({ ...seed, twice: at < 3 })));
   expect(failures(results)).toEqual([]);
   expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
-  expect(results.flatMap(({ counts }) => Object.keys(counts))).toEqual(
-    expect.arrayContaining([
-      "step: formed",
-      "step: restored",
-      "step: adopted",
-      "step: size-changed",
-      "step: leader-moved",
-      "step: files-deleted",
-      "repair: its volume is empty",
-      "repair: its data is damaged",
-      "repair: its disk was rolled back",
-      "fault: partition: while forming",
-      "fault: partition: during a join",
-      "deaths at a disk operation",
-    ]),
-  );
+  const goals = [
+    "step: formed",
+    "step: restored",
+    "step: adopted",
+    "step: size-changed",
+    "step: leader-moved",
+    "step: files-deleted",
+    "repair: its volume is empty",
+    "repair: its data is damaged",
+    "repair: its disk was rolled back",
+    "fault: partition: while forming",
+    "fault: partition: during a join",
+    "deaths at a disk operation",
+  ];
+  expect(await searchGoals(goals, results, { seconds: 60, managed: true })).toEqual([]);
 });
 
 test("the same seeds have the same traces in another process", async () => {
@@ -147,6 +167,6 @@ const quick = [
 
 test.each(quick)("the planted bug %s is caught", async (name) => {
   const bug = plantedBugs.find((one) => one.name === name)!;
-  const results = await run(seedsFor(bug, 60, { seconds: 30 }), name);
+  const results = await run(seedsFor(bug, lastSearchedSeed, { seconds: 30 }), name);
   expect(failures(results)).not.toEqual([]);
 });
