@@ -50,6 +50,26 @@ function steady(rate: number): Scenario {
   };
 }
 
+/** The memory of members soon after their start. */
+export const lightLoadScenario: Scenario = {
+  name: "light-load",
+  pairs: 3,
+  rows: [
+    lower("resident", "three members after 8 s at 100 requests/s: resident memory", "MB", 2),
+    lower("proportional", "the same, Pss", "MB"),
+  ],
+  async run(bench) {
+    const servers = serversOf(await bench.startCluster());
+    const { failures } = await offer(
+      servers,
+      "control-plane",
+      `--rate 100 --duration ${bench.quick ? 1 : 8}s`,
+    );
+    const resident = { value: sumOf(servers, (server) => server.residentBytes()) / 1e6 };
+    return { measures: { resident, proportional: { value: megabytesOf(servers) } }, stallMs: 0, failures };
+  },
+};
+
 const warmRates = [500, 100];
 
 /**

@@ -37,3 +37,10 @@ test("tenants see no errors and keep their leases beside each kind of flood", as
   expect([...valuesOf(" errors"), ...valuesOf(" leases"), ...valuesOf(" refused")]).toEqual(Array(9).fill(0));
   expect(valuesOf(" p99")).toHaveLength(3);
 });
+
+test("the writes of an API server run, also as an unprivileged user and through a real API server", async () => {
+  const results = await bench("--rows api-server-writes,busy-8,real-api-server --only keelson");
+  expect(results).toHaveLength(17);
+  expect(titlesWithout(results, "ours")).toEqual([]);
+  expect(results.find(({ row }) => row.key === "failed")!.ours).toBe(0);
+});

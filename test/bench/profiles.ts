@@ -2,6 +2,7 @@
 import { accessScenarios } from "./access-scenarios";
 import { controlPlaneScenarios, warmScenario } from "./control-plane";
 import { ctlScenarios } from "./ctl-scenarios";
+import { kubernetesScenarios } from "./kubernetes/profile";
 import { encryptionScenarios } from "./large/encryption";
 import { largeObjectScenarios } from "./large/large-objects";
 import { largeStoreScenario } from "./large/large-store";
@@ -31,5 +32,9 @@ export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "large-store": [largeStoreScenario, manyLeasesScenario],
   encryption: encryptionScenarios,
   "noisy-neighbour": noisyNeighbourScenarios,
+  kubernetes: kubernetesScenarios,
 };
-export const scenarios = [...new Set([...usualScenarios, ...Object.values(profiles).flat()])];
+/** A profile can have its own size of a scenario. Without `--profile`, a name means the first one. */
+export const scenarios = [...usualScenarios, ...Object.values(profiles).flat()].filter(
+  ({ name }, at, all) => all.findIndex((one) => one.name === name) === at,
+);

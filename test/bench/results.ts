@@ -74,12 +74,13 @@ export function compared(row: Row, ours: number | undefined, theirs: number | un
 }
 
 function goalMet(row: Row, ours: number | undefined, ratio: number | undefined): boolean | undefined {
+  const reaches = (value: number, goal: number) => (row.better === "higher" ? value >= goal : value <= goal);
   if (row.ownGoal !== undefined) {
     if (ours === undefined) return undefined;
-    if (ours > row.ownGoal || row.ratioGoal === undefined) return ours <= row.ownGoal;
+    if (!reaches(ours, row.ownGoal) || row.ratioGoal === undefined) return reaches(ours, row.ownGoal);
   }
   if (row.ratioGoal === undefined || ratio === undefined) return undefined;
-  return row.better === "higher" ? ratio >= row.ratioGoal : ratio <= row.ratioGoal;
+  return reaches(ratio, row.ratioGoal);
 }
 
 export function shown(value: number | undefined): string {
@@ -88,9 +89,9 @@ export function shown(value: number | undefined): string {
 }
 
 export function goalText(row: Row): string {
-  const own = row.ownGoal === undefined ? [] : [`ours <= ${row.ownGoal} ${row.unit}`];
-  const ratio =
-    row.ratioGoal === undefined ? [] : [`${row.better === "higher" ? ">=" : "<="} ${row.ratioGoal}`];
+  const relation = row.better === "higher" ? ">=" : "<=";
+  const own = row.ownGoal === undefined ? [] : [`ours ${relation} ${row.ownGoal} ${row.unit}`];
+  const ratio = row.ratioGoal === undefined ? [] : [`${relation} ${row.ratioGoal}`];
   return [...own, ...ratio].join(", ");
 }
 

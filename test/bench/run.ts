@@ -69,10 +69,11 @@ function chosenScenarios(): readonly Scenario[] {
   if (profile !== undefined) expectOneOf("profile", profile, Object.keys(profiles));
   if (rows === undefined)
     return profiles[profile ?? ""] ?? (against === undefined ? usualScenarios : basicScenarios);
-  const names = scenarios.map(({ name }) => name);
+  const available = profiles[profile ?? ""] ?? scenarios;
+  const names = available.map(({ name }) => name);
   return rows.split(",").map((name) => {
     expectOneOf("row", name, names);
-    return scenarios[names.indexOf(name)]!;
+    return available[names.indexOf(name)]!;
   });
 }
 

@@ -1,7 +1,8 @@
 /** Runs one scenario against fresh servers of one kind. */
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { chownSync, copyFileSync, linkSync, mkdirSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { basename, join } from "node:path";
 import { type Cluster, startCluster } from "../tools/cluster";
+import { ensureEtcd } from "../tools/etcd";
 import { repositoryDir } from "../tools/install";
 import { startManagedCluster } from "../tools/managed-cluster";
 import { type Server, startEtcd, startKeelson } from "../tools/server";
@@ -18,9 +19,27 @@ export interface Subject {
 
 export type SampleOptions = Pick<Bench, "quick" | "objects" | "runs">;
 
+const nobody = 65_534;
+
+/** Gives `scratch` to the user `nobody`. Returns the options that run `program` from there as that user. */
+function asNobody(program: string, scratch: string): { executable: string; wrapper: string[] } {
+  const executable = join(scratch, basename(program));
+  try {
+    // A copy would be written back to the disk during the measurement.
+    linkSync(realpathSync(program), executable);
+  } catch {
+    copyFileSync(program, executable);
+  }
+  chownSync(scratch, nobody, nobody);
+  const setpriv = `setpriv --reuid=${nobody} --regid=${nobody} --clear-groups`.split(" ");
+  return { executable, wrapper: ["env", "-C", scratch, ...setpriv] };
+}
+
 /** The data is stored on the repository's disk, and removed afterwards. */
 export async function sample(scenario: Scenario, subject: Subject, options: SampleOptions): Promise<Outcome> {
-  const parent = join(repositoryDir, ".cache");
+  const dropsRoot = scenario.isUnprivileged === true && process.getuid!() === 0;
+  // Another user may have no access to the repository. Unlike /tmp, /var/tmp is on a disk.
+  const parent = dropsRoot ? "/var/tmp" : join(repositoryDir, ".cache");
   mkdirSync(parent, { recursive: true });
   const scratch = mkdtempSync(join(parent, "bench-"));
   const removeScratch = () => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 });
@@ -30,6 +49,7 @@ export async function sample(scenario: Scenario, subject: Subject, options: Samp
   let subjectFlags: readonly string[] | undefined;
   const { kind, executable } = subject;
   const build = executable === undefined ? {} : { executable };
+  const launch = dropsRoot ? asNobody(executable ?? (await ensureEtcd()).etcd, scratch) : build;
   const allFlags = (flags: readonly string[]) => [
     ...flags,
     ...(subjectFlags ??= subject.flags?.(scratch) ?? []),
@@ -47,13 +67,10 @@ export async function sample(scenario: Scenario, subject: Subject, options: Samp
         flags: allFlags(flags),
         readyTimeoutMs: 120_000,
         ...(port && { port }),
+        ...launch,
       };
       const beginMs = performance.now();
-      started.push(
-        await (kind === "etcd"
-          ? startEtcd({ ...server, fsync: true })
-          : startKeelson({ ...server, ...build })),
-      );
+      started.push(await (kind === "etcd" ? startEtcd({ ...server, fsync: true }) : startKeelson(server)));
       lastStartMs = performance.now() - beginMs;
       return started.at(-1)!;
     },

@@ -27,7 +27,7 @@ export interface Row {
   readonly better: "higher" | "lower";
   /** The ratio ours : theirs that is asked for at first; undefined where the goal is our own value. */
   readonly ratioGoal?: number;
-  /** The bound for our own value. With `ratioGoal`, both must be met. */
+  /** The upper or lower bound for our own value. With `ratioGoal`, both must be met. */
   readonly ownGoal?: number;
 }
 
@@ -71,7 +71,9 @@ export interface Scenario {
   readonly ownFlags?: (scratch: string, executable: string) => readonly string[];
   /** The figures of a sample count even if one of its phases failed, because that phase has none. */
   readonly reportsPartialResults?: true;
-  /** etcd has no such feature. */
+  /** If the benchmark runs as root, `start` runs the server as the user `nobody`, who cannot raise priorities. */
+  readonly isUnprivileged?: true;
+  /** etcd has no such feature, or the goal does not refer to etcd. */
   readonly isKeelsonOnly?: true;
   run(bench: Bench): Promise<Outcome>;
 }

@@ -28,7 +28,7 @@ interface ServerOptions {
   readonly wrapper?: readonly string[];
   /** The longest time that the start may take. */
   readonly readyTimeoutMs?: number;
-  /** The executable of a Keelson that is run instead of this source code. */
+  /** The executable that is run instead of this source code, or of the reference etcd. */
   readonly executable?: string;
   /**
    * When the server counts as started. With "serving" it only has to serve reads of its own state.
@@ -281,7 +281,7 @@ export async function startEtcd(options: ServerOptions & { fsync?: boolean } = {
     const client = `http://127.0.0.1:${port}`;
     const peer = `http://127.0.0.1:${peerPort}`;
     return [
-      tools.etcd,
+      options.executable ?? tools.etcd,
       "--name=default",
       `--data-dir=${dataDir}`,
       "--log-level=warn",
@@ -314,9 +314,10 @@ export function keelsonFlags(dataDir: string, port: number, peerPort: number): s
  * to check the tests themselves.
  */
 export async function startKeelson(options: ServerOptions = {}): Promise<Server> {
-  if (process.env["KEELSON_TEST_SUBJECT"] === "etcd") return startEtcd({ ...options, fsync: true });
+  const { executable, ...common } = options;
+  if (process.env["KEELSON_TEST_SUBJECT"] === "etcd") return startEtcd({ ...common, fsync: true });
   return start("keelson", options, (dataDir, port, peerPort) => [
-    ...keelsonCommand(options.executable),
+    ...keelsonCommand(executable),
     ...keelsonFlags(dataDir, port, peerPort),
   ]);
 }

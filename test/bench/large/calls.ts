@@ -17,7 +17,7 @@ export async function withClients<Result>(
   servers: readonly Server[],
   count: number,
   signal: AbortSignal,
-  client: (connection: Connection) => Promise<Result>,
+  client: (connection: Connection, position: number) => Promise<Result>,
 ): Promise<Result[]> {
   const connections = await openConnections(servers.map(targetOf), count);
   const close = () => connections.forEach((connection) => connection.close());

@@ -7,7 +7,7 @@ import { memoryBytes } from "../process-cost";
 import { type Bench, higher, lower, type Measure, type Scenario } from "../scenario";
 import { call } from "./calls";
 import { ObjectClient } from "./object-client";
-import { compact, databaseBytes, PhaseMeter } from "./phases";
+import { compact, databaseBytes, deferredCost, PhaseMeter } from "./phases";
 import { WriteProbe } from "./write-probe";
 
 export const largeQuota = ["--quota-backend-bytes", String(8 * 1024 ** 3)];
@@ -58,14 +58,25 @@ export function sampled(phases: (sample: Sample) => Promise<void>): Scenario["ru
   };
 }
 
-export async function load({ meter, signal, record }: Sample, client: ObjectClient, servers: Server[]) {
-  const cost = await meter.measure(servers, signal, () => client.write(servers, signal, 0));
+/** Writes all objects, by default in transactions of 32 puts, and waits until the servers are idle. */
+export async function load(
+  { meter, signal, record }: Sample,
+  client: ObjectClient,
+  servers: Server[],
+  write: () => Promise<unknown> = () => client.write(servers, signal, 0),
+) {
+  const cost = await meter.measure(servers, signal, write, "response");
+  const deferred = await deferredCost(servers, signal);
   for (const server of servers) await client.verify(server, signal);
-  const cpuMicroseconds = (1_000 * cost.cpuMs) / client.count;
-  record("load", (1_000 * client.count) / cost.responseMs, cpuMicroseconds);
-  record("load-cpu", cpuMicroseconds);
-  record("load-written", cost.writtenBytes / client.count);
+  const perWrite = (cpuMs: number) => (1_000 * cpuMs) / client.count;
+  record("load", (1_000 * client.count) / cost.responseMs, perWrite(cost.cpuMs + deferred.cpuMs));
+  record("load-cpu", perWrite(cost.cpuMs + deferred.cpuMs));
+  record("load-cpu-foreground", perWrite(cost.cpuMs));
+  record("load-cpu-deferred", perWrite(deferred.cpuMs));
+  record("load-written", (cost.writtenBytes + deferred.writtenBytes) / client.count);
+  record("load-written-foreground", cost.writtenBytes / client.count);
   record("load-p99", cost.probeP99Ms);
+  record("load-idle", 100 * Math.round(deferred.totalMs / 100));
   record("size", (await databaseBytes(servers[0]!, signal)) / 1e6);
 }
 

@@ -1,8 +1,11 @@
 /** Writes and reads Kubernetes objects with little CPU time, and checks every response against what it wrote. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { messageOf } from "../../../src/base/errors";
+import type { Connection } from "../../../src/client/grpc-connection";
 import { methodPaths } from "../../../src/command/bench/requests";
 import { eachField } from "../../../src/command/bench/watch-response";
 import {
+  Compare_CompareTarget,
   KV,
   Maintenance,
   RangeRequestSchema,
@@ -17,6 +20,7 @@ import { call, callOn, callRaw, expectEqual, withClients } from "./calls";
 
 const writers = 8;
 const putsPerTxn = 32;
+const connectionsPerMember = 4;
 const pageObjects = 10_000;
 const sampleObjects = 200;
 const everything = { key: Buffer.from("/registry/"), rangeEnd: Buffer.from("/registry0") };
@@ -36,6 +40,17 @@ function readKeyValue(bytes: Uint8Array, start: number, end: number): { key: Uin
   });
   return { key, checksum: checksumOf(key, value) };
 }
+
+const fieldBytes = (bytes: number): number => 1 + varintSize(bytes) + bytes;
+
+/** Writes the tag and length of a protobuf field. Returns the offset of its content. */
+function writeHeader(target: Uint8Array, at: number, field: number, bytes: number): number {
+  target[at] = (field << 3) | 2;
+  return writeVarint(target, at + 1, bytes);
+}
+
+/** The fields of a Compare that follow its key: the target is the mod revision, which must be 0. */
+const keyIsAbsent = Uint8Array.of(2 << 3, Compare_CompareTarget.MOD, 6 << 3, 0);
 
 /** What a watcher must see of one call of `write`. */
 export interface Written {
@@ -85,16 +100,70 @@ export class ObjectClient {
     return written;
   }
 
+  /**
+   * Creates all objects as an API server does, each with one transaction: compare the revision, put, else get.
+   * Continues after a failed request. Returns the errors.
+   */
+  async create(
+    servers: readonly Server[],
+    signal: AbortSignal,
+    { inFlight, perSecond = Infinity }: { readonly inFlight: number; readonly perSecond?: number },
+  ): Promise<string[]> {
+    const errors: string[] = [];
+    const connections = connectionsPerMember * servers.length;
+    const startMs = performance.now();
+    let next = 0;
+    const send = async (connection: Connection): Promise<void> => {
+      while (next < this.count) {
+        signal.throwIfAborted();
+        const index = next++;
+        const earlyMs = startMs + (1_000 * index) / perSecond - performance.now();
+        if (earlyMs > 0) await Bun.sleep(earlyMs);
+        let succeeded = false;
+        try {
+          await callRaw(connection, methodPaths.txn, this.#encodeCreate(index), (bytes) =>
+            eachField(
+              bytes,
+              0,
+              bytes.length,
+              (field, _, from) => (succeeded ||= field === 2 && bytes[from] === 1),
+            ),
+          );
+          if (!succeeded) errors.push("the comparison failed for a new key");
+        } catch (error) {
+          errors.push(messageOf(error));
+        }
+      }
+    };
+    await withClients(servers, connections, signal, (connection, at) =>
+      Promise.all(Array.from({ length: Math.floor((inFlight + at) / connections) }, () => send(connection))),
+    );
+    return errors;
+  }
+
+  /** The result is valid until the next request is encoded. */
+  #encodeCreate(index: number): Uint8Array {
+    const txn = this.#txn;
+    const keyBytes = this.objects.keyBytes(index);
+    const key = (at: number, field: number): number => {
+      const keyAt = writeHeader(txn, at, field, keyBytes);
+      this.objects.writeKey(index, txn, keyAt);
+      return keyAt + keyBytes;
+    };
+    const keyFieldBytes = fieldBytes(keyBytes);
+    const targetAt = key(writeHeader(txn, 0, 1, keyFieldBytes + keyIsAbsent.length), 3);
+    txn.set(keyIsAbsent, targetAt);
+    const failureAt = this.#encodePut(index, 0, targetAt + keyIsAbsent.length);
+    const rangeAt = writeHeader(txn, failureAt, 3, fieldBytes(keyFieldBytes));
+    return txn.subarray(0, key(writeHeader(txn, rangeAt, 1, keyFieldBytes), 1));
+  }
+
   /** Appends an item of `TxnRequest.success`. Returns the offset after it. */
   #encodePut(index: number, version: number, offset: number): number {
     const { objects } = this;
     const txn = this.#txn;
     const [keyBytes, valueBytes] = [objects.keyBytes(index), objects.valueBytes(index)];
-    const fieldBytes = (bytes: number) => 1 + varintSize(bytes) + bytes;
-    const header = (at: number, field: number, bytes: number) => {
-      txn[at] = (field << 3) | 2;
-      return writeVarint(txn, at + 1, bytes);
-    };
+    const header = (at: number, field: number, bytes: number) => writeHeader(txn, at, field, bytes);
     const putBytes = fieldBytes(keyBytes) + fieldBytes(valueBytes);
     const keyAt = header(header(header(offset, 2, fieldBytes(putBytes)), 2, putBytes), 1, keyBytes);
     const valueAt = header(keyAt + keyBytes, 2, valueBytes);

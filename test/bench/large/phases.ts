@@ -15,10 +15,19 @@ export interface PhaseCost {
   readonly cpuMs: number;
   readonly writtenBytes: number;
   readonly probeP99Ms: number;
+  readonly probeErrors: number;
 }
 
-/** The servers are idle if they stay below these rates for a whole window. The probe alone needs about half of each. */
-const idle = { windowMs: 400, cpuShare: 0.3, bytesPerSecond: 8e6 };
+/** The servers are idle if they stay below these rates for a whole window. */
+interface IdleLimits {
+  readonly windowMs: number;
+  readonly cpuShare: number;
+  readonly bytesPerSecond: number;
+}
+
+/** The probe alone needs about half of each rate. */
+const idleWithProbe: IdleLimits = { windowMs: 400, cpuShare: 0.3, bytesPerSecond: 8e6 };
+const idleWithoutRequests: IdleLimits = { windowMs: 1_200, cpuShare: 0.05, bytesPerSecond: 1e6 };
 
 export async function databaseBytes(server: Server, signal: AbortSignal): Promise<number> {
   return Number((await call(server, signal, Maintenance.method.status, {})).dbSize);
@@ -33,7 +42,7 @@ function readCounters(servers: readonly Server[]) {
 }
 
 /** Waits until the servers are idle and no database shrinks. Returns the counters from when that began. */
-async function untilIdle(servers: readonly Server[], signal: AbortSignal) {
+async function untilIdle(servers: readonly Server[], signal: AbortSignal, idle: IdleLimits) {
   const sizes = async () =>
     sumOf(await Promise.all(servers.map((one) => databaseBytes(one, signal))), Number);
   for (;;) {
@@ -48,6 +57,20 @@ async function untilIdle(servers: readonly Server[], signal: AbortSignal) {
       (await sizes()) >= sizeBefore;
     if (isIdle) return before;
   }
+}
+
+/** Measures what the servers do without requests until they are idle, such as deferred compression. */
+export async function deferredCost(
+  servers: readonly Server[],
+  signal: AbortSignal,
+): Promise<Pick<PhaseCost, "totalMs" | "cpuMs" | "writtenBytes">> {
+  const start = readCounters(servers);
+  const end = await untilIdle(servers, signal, idleWithoutRequests);
+  return {
+    totalMs: end.atMs - start.atMs,
+    cpuMs: end.cpuMs - start.cpuMs,
+    writtenBytes: end.writtenBytes - start.writtenBytes,
+  };
 }
 
 export class PhaseMeter {
@@ -67,7 +90,7 @@ export class PhaseMeter {
       const start = readCounters(servers);
       const result = await work();
       const responded = readCounters(servers);
-      const end = until === "idle" ? await untilIdle(servers, signal) : responded;
+      const end = until === "idle" ? await untilIdle(servers, signal, idleWithProbe) : responded;
       const { writes, errors } = await stopProbe();
       if (errors.length > 0) this.failures.push(`${errors.length} writes of the probe failed: ${errors[0]}`);
       const latencies = Float64Array.from(
@@ -81,6 +104,7 @@ export class PhaseMeter {
         cpuMs: end.cpuMs - start.cpuMs,
         writtenBytes: end.writtenBytes - start.writtenBytes,
         probeP99Ms: latencies[Math.ceil(0.99 * latencies.length) - 1] ?? Number.NaN,
+        probeErrors: errors.length,
       };
     } catch (error) {
       await stopProbe();

@@ -24,11 +24,12 @@ export const smallValueScenario: Scenario = {
   name: "small",
   pairs: 3,
   against: "0.2.0",
+  phases: ["put", "range"],
   rows: [lower("put", "CPU per put of 256 B", "us", 1.1), lower("range", "CPU per get of 256 B", "us", 1.1)],
   async run(bench) {
     const server = await bench.start();
     const put = { value: await smallValueCpu(bench, server, "put") };
-    const range = { value: await smallValueCpu(bench, server, "range") };
-    return { measures: { put, range }, stallMs: 0, failures: [] };
+    const gets = bench.runs("range") && { range: { value: await smallValueCpu(bench, server, "range") } };
+    return { measures: { put, ...gets }, stallMs: 0, failures: [] };
   },
 };

@@ -215,7 +215,11 @@ async function noisyNeighbour(bench: Bench): Promise<Outcome> {
       rate: floodRate,
       refused: floodErrors,
     };
-    const offValues = off && { "off p99": off.p99Ms, "off rate": off.floodRate };
+    const offValues = off && {
+      "off p99": off.p99Ms,
+      "off rate": off.floodRate,
+      share: floodRate / off.floodRate,
+    };
     for (const [key, value] of Object.entries({ ...values, ...offValues }))
       measures[`${name} ${key}`] = { value };
   }
