@@ -9,24 +9,27 @@ RUN apt-get update \
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci
-COPY tsconfig.json bunfig.toml ./
+COPY tsconfig.json bunfig.toml LICENSE ./
 COPY src src
 COPY web web
 # Bun cross-compiles, so the build needs no emulation. It calls amd64 "x64".
 ARG TARGETARCH
 RUN npm run build -- ${TARGETARCH:+--target "linux-$(echo "$TARGETARCH" | sed s/amd64/x64/)"}
+RUN npx bun src/release/notices.ts dist/doc
 # Links, not symbolic ones: tools copy single files out of the image, or mount it and start them there.
 RUN mkdir etcd && for name in keelson etcd etcdctl etcdutl; do ln dist/keelson etcd/$name; done
 
 # As etcd's image: root, no entrypoint, the programs in /usr/local/bin. Its tag is a release of etcd, which kubeadm reads.
 FROM debian:bookworm-slim AS etcd
 COPY --from=build /build/etcd/ /usr/local/bin/
+COPY --from=build /build/dist/doc/ /usr/share/doc/keelson/
 WORKDIR /var/lib/etcd
 EXPOSE 2379 2380
 CMD ["/usr/local/bin/etcd"]
 
 FROM debian:bookworm-slim AS keelson
 COPY --from=build /build/dist/keelson /usr/local/bin/keelson
+COPY --from=build /build/dist/doc/ /usr/share/doc/keelson/
 # A manifest that starts etcd's programs needs to change nothing but its image.
 RUN for name in etcd etcdctl etcdutl; do ln -s keelson /usr/local/bin/$name; done \
  && useradd --system --uid 2379 --user-group --home-dir /var/lib/keelson --create-home \

@@ -70,4 +70,4 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           gh release create "$TAG" --verify-tag --title "Keelson ${TAG#v}" --notes-file dist/release/NOTES.md \
-            dist/release/keelson-* dist/release/SHA256SUMS
+            dist/release/keelson-* dist/release/{LICENSE,THIRD-PARTY-NOTICES,SHA256SUMS}

@@ -1,9 +1,10 @@
-/** `npm run release:files`: builds the executables of a release, their checksums, the SBOM and the notes. */
+/** `npm run release:files`: builds the executables of a release, their checksums, the SBOM, the licenses and the notes. */
 import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { keelsonVersion } from "../base/version";
+import { writeNotices } from "./notices";
 import { checkTag, executableName, ReleaseError, releaseNotes, releaseTargets } from "./plan";
 import { repositoryDirectory, required, run, runScript } from "./script";
 
@@ -47,6 +48,7 @@ runScript(() => {
     rmSync(`${outfile}.sha256`);
   }
   writeFileSync(join(out, `keelson-${keelsonVersion}.cdx.json`), sbom());
+  writeNotices(out);
   const sums = readdirSync(out)
     .sort()
     .map(

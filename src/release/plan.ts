@@ -6,7 +6,8 @@ export class ReleaseError extends Error {
   override readonly name = "ReleaseError";
 }
 
-export const releaseTargets = ["linux-x64", "linux-arm64", "darwin-x64", "darwin-arm64"] as const;
+/** Without darwin-x64: compiling invalidates the signature of Bun's runtime, and Bun signs only arm64 files again. */
+export const releaseTargets = ["linux-x64", "linux-arm64", "darwin-arm64"] as const;
 
 export function executableName(version: string, target: string): string {
   return `keelson-${version}-${target}`;

@@ -47,13 +47,14 @@ test("the files of a release have their checksums, and the SBOM lists the runtim
   const flags = [tag, repositoryUrl, `--out=${out}`, `--target=${target}`];
   expect(script("files.ts", ...flags)).toMatchObject({ code: 0 });
   const published = [`keelson-${keelsonVersion}-${target}`, `keelson-${keelsonVersion}.cdx.json`];
-  expect(readdirSync(out).sort()).toEqual(["NOTES.md", "SHA256SUMS", ...published]);
+  const licenses = ["LICENSE", "THIRD-PARTY-NOTICES"];
+  expect(readdirSync(out).sort()).toEqual(["NOTES.md", "SHA256SUMS", ...licenses, ...published].sort());
   const sumOf = (name: string) =>
     createHash("sha256")
       .update(readFileSync(join(out, name)))
       .digest("hex");
   expect(readFileSync(join(out, "SHA256SUMS"), "utf8")).toBe(
-    published.map((name) => `${sumOf(name)}  ${name}\n`).join(""),
+    [...licenses, ...published].map((name) => `${sumOf(name)}  ${name}\n`).join(""),
   );
   expect(Bun.spawnSync([join(out, published[0]!), "version"]).stdout.toString()).toContain(keelsonVersion);
 
@@ -67,6 +68,21 @@ test("the files of a release have their checksums, and the SBOM lists the runtim
     code: 2,
     errors: expect.stringContaining("not empty"),
   });
+});
+
+test("the notices have the license of each dependency, of the libraries in Bun, and of the fonts and icons", () => {
+  const out = join(folder, "notices");
+  expect(script("notices.ts", out)).toMatchObject({ code: 0 });
+  expect(readFileSync(join(out, "LICENSE"), "utf8")).toContain("Apache License");
+  const [, ...parts] = readFileSync(join(out, "THIRD-PARTY-NOTICES"), "utf8").split(/^={80}$/m);
+  const textOf = (name: string) => parts[parts.findIndex((part) => part.startsWith(`\n${name} `)) + 1 || -1];
+  for (const [name, version] of Object.entries(dependencies))
+    expect(textOf(`${name} ${version}`), name).toMatch(/Copyright|Permission to use/i);
+  expect(textOf("bun")).toMatch(/Permission is hereby granted[^]*JavaScriptCore[^]*boringssl/);
+  expect(textOf("@bufbuild/protobuf")).toContain("Redistributions in binary form");
+  expect(textOf("@fontsource-variable/geist")).toContain("SIL OPEN FONT LICENSE");
+  expect(textOf("lucide-static")).toContain("ISC License");
+  expect(textOf("playwright-core")).toBeUndefined();
 });
 
 test("both images are built for both processors, and pushed only on request", () => {

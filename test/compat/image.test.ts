@@ -63,7 +63,14 @@ test("the drop-in image has etcd's user, command and programs", () => {
   expect(valuesOf("etcd", "ENTRYPOINT")).toEqual([]);
   expect(valuesOf("etcd", "CMD")).toEqual(['["/usr/local/bin/etcd"]']);
   expect(valuesOf("etcd", "ENV")).toEqual([]);
-  expect(valuesOf("etcd", "COPY").every((line) => /\/usr\/local\/bin\//.test(line))).toBe(true);
+  expect(valuesOf("etcd", "COPY")[0]).toEndWith(" /usr/local/bin/");
+});
+
+test("both images contain the license and the notices", () => {
+  expect(valuesOf("build", "COPY").join(" ").split(" ")).toContain("LICENSE");
+  expect(valuesOf("build", "RUN")).toContain("npx bun src/release/notices.ts dist/doc");
+  for (const stage of ["etcd", "keelson"])
+    expect(valuesOf(stage, "COPY")).toContain("--from=build /build/dist/doc/ /usr/share/doc/keelson/");
 });
 
 test("the manual's container is reachable only locally, and requires a token", () => {
