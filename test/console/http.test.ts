@@ -48,7 +48,10 @@ function posted(fields: Readonly<Record<string, string>>, headers: Record<string
 test("the root URL redirects browsers to the console, but not other clients", async () => {
   const browser = await visit(`${open.url}/`, { headers: { accept: "text/html,*/*" } });
   expect([browser.status, browser.headers.get("location")]).toEqual([303, "/ui/"]);
-  expect((await visit(`${open.url}/`)).status).toBe(404);
+  const { status, text } = await visit(`${open.url}/`);
+  expect([status, text]).toEqual([200, expect.stringMatching(/^Keelson \d.*key-value store/)]);
+  const urls = text.match(/http:\S+/g)!;
+  expect(urls).toEqual(["/ui/", "/api/v1/kv/KEY", "/docs", "/readyz"].map((path) => open.url + path));
   expect((await visit(`${open.url}/ui`)).headers.get("location")).toBe("/ui/");
 });
 

@@ -1,7 +1,9 @@
 /** Checks each HTTP/1.1 request of a client port, and passes it to REST, the console, the gateway or a page. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { basePath } from "../../api/paths";
 import { refuse } from "../../base/errors";
 import type { Logger } from "../../base/log";
+import { keelsonVersion } from "../../base/version";
 import type { Metrics } from "../../metrics/metrics";
 import { writeError } from "../gateway/call";
 import type { Gateway } from "../gateway/gateway";
@@ -30,11 +32,21 @@ interface DispatcherParts {
 const notFound = textReply(404, "404 page not found");
 const methodNotAllowed = textReply(405, "Method Not Allowed", { allow: "GET" });
 
-/** Whether somebody opened this server's address in a browser, without a path. */
-function isVisit({ method, headers }: IncomingMessage, path: string): boolean {
-  return (
-    path === "/" && (method === "GET" || method === "HEAD") && /\btext\/html\b/i.test(headers.accept ?? "")
-  );
+/** The response to this server's address without a path: browsers get the console, and others a list of URLs. */
+function frontPage({ headers, socket }: IncomingMessage): Reply {
+  const vary = { vary: "Accept" };
+  if (/\btext\/html\b/i.test(headers.accept ?? ""))
+    return { status: 303, body: "", headers: { location: "/ui/", ...vary } };
+  const origin = headers.host ? `${isEncrypted(socket) ? "https" : "http"}://${headers.host}` : "";
+  const text = `Keelson ${keelsonVersion}, a distributed key-value store that implements the etcd v3 API.
+
+Console        ${origin}/ui/
+REST API       ${origin}${basePath}/kv/KEY
+API reference  ${origin}/docs
+Health         ${origin}/readyz
+
+etcd clients, such as etcdctl, connect with gRPC.`;
+  return textReply(200, text, vary);
 }
 
 export class Dispatcher {
@@ -173,8 +185,8 @@ export class Dispatcher {
 
   #answerPage(request: IncomingMessage, response: ServerResponse, path: string, query: string): void {
     const page = this.#parts.pages.get(path);
-    if (this.#parts.console !== undefined && isVisit(request, path)) {
-      this.#reply(response, { status: 303, body: "", headers: { location: "/ui/", vary: "Accept" } }, "/");
+    if (this.#parts.console !== undefined && path === "/" && /^(?:GET|HEAD)$/.test(request.method!)) {
+      this.#reply(response, frontPage(request), "/");
     } else if (page === undefined) {
       this.#reply(response, notFound, "none");
     } else if (request.method !== "GET" && path !== "/metrics") {
