@@ -43,6 +43,8 @@ interface Job {
   readonly user: string;
   view: JobView;
   work: Work | undefined;
+  /** Settles like the work. Cleared together with `work`. */
+  outcome?: Promise<unknown> | undefined;
 }
 
 class Work extends PlainCall implements JobContext {
@@ -101,7 +103,8 @@ export class Jobs {
     const context = new Work(job, call);
     job.work = context;
     this.#jobs.set(id, job);
-    work(context).then(
+    job.outcome = work(context);
+    job.outcome.then(
       // If a job finishes although it was canceled, it is "done", because its work has taken effect.
       (result) => this.#end(job, "done", result, undefined),
       (error: unknown) =>
@@ -111,7 +114,7 @@ export class Jobs {
   }
 
   #end(job: Job, state: JobState, result: unknown, error: string | undefined): void {
-    job.work = undefined;
+    job.work = job.outcome = undefined;
     job.view = { ...job.view, state, result, error, endedAtMs: this.wallMs() };
     for (const [id, { view }] of this.#jobs) {
       if (this.#jobs.size <= rememberedMax) return;
@@ -123,6 +126,13 @@ export class Jobs {
     const job = this.#jobs.get(id);
     if (job?.work !== undefined) job.work.polledAtMs = performance.now();
     return job?.view;
+  }
+
+  /** Waits for a job that has just been started, and returns its result or throws its error. It is canceled with `call`. */
+  follow(id: string, call: Call): Promise<unknown> {
+    const { outcome } = this.#jobs.get(id)!;
+    call.onCancel(() => this.cancel(id));
+    return outcome!;
   }
 
   /** Pauses a job that nobody has polled recently, until somebody does. Cancels it if that takes too long. */

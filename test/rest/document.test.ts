@@ -307,7 +307,12 @@ describe("the OpenAPI document", () => {
       for (const example of route["x-examples"]) {
         for (const earlier of example.after ?? []) await prepare(earlier);
         const target = await filled(example);
-        const answer = await serverFor(target).ask(method, target, { ...example, ...leaving(route) });
+        const request = {
+          ...example,
+          ...leaving(route),
+          ...(id === "restoreSnapshot" && (await snapshotBody())),
+        };
+        const answer = await serverFor(target).ask(method, target, request);
         expect([id, answer.status, answer.status < 400 ? "" : answer.text]).toEqual([id, example.status, ""]);
         expect(undeclared(route, answer)).toBeUndefined();
         if (id === "enableAuth") await disableAuth();
@@ -342,6 +347,11 @@ describe("the OpenAPI document", () => {
     await ended();
   });
 });
+
+/** The file that an example can only describe. */
+async function snapshotBody(): Promise<{ body: Uint8Array }> {
+  return { body: (await store.ask("GET", "/snapshot")).bytes };
+}
 
 /** Logs in as the root user of the examples. */
 async function disableAuth(): Promise<void> {
@@ -531,6 +541,8 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     // Jobs and copies take their time; they are walked over less often.
     const slow = [
       "takeSnapshot",
+      "saveSnapshot",
+      "restoreSnapshot",
       "uploadPreview",
       "deletePreview",
       "openPreview",
@@ -605,6 +617,7 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
       ...(body === undefined
         ? {}
         : { body: body === "plain" && rng.below(2) === 0 ? "v".repeat(rng.below(300)) : body }),
+      ...(id === "restoreSnapshot" && round >= requests && (await snapshotBody())),
       ...leaving(route),
     });
     const where = `round ${round}: ${method} ${full.slice(0, 300)} ${JSON.stringify(headers).slice(0, 200)} ${JSON.stringify(body)?.slice(0, 200)}`;

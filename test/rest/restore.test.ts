@@ -1,10 +1,11 @@
 /** Looking into snapshots and restoring from them, on one member. `faults/restore.test.ts` has clusters. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { makeSnapshot } from "../../src/command/snapshot/test-support";
 import { etcdFixture } from "../fixtures/etcd/fixtures";
+import { ensureDebianProgram, runToEnd } from "../tools/install";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir, type Server, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
@@ -146,6 +147,32 @@ test("a snapshot of an earlier release replaces the store; a repeated write is s
   expect(await failureOf(api.run(`${preview}/copy`, { prefix: "", revision: "5" }))).toContain(
     "compare again",
   );
+});
+
+test("curl downloads a snapshot in one call, and restores it in one", async () => {
+  const cwd = scratchDir("curl");
+  const curl = (path: string, ...flags: string[]) =>
+    runToEnd([ensureDebianProgram("curl"), "-s", ...flags, `${server.url}/api/v1${path}`], { cwd });
+  const restore = (file: string) => JSON.parse(curl("/restores", "-X", "POST", "-T", file));
+  await api.put({ "curl/kept": "1" });
+  // More than a member keeps open at once, so each kind of response must release its snapshot.
+  for (let round = 0; round < 5; round++) {
+    curl("/snapshot", "-fI");
+    expect(curl("/snapshot?recipient=nobody")).toContain("Invalid recipient");
+    curl("/snapshot", "-fo", "backup.db");
+  }
+  await api.put({ "curl/kept": "2", "curl/added": "2" });
+
+  writeFileSync(join(cwd, "short.db"), readFileSync(join(cwd, "backup.db")).subarray(0, -9));
+  expect(restore("short.db")).toMatchObject({ status: 400, outcome: "not-applied" });
+  expect(await api.values("curl/")).toEqual({ "curl/kept": "2", "curl/added": "2" });
+  const restored = restore("backup.db");
+  expect(restored).toMatchObject({ withUsers: false, confirmed: false });
+  expect(await api.values("curl/")).toEqual({ "curl/kept": "1" });
+  expect(curl("/previews")).not.toContain("the uploaded file");
+  expect(JSON.parse(curl(`/restores/${restored.id}/confirm`, "-X", "POST"))).toMatchObject({
+    confirmed: true,
+  });
 });
 
 test("an etcd snapshot restores its users only on request, and only root may preview it", async () => {

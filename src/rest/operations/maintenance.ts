@@ -22,7 +22,7 @@ import { Decimal, HexId, named } from "../schemas";
 import { atField, revisionInBody } from "../times";
 import { memberIdOf } from "./member-parameter";
 import type { ApiServices } from "../../service/services";
-import { encryptedSnapshotFile, snapshotFile } from "../../transport/http/snapshot-file";
+import { encryptedSnapshotFile, newSnapshotFile, snapshotFile } from "../../transport/http/snapshot-file";
 
 const JobShape = named("Job", {
   id: Type.String(),
@@ -99,6 +99,12 @@ const snapshotName = word(
   "^[0-9a-f]{16}-[0-9]{8}T[0-9]{6}Z-r[0-9]{1,16}(-[0-9]{1,4})?$",
   "bac7efc361f1457e-20260102T030405Z-r42",
 );
+
+const exampleRecipient = "age193flk06pn4pvh3ngwq9arq2s6xfftkzsxsnclj0s28lq22cnlavsu5k55g";
+const fileAnswer = {
+  description: "The file.",
+  content: [{ kind: "raw", mediaType: "application/octet-stream", description: "The file." }],
+} as const;
 
 function noJob(owner: OtherMember | undefined): Problem {
   return new Problem("not-found", "Job not found on this member.", {
@@ -327,6 +333,32 @@ export const maintenanceOperations: readonly Operation[] = [
     },
   }),
   operation({
+    id: "saveSnapshot",
+    method: "GET",
+    path: "/snapshot",
+    tag: "maintenance",
+    summary: "Download a new snapshot",
+    audited: true,
+    description:
+      "Takes a snapshot of this member and sends it, without using disk space on the member. An interrupted " +
+      "download cannot be resumed. To restore the file, use POST /restores.",
+    rules: rulesOf(Maintenance.method.snapshot),
+    write: "no",
+    query: {
+      recipient: textParameter("Encrypt the file to these age public keys, separated by commas.", {
+        example: exampleRecipient,
+      }),
+    },
+    answers: { 200: fileAnswer },
+    problems: ["bad-parameter"],
+    examples: [{ summary: "Download a snapshot", target: "/snapshot", status: 200 }],
+    async handle(request, services) {
+      const { recipient } = request.query;
+      const own = (await services.maintenance.status()).header!.memberId;
+      return newSnapshotFile(services, own, request.call(), recipient && Buffer.from(recipient).toString());
+    },
+  }),
+  operation({
     id: "takeSnapshot",
     method: "POST",
     path: "/snapshots",
@@ -433,7 +465,7 @@ export const maintenanceOperations: readonly Operation[] = [
     query: {
       recipient: textParameter(
         "Encrypt the file to these age public keys, separated by commas. Range and conditional headers are then ignored.",
-        { example: "age193flk06pn4pvh3ngwq9arq2s6xfftkzsxsnclj0s28lq22cnlavsu5k55g" },
+        { example: exampleRecipient },
       ),
     },
     headers: {
@@ -446,10 +478,7 @@ export const maintenanceOperations: readonly Operation[] = [
       "If-None-Match": { description: "Return the file only if its ETag matches none of these values." },
     },
     answers: {
-      200: {
-        description: "The file.",
-        content: [{ kind: "raw", mediaType: "application/octet-stream", description: "The file." }],
-      },
+      200: fileAnswer,
       206: {
         description: "Part of the file.",
         headers: { "Content-Range": { description: "The returned byte range." } },

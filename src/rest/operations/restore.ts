@@ -503,6 +503,35 @@ export const restoreOperations: readonly Operation[] = [
       return json(200, { deleted: true });
     },
   }),
+  rawOperation({
+    ...common,
+    id: "restoreSnapshot",
+    method: "POST",
+    path: "/restores",
+    summary: "Replace the whole store with a snapshot file",
+    description:
+      "Uploads a Keelson or etcd snapshot, verifies it, and replaces the store atomically on all members. Responds " +
+      "when the restore is complete. The revision increases, and all earlier history is compacted. The previous " +
+      "state is retained until the restore is confirmed. If the connection is lost, GET /restores shows whether the " +
+      "store was replaced. To compare the file with the store first, use POST /preview-uploads.",
+    write: "local",
+    endless: true,
+    headers: identityHeader,
+    query: { withUsers: flag("Also restore users, roles and the authentication setting.") },
+    body: { kind: "raw", description: "The file.", mayBeEmpty: false, streamed: true },
+    answers: {
+      200: { description: "The store was replaced.", content: [{ kind: "json", schema: RestoreShape }] },
+    },
+    problems: ["bad-parameter", "bad-request", "conflict"],
+    examples: [
+      { summary: "Keys and leases", target: "/restores", body: "the bytes of the file", status: 200 },
+    ],
+    async handle(request, { previews }) {
+      const pieces = decryptedUpload(request.pieces(), identitiesIn(request));
+      const withUsers = request.query.withUsers === true;
+      return json(200, restoreJson(await previews.restoreUpload(pieces, withUsers, request.call())));
+    },
+  }),
   operation({
     ...common,
     id: "listRestores",

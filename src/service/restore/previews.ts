@@ -28,7 +28,7 @@ import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { boundsOf, copyBack, type CopyForecast, type CopyOrder, findExpired } from "./copy-back";
 import { type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
-import type { Restores } from "./restores";
+import type { DoneRestore, Restored, Restores } from "./restores";
 
 type Host = MemberWith<"health" | "requests" | "state" | "storage">;
 
@@ -381,6 +381,31 @@ export class Previews {
         return replace(snapshot.databasePath, staged);
       }),
     );
+  }
+
+  /** Opens an uploaded file, replaces the whole store with it, and closes it. Resolves when all that is done. */
+  async restoreUpload(
+    pieces: AsyncIterable<Uint8Array>,
+    withUsers: boolean,
+    call: Call,
+  ): Promise<DoneRestore> {
+    const { jobs, restores } = this.#parts;
+    const { id, job } = await this.upload("the uploaded file", pieces, call);
+    const held = this.#find(id);
+    try {
+      await jobs.follow(job, call).catch((error: unknown) => {
+        const isFull = (error as Error).cause instanceof DatabaseFullError;
+        throw new StoreError(
+          isFull ? GrpcCode.failedPrecondition : GrpcCode.invalidArgument,
+          messageOf(error),
+        );
+      });
+      if (call.canceled) throw refuse("canceled");
+      const { restore } = (await jobs.follow(this.restore(id, withUsers, call).id, call)) as Restored;
+      return restores.list().find((one) => one.id === restore)!;
+    } finally {
+      this.#close(held);
+    }
   }
 
   /** Closes a preview, or cancels it if it is still being opened. */

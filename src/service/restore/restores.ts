@@ -10,7 +10,7 @@ type Host = MemberWith<"state" | "storage">;
 export type { DoneRestore };
 
 /** The result of a restore job: the id of the restore, and the store's new revision. */
-interface Restored {
+export interface Restored {
   readonly restore: string;
   readonly revision: string;
 }

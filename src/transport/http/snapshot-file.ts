@@ -4,7 +4,9 @@ import { parseRecipients } from "../../base/crypto/age/keys";
 import { encrypt } from "../../base/crypto/age/stream";
 import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
 import { countOf } from "../../base/text/format";
-import type { Answer } from "../../api/http/answer";
+import type { MemberId } from "../../base/ids";
+import type { Call } from "../../api/call";
+import type { Answer, StreamedBody } from "../../api/http/answer";
 import { listedTags } from "../../api/http/etag";
 import { Problem } from "../../api/http/problem";
 import type { ApiServices } from "../../service/services";
@@ -95,6 +97,35 @@ export function encryptedSnapshotFile(
     throw error instanceof AgeError
       ? new Problem("bad-parameter", `Invalid recipient: ${error.message}.`)
       : error;
+  }
+}
+
+/** Takes a temporary snapshot of `member` and sends it. It is released when the response ends, so it cannot be resumed. */
+export async function newSnapshotFile(
+  services: Pick<ApiServices, "snapshots">,
+  member: MemberId,
+  call: Call,
+  recipients: string | undefined,
+): Promise<Answer> {
+  const { snapshots } = services;
+  const info = await snapshots.take(member, Object.assign(call, { progress() {} }), false);
+  // Only once, because the name is then free for another snapshot. After a failure, the snapshot expires.
+  let released: Promise<unknown> | undefined;
+  const release = () => void (released ??= snapshots.remove(info.name).catch(() => {}));
+  call.onCancel(release);
+  try {
+    const { status, headers, body } =
+      recipients === undefined
+        ? snapshotFile(services, info, () => undefined)
+        : encryptedSnapshotFile(services, info, recipients);
+    return {
+      status,
+      headers: { ...headers, "accept-ranges": "none", "cache-control": "no-store" },
+      body: (writer) => (body as StreamedBody)(writer).finally(release),
+    };
+  } catch (error) {
+    release();
+    throw error;
   }
 }
 
