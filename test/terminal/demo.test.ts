@@ -105,6 +105,9 @@ test("the demo has data, load and backups, survives failovers, and leaves anothe
       if (line !== "keelson status" || error !== "") expect({ line, code, error }).toMatchObject({ code: 0 });
     }
 
+    const managed = await shell("keelson managed status -w json", { KEELSON_ENDPOINTS: endpoints });
+    expect(JSON.parse(managed.out)).toMatchObject({ managed: true, size: 3 });
+
     const programs = async () =>
       (await shell("keelson top --list clients", { KEELSON_ENDPOINTS: endpoints })).out;
     await until("top shows the simulated programs", async () =>

@@ -1,7 +1,7 @@
 /** The demo's three members, their ports and their temporary directory. */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import type { Environment } from "../../config/parse";
 import { DemoMember, type MemberListener } from "./member";
 
@@ -68,8 +68,7 @@ export class DemoCluster {
     mkdirSync(this.backupDirectory);
     const peerUrls = ports.slice(memberNames.length).map((port) => `http://127.0.0.1:${port}`);
     const shared = [
-      `--initial-cluster=${memberNames.map((name, at) => `${name}=${peerUrls[at]}`).join()}`,
-      `--initial-cluster-token=${basename(directory)}`,
+      `--peers=${peerUrls.join()}`,
       // These limit the disk space of a demo that is left running.
       "--auto-compaction-retention=1h",
       "--backup-keep=last=6",

@@ -20,7 +20,7 @@ export const demoCommand = command({
   // A read of standard input would keep the process alive.
   conventions: { exitsAtOnce: true },
   details:
-    "Starts three members on 127.0.0.1 in a temporary directory, with Kubernetes-style sample data, a light " +
+    "Starts three members in managed mode on 127.0.0.1 in a temporary directory, with Kubernetes-style sample data, a light " +
     "workload and backups. TLS and authentication are disabled. ETCD_* and KEELSON_* variables are ignored. " +
     "All data is deleted when the demo exits.",
   notes: `While the demo runs, type one of these commands and press Enter:
