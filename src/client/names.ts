@@ -4,7 +4,9 @@
  * needs no threads. If c-ares does not find the name or its connection is refused, `getaddrinfo` is tried, because it
  * may know the name from another source.
  */
+import { createSocket } from "node:dgram";
 import dns from "node:dns";
+import { once } from "node:events";
 import { isIP, type LookupFunction } from "node:net";
 import { fingerprintOf, watchFiles } from "../base/files/outside-files";
 
@@ -170,6 +172,18 @@ export async function serviceRecords(
 /** The same with a new resolver, which has no cached answers and the current list of servers. */
 export function currentServiceRecords(name: string): ReturnType<typeof serviceRecords> {
   return new dns.promises.Resolver({ timeout: 1_000, tries: 2 }).resolveSrv(name);
+}
+
+/** The address from which this machine reaches an IP address. Connecting a UDP socket finds it, and sends nothing. */
+export async function sourceAddressFor(address: string): Promise<string> {
+  const socket = createSocket(isIP(address) === 6 ? "udp6" : "udp4");
+  try {
+    socket.connect(9, address);
+    await once(socket, "connect");
+    return socket.address().address;
+  } finally {
+    socket.close();
+  }
 }
 
 /** For the `lookup` option of `node:net` and of modules built on it. */

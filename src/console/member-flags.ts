@@ -2,7 +2,7 @@
 import { dirname, join } from "node:path";
 import type { ClusterView } from "../service/status/cluster-status";
 import type { Setting } from "../service/status/settings";
-import { inheritedSettings, isCredentialFile } from "../service/status/settings";
+import { inheritedSettings, isCredentialFile, splitAtName } from "../service/status/settings";
 import { shellQuoted } from "./components/values";
 import type { StoreAccess } from "./page";
 
@@ -21,18 +21,12 @@ export const isSecure = (url: string): boolean => url.startsWith("https:");
 const valueOf = ({ settings }: Model, flag: string): string | undefined =>
   settings.find(({ name }) => name === flag)?.value;
 
-/** Replaces the last mention of a member in a path, as in certs/m1/peer.crt or pki/m1-peer.crt. */
-function renamed(path: string, from: string, to: string): string {
-  const mention = new RegExp(`(.*)(?<![a-z0-9])${RegExp.escape(from)}(?![a-z0-9])`, "is");
-  return from === "" ? path : path.replace(mention, (_, before: string) => before + to);
-}
-
 /** One line of a shell command for each setting. */
 export function memberFlags(model: Model, name: string, clientUrl: string, peerUrl: string): string[] {
   const lines = inheritedSettings(model.settings).map(({ name: flag, value }) => {
     if (value === "true") return `--${flag}`;
     if (value === "false") return `--${flag}=false`;
-    return `--${flag} ${shellQuoted(isCredentialFile(flag) ? renamed(value, model.name, name) : value)}`;
+    return `--${flag} ${shellQuoted(isCredentialFile(flag) ? splitAtName(value, model.name).join(name) : value)}`;
   });
   // Where this member has no certificate to go by, the files are where `keelson certs` puts them.
   for (const [url, prefix, pair] of [

@@ -103,7 +103,10 @@ export function createHttpApis(parts: HttpApiParts) {
     store: member.state,
     rotation: new DataKeyRotation(member),
     label: new LabelService(member),
-    managed: new ManagedService(member),
+    managed: new ManagedService(member, {
+      settings: measures.settings,
+      usesDns: options.managed?.peers.some(({ kind }) => kind !== "host") === true,
+    }),
     history: new HistoryService(member),
     moments: new MomentService(member, wallMs),
     protection: new ProtectionService(member),

@@ -63,7 +63,9 @@ test("scaling reports a pause immediately, and status, doctor, metrics and conso
   expect(paused.text).toContain("Repair and scaling Paused");
   expect(await keelson("scale", "3 --wait")).toMatchObject({
     code: 3,
-    out: "The intended size is 3, and the cluster has 1 voting member. Start 2 more members. Managed mode is paused.\n",
+    out: expect.stringMatching(
+      /\nThe intended size is 3, and the cluster has 1 voting member. Start 2 more members. Managed mode is paused.\n$/,
+    ),
     error: expect.stringContaining("keelson managed resume"),
   });
   const waits = `${third.name} is waiting: automatic repair and scaling are paused`;
@@ -95,7 +97,7 @@ test("after resuming the cluster grows, and each step is listed, audited once an
   });
   expect(await keelson("scale", "3 --wait")).toMatchObject({
     code: 0,
-    out: "The cluster has 3 voting members.\n",
+    out: expect.stringMatching(/^The cluster has 3 voting members.\n$/m),
   });
   await cluster.voters();
   const promotions = 'keelson_managed_steps_total{step="promoted"} 2';

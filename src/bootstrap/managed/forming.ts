@@ -21,7 +21,7 @@ const wait = (reason: WaitReason, message: string): Waiting => ({ reason, messag
 export const notListed = ({ peerUrls }: NodeOptions): Waiting =>
   wait(
     "discovery",
-    `--peers does not include this member (${peerUrls.join(", ")}); it must include all members`,
+    `--peers does not include this member (${peerUrls.join(", ")}); add it, or start a new member with the command that \`keelson scale\` prints`,
   );
 
 export class Forming {

@@ -12,6 +12,8 @@ export interface NodeOptions {
   readonly size: number;
   /** `--peers` as given. What a volume has learned through other peers is forgotten when it changes. */
   readonly peers: string;
+  /** Whether `--peers` is a fixed list with fewer members than `size`. Such a list need not include this member. */
+  readonly hasPartialList?: boolean;
   /** How long discovery must give the same founders before they form a cluster. 0 for a fixed list. */
   readonly settleMs: number;
   readonly dataDirectory: string;

@@ -72,11 +72,11 @@ export class Joining {
           reason: "other-cluster",
           message: `--peers resolves to different clusters: ${clusters}; fix --peers`,
         };
-      // A list without this member is probably that of another cluster.
+      // A list without this member is probably that of another cluster, unless it leaves room for more.
       const isListed = survey.discovered.some(
         (url) => options.peerUrls.includes(url) || survey.answers.get(url)?.incarnation === this.#incarnation,
       );
-      if (!isListed) return notListed(options);
+      if (!isListed && options.hasPartialList !== true) return notListed(options);
     }
     const { url, voterUrls } = leaders[0] ?? wanted[io.rng.below(wanted.length)]!;
     if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });

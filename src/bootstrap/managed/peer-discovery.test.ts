@@ -18,6 +18,7 @@ function discoveryOf(peers: string, zone: Zone): PeerDiscovery {
   return new PeerDiscovery(options, options.managed!, {
     addresses,
     service: async (name) => (await addresses(name)).map((target) => ({ name: target, port: 2380 })),
+    sourceAddressFor: async () => own,
     localAddresses: () => ["127.0.0.1", own],
   });
 }
@@ -27,6 +28,9 @@ test.each<[string, string, Zone, string]>([
   ["the item with its address", `10.0.0.1,${own},10.0.0.3`, {}, own],
   ["the item that resolves to it", "a,b,c", { a: ["10.0.0.1"], b: [own] }, "b"],
   ["its host name if no item matches", "a,b,c", {}, "db-1"],
+  ["its address if it joins members with addresses", "10.0.0.1,10.0.0.3", {}, own],
+  ["its name in the domain of the members that it joins", "a.x,b.x", { "db-1.x": [own] }, "db-1.x"],
+  ["its host name if that domain does not have it", "a.x,b.x", {}, "db-1"],
   ["the SRV target with its name", "srv:s", { s: ["db-10.x.", "DB-1.x."] }, "db-1.x"],
   ["its name below the DNS name", "dns:x", { x: [own], "db-1.x": [own] }, "db-1.x"],
   ["its host name if there is no such name", "dns:x", { x: [own] }, "db-1"],

@@ -14,6 +14,8 @@ import type { DiscoveryIo } from "../discovery";
 export interface LookupIo extends Pick<DiscoveryIo, "addresses" | "service"> {
   /** The IP addresses of this machine. */
   localAddresses(): readonly string[];
+  /** The address from which this machine reaches an IP address. Rejects if there is no route. */
+  sourceAddressFor(address: string): Promise<string>;
 }
 
 type AddressOptions = Pick<
@@ -37,6 +39,11 @@ interface Found extends Address {
 }
 
 const urlOfAddress = ({ scheme, host, port }: Address): string => urlOf(scheme, host, port);
+
+/** A fixed list with fewer members than the size, as in the command for a new member. It cannot form a cluster. */
+export function isPartialList({ peers, clusterSize }: ManagedOptions): boolean {
+  return peers.every(({ kind }) => kind === "host") && peers.length < clusterSize;
+}
 
 export class PeerDiscovery {
   readonly #options: AddressOptions;
@@ -131,7 +138,18 @@ export class PeerDiscovery {
       const place = await this.#placeOf(host);
       if (place === "here") return use({ ...own, host });
       if (place === "nowhere") this.#own = "fallback";
+    } else if (isPartialList(this.#managed) && listenPeerEndpoints.some(isUnspecified)) {
+      const host = await this.#hostLike(found[0]!.host);
+      if (host === undefined) this.#own = "fallback";
+      else this.#advertise(advertisedAt(host, listenPeerEndpoints), host, "found");
     } else if (this.#managed.peers.every(({ kind }) => kind === "host")) this.#own = "fallback";
+  }
+
+  /** The members reach a new one as they reach each other: by IP address, or by a name in their domain. */
+  async #hostLike(peer: string): Promise<string | undefined> {
+    if (isIP(peer) !== 0) return this.#io.sourceAddressFor(peer);
+    const host = peer.replace(/^[^.]*/, () => this.#options.name.toLowerCase());
+    return (await this.#placeOf(host)) === "here" ? host : undefined;
   }
 
   #advertise(peerUrls: readonly string[], host: string, own: "fallback" | "found"): void {

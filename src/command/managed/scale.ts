@@ -22,7 +22,8 @@ export const scaleCommand = command({
   usage: "<size>",
   details:
     "When scaling down, the command removes the members whose names sort last, and returns once the " +
-    "removals are committed. When scaling up, it returns once the new size is committed. Exit code: 0 " +
+    "removals are committed. When scaling up, it prints the command that starts a new member, and " +
+    "returns once the new size is committed. Exit code: 0 " +
     "success, 1 failure, 2 invalid usage, 3 the size is set but has not been reached yet.",
   examples: ["% 3", "% 5 --wait --timeout 10m", "% 1 --dry-run -w json"],
   flags: {
@@ -50,9 +51,13 @@ export const scaleCommand = command({
     try {
       const plan = await setSize(session, size, dryRun);
       for (const warning of plan.warnings) say(safe(`warning: ${warning}`));
+      const start = flags.writeOut === "json" ? [] : startLines(plan);
+      // The wait ends only after these commands were run.
+      if (wait) printLines(start);
       const pending = dryRun ? undefined : await awaitSize(session, plan, wait);
       const state = session.client.last!;
       print(plan, state, !dryRun && hasShrunk(state, size) && state.voters >= size);
+      if (!wait) printLines(start);
       if (pending !== undefined) throw new Failure(exitCodes.pending, pending);
     } catch (error) {
       // Raising the replicas to the intended size is how a cluster gets its quorum back.
@@ -74,6 +79,12 @@ async function setSize(session: Session, size: number, isDryRun: boolean): Promi
       cause: error,
     });
   }
+}
+
+function startLines({ start }: ScaleJson): string[] {
+  return start === undefined
+    ? []
+    : [...start.instructions, ...start.commands.map((text) => `  ${text}`)].map(safe);
 }
 
 function hasShrunk({ stale, size, shrinking }: ManagedJson, wanted: number): boolean {

@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The section about managed mode on the Members page: intended size, what is waiting, and the recent steps. */
 import { plural } from "../../base/text/format";
+import type { NewMembers } from "../../service/managed/new-members";
 import { type ManagedState, type Step, waitText } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { NoticeBox, Section } from "../components/boxes";
@@ -9,7 +10,7 @@ import { Live } from "../components/live";
 import { Prose } from "../components/prose";
 import { State } from "../components/state";
 import { type Column, Table } from "../components/table";
-import { Fact, Facts, Time } from "../components/values";
+import { Commands, Fact, Facts, Time } from "../components/values";
 import type { Html } from "../html";
 import { plainText } from "../words";
 
@@ -22,9 +23,12 @@ export function isManaged({ managed }: Pick<ClusterView, "managed">): boolean {
 
 export function ManagedSection({
   managed,
+  start,
   nowMs,
 }: {
   readonly managed: ManagedState;
+  /** Undefined if the reader may not see this member's settings. */
+  readonly start: NewMembers | undefined;
   readonly nowMs: number;
 }): Html {
   const { size, isPaused, steps } = managed;
@@ -46,6 +50,7 @@ export function ManagedSection({
       <Live id="managed" as="div" class="stack" still>
         {size !== undefined && <ManagedFacts managed={managed} size={size} />}
         <Waiting managed={managed} />
+        {start !== undefined && <StartCommands start={start} />}
         <Table
           caption="Recent automatic actions"
           class="access-table log-lines"
@@ -78,6 +83,19 @@ function ManagedFacts({ managed, size }: { readonly managed: ManagedState; reado
         </Fact>
       )}
     </Facts>
+  );
+}
+
+export function StartCommands({ start }: { readonly start: NewMembers }): Html {
+  return (
+    <>
+      {start.instructions.map((text) => (
+        <p>
+          <Prose text={text} />
+        </p>
+      ))}
+      <Commands title="" of={start.commands.map((text) => ({ tool: "new member", text }))} />
+    </>
   );
 }
 

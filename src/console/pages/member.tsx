@@ -85,7 +85,7 @@ export const member: Page = {
               <p class="muted">
                 {follower?.snapshot === undefined ? (
                   isManaged(view) ? (
-                    "This member has not started yet. In managed mode, start it with the same flags as the other members."
+                    "This member has not started yet. In managed mode, it starts when its process reaches the leader."
                   ) : (
                     "This member was added but has not started yet."
                   )

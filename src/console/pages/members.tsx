@@ -111,6 +111,8 @@ export const members: Page = {
   live: true,
   render(request) {
     const view = request.services.status.view(request.call);
+    const size = request.may.root ? view.managed?.size : undefined;
+    const start = size === undefined ? undefined : request.services.managed.newMembers(size);
     return {
       title: "Members",
       actions: <GrowButton view={view} />,
@@ -125,7 +127,9 @@ export const members: Page = {
             </Live>
           </div>
           <MembersTable view={view} columns={columnsOf(view)} />
-          {view.managed !== undefined && <ManagedSection managed={view.managed} nowMs={request.nowMs} />}
+          {view.managed !== undefined && (
+            <ManagedSection managed={view.managed} start={start} nowMs={request.nowMs} />
+          )}
           <Live id="encryption" as="div" still>
             <EncryptionSection view={view} nowMs={request.nowMs} />
           </Live>

@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** Pages that scale, pause and resume a managed cluster. Each first shows its effect. */
 import { plural } from "../../base/text/format";
+import type { NewMembers } from "../../service/managed/new-members";
 import { clusterSizeMax, type ManagedState, type ScalePlan } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { type Preview, quorumView } from "../../service/status/overview";
@@ -16,7 +17,7 @@ import type { Action, Page, PageContent, PageRequest } from "../page";
 import { isFresh } from "../../service/status/member-state";
 import { nameOf, plainText } from "../words";
 import { keelson } from "./keys/commands";
-import { isManaged, Waiting } from "./managed";
+import { isManaged, StartCommands, Waiting } from "./managed";
 
 const trail = [{ text: "Members", href: "/ui/members" }];
 const back = "/ui/members";
@@ -55,7 +56,15 @@ function quorumPreview(view: ClusterView, { size, removes, warnings }: ScalePlan
   return { before, after, needed: [], problems };
 }
 
-function ScaleEffect({ view, plan }: { readonly view: ClusterView; readonly plan: ScalePlan }): Html {
+function ScaleEffect({
+  view,
+  plan,
+  start,
+}: {
+  readonly view: ClusterView;
+  readonly plan: ScalePlan;
+  readonly start: NewMembers;
+}): Html {
   const { removes, adds, isPaused } = plan;
   const leaving = view.members.filter(({ name, id }) => removes.includes(name || id));
   return (
@@ -68,7 +77,10 @@ function ScaleEffect({ view, plan }: { readonly view: ClusterView; readonly plan
         </p>
       )}
       {adds > 0 && (
-        <p>{`Start ${plural(adds, "more member")} with the same flags as the others. Each joins as a learner and is promoted automatically.`}</p>
+        <>
+          <p>{`Start ${plural(adds, "more member")}, before or after you scale. Each joins as a learner and is promoted automatically.`}</p>
+          <StartCommands start={start} />
+        </>
       )}
       {removes.length === 0 && adds === 0 && <p>No member is added or removed.</p>}
       {isPaused && (
@@ -130,7 +142,9 @@ export async function scaleContent(
               danger={plan.removes.length > 0}
               back={back}
               commands={commands}
-              effect={<ScaleEffect view={view} plan={plan} />}
+              effect={
+                <ScaleEffect view={view} plan={plan} start={request.services.managed.newMembers(plan.size)} />
+              }
             >
               <input type="hidden" name="size" value={plan.size} />
               {plan.removes.length > 0 && (

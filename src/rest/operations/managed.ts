@@ -62,6 +62,14 @@ const ScaleShape = named("ScalePlan", {
   adds: Type.Integer({ description: "Number of members that must still be started." }),
   paused: Type.Boolean({ description: "If true, no member is removed or added until managed mode resumes." }),
   warnings: Type.Array(Type.String()),
+  start: Type.Optional(
+    named("NewMembers", {
+      instructions: Type.Array(Type.String(), {
+        description: "Where to run the commands, and what they require.",
+      }),
+      commands: Type.Array(Type.String(), { description: "Shell commands that start the missing members." }),
+    }),
+  ),
 });
 export type ScaleJson = Static<typeof ScaleShape>;
 
@@ -162,7 +170,8 @@ export const managedOperations: readonly Operation[] = [
     ],
     async handle({ query: { dryRun = false }, body: { size } }, { managed }) {
       const { isPaused, ...plan } = await (dryRun ? managed.plan(size) : managed.scale(size));
-      return json(200, { dryRun, ...plan, paused: isPaused });
+      const start = plan.adds > 0 && { start: managed.newMembers(size) };
+      return json(200, { dryRun, ...plan, paused: isPaused, ...start });
     },
   }),
   pauseOperation(

@@ -1,10 +1,10 @@
 /** Connects the protocol of managed mode to the real network, DNS and disk. */
 import { networkInterfaces } from "node:os";
-import { currentAddresses, currentServiceRecords } from "../../client/names";
+import { currentAddresses, currentServiceRecords, sourceAddressFor } from "../../client/names";
 import type { ManagedOptions, ServerOptions } from "../../config/server-options";
 import { systemClock, systemRng } from "../../base/system";
 import type { NodeIo, NodeOptions } from "../../bootstrap/managed/io";
-import { PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
+import { isPartialList, PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
 import type { DialOptions } from "../../transport/peer/dial";
 import { sendManagedRequest } from "../../transport/peer/managed-requests";
 import type { SecretGate } from "../../transport/peer/secret-gate";
@@ -18,6 +18,7 @@ export function discoveryOf(options: ServerOptions, managed: ManagedOptions): Pe
   return new PeerDiscovery(options, managed, {
     service: currentServiceRecords,
     addresses: async (host) => (await currentAddresses(host)).map(({ address }) => address),
+    sourceAddressFor,
     localAddresses: () =>
       Object.values(networkInterfaces()).flatMap((found = []) => found.map(({ address }) => address)),
   });
@@ -39,6 +40,7 @@ export function nodeOptionsOf(
     },
     size: managed.clusterSize,
     peers: options.effectiveFlags["peers"]!,
+    hasPartialList: isPartialList(managed),
     settleMs: managed.peers.every(({ kind }) => kind === "host") ? 0 : dnsSettleMs,
   };
 }

@@ -2,6 +2,7 @@
 import { refuse, StoreError } from "../../base/errors";
 import { hex16, noMember } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
+import { type Model, type NewMembers, newMembers } from "./new-members";
 import {
   clusterSizeMax,
   type ManagedState,
@@ -24,7 +25,18 @@ export interface ManagedReading extends ManagedState {
 }
 
 export class ManagedService {
-  constructor(private readonly member: MemberWith<"cluster" | "membership" | "requests" | "state">) {}
+  constructor(
+    private readonly member: MemberWith<"cluster" | "membership" | "requests" | "state">,
+    private readonly model: Model,
+  ) {}
+
+  /** How to start the members that are missing at `size`. Only for root, because it shows this member's settings. */
+  newMembers(size: number): NewMembers {
+    const record = recordOf(this.member);
+    const members = this.member.state.cluster.members();
+    const count = record === undefined ? 0 : planScale(size, { record, members }).adds;
+    return newMembers({ ...this.model, members, size, count });
+  }
 
   /** Answers without a quorum too, because the state then says what to do. */
   async read(): Promise<ManagedReading> {

@@ -29,10 +29,19 @@ export function isCredentialFile(name: string): boolean {
 }
 
 /** The settings that a new member should get too: those that the operator has set, except the personal ones. */
-export function inheritedSettings(settings: readonly Setting[]): Setting[] {
+export function inheritedSettings(
+  settings: readonly Setting[],
+  isWanted = (name: string): boolean => !personal.test(name),
+): Setting[] {
   const directory = settings.find(({ name }) => name === "certs-dir");
   const isDerived = (setting: Setting): boolean => setting !== directory && setting.from === directory?.from;
-  return settings.filter((one) => one.from !== undefined && !personal.test(one.name) && !isDerived(one));
+  return settings.filter((one) => one.from !== undefined && isWanted(one.name) && !isDerived(one));
+}
+
+/** Splits a path at the last mention of a member, as in certs/m1/peer.crt or pki/m1-peer.crt. */
+export function splitAtName(path: string, name: string): string[] {
+  const mention = new RegExp(`^(.*)(?<![a-z0-9])${RegExp.escape(name)}(?![a-z0-9])(.*)$`, "is");
+  return (name === "" ? undefined : mention.exec(path)?.slice(1)) ?? [path];
 }
 
 /** The settings that should be the same on all members, by name, without the paths in their values. */

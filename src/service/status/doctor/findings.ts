@@ -148,7 +148,7 @@ export function judgeVoters(voters: number, isManaged: boolean): Finding {
     voters === 1
       ? "Single member: no redundancy."
       : `Can lose ${Math.floor((voters - 1) / 2)} of ${voters} voting members.`;
-  const how = isManaged ? "the same flags, and run keelson scale 3" : "keelson --join";
+  const how = isManaged ? "the command that keelson scale 3 prints" : "keelson --join";
   if (voters < 3)
     return warn("quorum", text, `Start ${voters === 2 ? "a third member" : "two more members"} with ${how}.`);
   const fix = isManaged ? "Run keelson scale with an odd size." : "Add or remove a member.";

@@ -1,0 +1,161 @@
+/** The commands that start new members of a managed cluster, derived from the settings of this member. */
+import { dirname, join } from "node:path";
+import { urlOf } from "../../base/net/host-url";
+import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../base/net/loopback";
+import { shellQuoted } from "../../base/text/shell-words";
+import { hiddenValueOf } from "../../config/encryption-settings";
+import type { Member } from "../../proto/gen/etcd/rpc_pb";
+import { inheritedSettings, isCredentialFile, type Setting, splitAtName } from "../status/settings";
+
+export interface NewMembers {
+  readonly instructions: readonly string[];
+  /** One for all new machines, or one for each member if the cluster is on loopback. Empty if no member is missing. */
+  readonly commands: readonly string[];
+}
+
+/** How this member was started. */
+export interface Model {
+  readonly settings: readonly Setting[];
+  /** Whether `--peers` has a name that stands for several members. */
+  readonly usesDns: boolean;
+}
+
+interface Growth extends Model {
+  readonly members: readonly Pick<Member, "name" | "peerURLs" | "clientURLs">[];
+  readonly size: number;
+  /** The number of members to start. */
+  readonly count: number;
+}
+
+const listeners = [
+  "listen-client-urls",
+  "listen-peer-urls",
+  "listen-client-http-urls",
+  "listen-metrics-urls",
+];
+/** The `from` of a value that each member derives for itself. */
+const derivedOrigins = new Set(["--peers", "--secure", "host name"]);
+/** The name that a member takes by default, as a shell expands it on the new machine. */
+const ownNameInShell = '"$(uname -n | cut -d. -f1)"';
+
+const valueOf = (settings: readonly Setting[], flag: string): string | undefined =>
+  settings.find(({ name }) => name === flag)?.value;
+
+export function newMembers(growth: Growth): NewMembers {
+  const { settings, members, count } = growth;
+  if (count === 0) return { instructions: [], commands: [] };
+  const certificates = ["certs-dir", "cert-file", "peer-cert-file"].some((flag) => valueOf(settings, flag))
+    ? ["First issue a certificate for each new member, for example with `keelson certs`."]
+    : [];
+  const hidden = settings.flatMap(({ name }) =>
+    hiddenValueOf(name) === undefined || name.includes("-old-")
+      ? []
+      : `Replace ${hiddenValueOf(name)} with the value of --${name}, which may contain credentials.`,
+  );
+  const isLocal = members.every(({ peerURLs }) => peerURLs.every(isLoopbackUrl));
+  const { instructions, commands } = isLocal ? onThisMachine(growth) : onOtherMachines(growth);
+  return { instructions: [...certificates, ...hidden, ...instructions], commands };
+}
+
+/** DNS names stay as they are. A fixed list may be out of date, so it is replaced by the current members. */
+function peersOf({ settings, usesDns, members }: Growth): string {
+  return usesDns ? valueOf(settings, "peers")! : members.map(({ peerURLs }) => peerURLs[0]).join();
+}
+
+/** `newName` is already quoted. It replaces this member's name in the paths of its own files. */
+function commandOf(growth: Growth, own: Readonly<Record<string, string>>, newName: string): string {
+  const ownName = valueOf(growth.settings, "name")!;
+  const flagOf = ({ name, value }: Setting): string => {
+    if (value === "true") return `--${name}`;
+    if (value === "false") return `--${name}=false`;
+    const isOwnFile =
+      isCredentialFile(name) && /(?:cert|key)-file$/.test(name) && !name.startsWith("encryption-");
+    const parts = isOwnFile ? splitAtName(value, ownName) : [value];
+    return `--${name} ${parts.map((part) => part && shellQuoted(part)).join(newName)}`;
+  };
+  const first = { peers: peersOf(growth), "cluster-size": String(growth.size), ...own };
+  const flags = [
+    ...Object.entries(first).map(([name, value]) => ({ name, value })),
+    ...inheritedSettings(growth.settings).filter(({ name }) => !(name in first)),
+  ];
+  return ["keelson", ...flags.map(flagOf)].join(" ");
+}
+
+/** The settings among `flags` that the operator has given. */
+function givenAmong(settings: readonly Setting[], flags: readonly string[]): Setting[] {
+  return inheritedSettings(settings, (name) => flags.includes(name)).filter(
+    ({ from }) => !derivedOrigins.has(from!),
+  );
+}
+
+function onOtherMachines(growth: Growth): NewMembers {
+  const { settings } = growth;
+  const own = Object.fromEntries(
+    givenAmong(settings, ["data-dir", "wal-dir", "audit-log", ...listeners]).map(({ name, value }) => [
+      name,
+      value,
+    ]),
+  );
+  const instructions: string[] = [];
+  for (const flag of listeners) {
+    const urls = own[flag]?.split(",") ?? [];
+    const bound = urls.filter((url) => !isLoopbackUrl(url) && !isUnspecifiedHost(hostOfUrl(url)));
+    if (bound.length === 0) continue;
+    // The wildcard also covers a loopback address with the same port.
+    const ports = new Set(bound.map(portOf));
+    const wildcards = bound.map((url) =>
+      urlOf(schemeOf(url), url.includes("[") ? "::" : "0.0.0.0", portOf(url)),
+    );
+    own[flag] = [...new Set([...wildcards, ...urls.filter((url) => !ports.has(portOf(url)))])].join();
+    instructions.push(`--${flag} listens on all addresses, because the new machine's address is not known.`);
+  }
+  if (growth.usesDns) instructions.push(`Add each new machine to the DNS records of ${peersOf(growth)}.`);
+  const files = inheritedSettings(settings).flatMap(({ name, value }) =>
+    isCredentialFile(name) && !/^(?:certs-dir|(?:peer-)?(?:client-)?(?:cert|key)-file)$/.test(name)
+      ? value
+      : [],
+  );
+  instructions.push(
+    files.length === 0
+      ? "Run this command on each new machine:"
+      : `Copy ${[...new Set(files)].join(", ")} to each new machine, and run this command there:`,
+  );
+  return { instructions, commands: [commandOf(growth, own, ownNameInShell)] };
+}
+
+const schemeOf = (url: string): string => url.slice(0, url.indexOf(":"));
+const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
+
+/** Members on one machine need their own names, directories and ports. */
+function onThisMachine(growth: Growth): NewMembers {
+  const { settings, members, count } = growth;
+  const names = new Set(members.map(({ name }) => name));
+  const stem = /^(.*?)\d+$/.exec(valueOf(settings, "name")!)?.[1] ?? "m";
+  const flags = [
+    ...new Set([...listeners.slice(0, 2), ...givenAmong(settings, listeners).map(({ name }) => name)]),
+  ];
+  const used = new Set([
+    ...members.flatMap(({ clientURLs, peerURLs }) => [...clientURLs, ...peerURLs].map(portOf)),
+    ...flags.map((flag) => portOf(valueOf(settings, flag)!)),
+  ]);
+  let port = Math.max(2379, ...members.flatMap(({ clientURLs }) => clientURLs.map(portOf)));
+  let number = members.length;
+  const commands = Array.from({ length: count }, () => {
+    while (names.has(`${stem}${++number}`));
+    const name = `${stem}${number}`;
+    const own: Record<string, string> = { name };
+    for (const { name: flag, value } of givenAmong(settings, ["data-dir", "wal-dir"]))
+      own[flag] = join(dirname(value), flag === "wal-dir" ? `${name}-wal` : name);
+    for (const flag of flags) {
+      const url = valueOf(settings, flag)!.split(",")[0]!;
+      while (used.has(++port));
+      own[flag] = urlOf(schemeOf(url).replace("unix", "http"), hostOfUrl(url), port);
+    }
+    return commandOf(growth, own, shellQuoted(name));
+  });
+  const which = count === 1 ? "this command" : "each of these commands";
+  return {
+    instructions: [`The members use loopback addresses, so run ${which} on their machine:`],
+    commands,
+  };
+}
