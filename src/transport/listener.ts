@@ -126,10 +126,11 @@ const earlyBytesMax = 16 * 1024;
 const handshakeByte = 0x16;
 /**
  * `noTlsHere` is sent to a TLS client on a plaintext port. `onlyTlsHere` is sent to a plaintext client on a TLS port,
- * and has the same text as in Go's HTTP server.
+ * and starts with the same text as in Go's HTTP server.
  */
 const noTlsHere = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
-const onlyTlsHere = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
+const onlyTlsHere =
+  "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\nThis is Keelson. Use an https:// URL.\n";
 /** After `noTlsHere` or `onlyTlsHere` is sent, the socket stays open this long so that the client can read it. */
 const farewellMs = 1_000;
 

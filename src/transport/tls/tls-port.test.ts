@@ -125,7 +125,7 @@ describe("one port", () => {
     const answer = await fetch(`http://127.0.0.1:${secure.port}/y`);
     expect([answer.status, await answer.text()]).toEqual([
       400,
-      "Client sent an HTTP request to an HTTPS server.\n",
+      "Client sent an HTTP request to an HTTPS server.\nThis is Keelson. Use an https:// URL.\n",
     ]);
     expect(errors(secure)).toEqual(["tls: first record does not look like a TLS handshake"]);
 
