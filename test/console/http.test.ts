@@ -50,7 +50,7 @@ test("the root URL redirects browsers to the console, but not other clients", as
   expect([browser.status, browser.headers.get("location")]).toEqual([303, "/ui/"]);
   const { status, text } = await visit(`${open.url}/`);
   expect([status, text]).toEqual([200, expect.stringMatching(/^Keelson \d.*key-value store/)]);
-  const urls = text.match(/http:\S+/g)!;
+  const urls: string[] = text.match(/http:\S+/g)!;
   expect(urls).toEqual(["/ui/", "/api/v1/kv/KEY", "/docs", "/readyz"].map((path) => open.url + path));
   expect((await visit(`${open.url}/ui`)).headers.get("location")).toBe("/ui/");
 });
