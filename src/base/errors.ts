@@ -225,6 +225,10 @@ export const refusals = {
   },
   badMove: { code: GrpcCode.invalidArgument, text: "keelson: the migration data is invalid" },
   /** Only Keelson has this error. The cluster has not reached the feature level that a request needs. */
+  authRequired: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: authentication cannot be disabled, because the member runs with --secure",
+  },
   olderMembers: {
     code: GrpcCode.failedPrecondition,
     text: "keelson: this operation requires that all members are connected and run a release that supports it",

@@ -3,6 +3,7 @@
  * effect at once.
  */
 import { isIP } from "node:net";
+import { type CaSecrets, clientCaBundle, commandCertificate } from "../base/crypto/secret-ca";
 import { coverFor, keyUsageFix, lacksDigitalSignature } from "./x509/key-usage";
 import type { Certificate } from "./x509/parse";
 import { certificatesPem, readCas, readCertificates, readPem, readPrivateKey } from "./x509/pem";
@@ -18,6 +19,8 @@ export interface ClientTls {
   /** PEM files with the client's certificate chain and its private key. Set both or neither. */
   readonly certFile?: string | undefined;
   readonly keyFile?: string | undefined;
+  /** The cluster secret. Its CAs are trusted, and without `certFile` the client logs in as root. */
+  readonly secrets?: CaSecrets;
   /** Accepts every certificate. */
   readonly insecureSkipVerify?: boolean | undefined;
   /** The name that the server's certificate must have. Default: the host being connected to. */
@@ -50,9 +53,14 @@ export function readClientTls(tls: ClientTls): TlsOptions {
   if ((certFile === undefined) !== (keyFile === undefined)) {
     throw new Error("a client certificate requires both a certificate file and a key file");
   }
+  const { secrets } = tls;
+  const ca =
+    (secrets ? clientCaBundle(secrets) : "") + (caFile === undefined ? "" : readCaFile(caFile, tls.caText));
+  const root = secrets && commandCertificate(secrets);
   return {
     rejectUnauthorized: !insecureSkipVerify,
-    ...(caFile !== undefined && { ca: readCaFile(caFile, tls.caText) }),
+    ...((secrets ?? caFile) !== undefined && { ca }),
+    ...(root !== undefined && { cert: root.certificate, key: root.key }),
     ...(certFile !== undefined && readKeyPair(certFile, keyFile!, isMember).texts),
     ...(serverName !== undefined && { verifiedName: serverName }),
     // The server name is sent as SNI, which does not allow IP addresses.

@@ -1,6 +1,7 @@
 /** `keelson --check`: shows the effective settings and where each comes from. It starts nothing and changes nothing. */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
+import { downgradeProblem, refuseSecretAsKey } from "../bootstrap/managed/secure-mode";
 import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
 import { readMasterKeyFile } from "../storage/encryption/master-key";
@@ -8,7 +9,7 @@ import { silentLogger } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
 import { setupWarnings } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
-import { readClusterSecrets } from "../transport/peer/cluster-secret";
+import { readSecretFile } from "../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../transport/peer/peer-authentication";
 import { sharedCaWarning } from "../transport/tls/own-problems";
 import { TlsFiles } from "../transport/tls/tls-files";
@@ -76,12 +77,19 @@ function checkFiles(options: ServerOptions): { problem?: string; warnings: reado
   const warnings: string[] = [];
   try {
     if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"));
-    if (options.managed?.secretFile !== undefined)
-      readClusterSecrets(options.managed.secretFile, (warning) => warnings.push(warning));
+    const downgrade = downgradeProblem(options);
+    if (downgrade !== undefined) throw new Error(downgrade);
+    const { secretFile, isSecure = false } = options.managed ?? {};
+    const secrets = secretFile
+      ? readSecretFile(secretFile, isSecure, (warning) => warnings.push(warning)).cas
+      : undefined;
     warnings.push(...setupWarnings(openApplyFile(options, process.env) ?? {}));
     // A command is not run, and a KMS is not called.
-    for (const source of [options.encryption.key, options.encryption.oldKey])
-      if (source?.kind === "file") readMasterKeyFile(source.value, source.flag);
+    for (const source of [options.encryption.key, options.encryption.oldKey]) {
+      if (source?.kind !== "file") continue;
+      const key = readMasterKeyFile(source.value, source.flag);
+      if (source === options.encryption.key) refuseSecretAsKey(secrets ?? [], key.id, key.source);
+    }
     return { warnings: [...warnings, ...certificateWarnings(options)] };
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };

@@ -77,6 +77,7 @@ const usageExitCodes: Record<CommandName, number> = {
   demo: 2,
   init: 2,
   certs: 2,
+  credentials: 2,
   keygen: 2,
   label: 2,
   encryption: 2,

@@ -165,6 +165,11 @@ export const commands = {
     summary: "generate files for Helm, Compose, systemd or monitoring",
     load: async () => (await import("./init/init")).initCommand,
   },
+  credentials: {
+    group: "setup",
+    summary: "write the CA, root password and client certificates for --secure",
+    load: async () => (await import("./certs/credentials")).credentialsCommand,
+  },
   certs: {
     group: "setup",
     summary: "create CAs and certificates for members and clients",
@@ -172,7 +177,7 @@ export const commands = {
   },
   keygen: {
     group: "setup",
-    summary: "create a key for encryption at rest",
+    summary: "create a cluster secret, or a key for encryption at rest",
     load: async () => (await import("./keygen")).keygenCommand,
   },
   bench: {

@@ -2,7 +2,7 @@
 import type { ClientOptions, Login } from "../client/grpc-client";
 import { isSecure } from "../client/server-address";
 import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
-import { parseClientEndpoints } from "../config/client-endpoints";
+import { parseClientEndpoints, secretFileVariable } from "../config/client-endpoints";
 import { durationHint, parseDurationMs } from "../base/text/duration";
 import { boolean } from "../config/flag-types";
 import { directory, file, flag, textAs } from "./framework/flag";
@@ -12,6 +12,7 @@ type Variables = Readonly<Record<string, string | undefined>>;
 export const endpointDefault = "127.0.0.1:2379";
 
 export const clientTlsFlags = {
+  "cluster-secret-file": flag(file, "secret of a cluster that runs with --secure; logs in as root"),
   "certs-dir": flag(directory, "directory with the CA, client certificate and key (KEELSON_CERTS_DIR)"),
   cacert: flag(file, "CA certificate used to verify the server (ETCDCTL_CACERT)"),
   cert: flag(file, "client certificate (ETCDCTL_CERT)"),
@@ -45,6 +46,7 @@ export const tokenFileFlag = flag(
 
 export interface ConnectionFlags {
   readonly endpoints?: string | undefined;
+  readonly clusterSecretFile?: string | undefined;
   readonly certsDir?: string | undefined;
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;
@@ -59,6 +61,7 @@ export interface ConnectionFlags {
 
 /** Reads the environment variable for a flag, such as ETCDCTL_USER for --user. Undefined if it is unset or empty. */
 export function variableOf(name: string, environment: Variables): Setting | undefined {
+  if (name === "cluster-secret-file") return secretFileVariable(environment);
   const isOurs = name === "certs-dir" || (name === "endpoints" && environment["KEELSON_ENDPOINTS"]);
   const shownAs = `${isOurs ? "KEELSON" : "ETCDCTL"}_${name.toUpperCase().replaceAll("-", "_")}`;
   const text = environment[shownAs];
@@ -79,6 +82,7 @@ export async function readConnection(
   const plain = setting("insecure-transport", flags.insecureTransport);
   const prefersTls =
     (["cacert", "cert", "key"] as const).some((name) => setting(name, flags[name])?.text) ||
+    Boolean(setting("cluster-secret-file", flags.clusterSecretFile)?.text) ||
     Boolean(setting("certs-dir", flags.certsDir)?.text) ||
     (plain !== undefined && !inPlace(plain.shownAs, () => boolean.parse(plain.text)));
   const listed = setting("endpoints", flags.endpoints) ?? { text: endpointDefault, shownAs: "--endpoints" };

@@ -1,4 +1,5 @@
 /** `keelson health`: asks members whether they are healthy. Meant for health checks of containers. */
+import { readRandomSecrets } from "../base/crypto/secret-ca";
 import { isSecure } from "../client/connect";
 import { connectionProblem } from "../client/connection-problem";
 import { fetchMember } from "../client/direct-fetch";
@@ -86,17 +87,24 @@ async function membersToAsk(
   const isOwn = () => serverFlags.length > 0 || findServer() !== undefined;
   const variable = variableOf("endpoints", environment);
   const fallback =
-    variable ?? (flags.certsDir ? { text: endpointDefault, shownAs: "--endpoints" } : undefined);
+    variable ??
+    (flags.certsDir || flags.clusterSecretFile
+      ? { text: endpointDefault, shownAs: "--endpoints" }
+      : undefined);
   const named = givenEndpoints(call) ?? (fallback === undefined || isOwn() ? undefined : fallback);
   if (named !== undefined) {
     const endpoints = inPlace(named.shownAs, () => parseClientEndpoints(named.text, settings.prefersTls));
     return { endpoints, tls: settings.for(endpoints, say) };
   }
-  // Among flags of the server, --certs-dir is one of them.
-  const certsDir = serverFlags.length > 0 && flags.certsDir ? [`--certs-dir=${flags.certsDir}`] : [];
-  const options = await ownOptions([...serverFlags, ...certsDir], environment, findServer);
+  // Among flags of the server, these are the server's too.
+  const shared = Object.entries({
+    "certs-dir": flags.certsDir,
+    "cluster-secret-file": flags.clusterSecretFile,
+  }).flatMap(([name, value]) => (serverFlags.length > 0 && value ? `--${name}=${value}` : []));
+  const options = await ownOptions([...serverFlags, ...shared], environment, findServer);
   const endpoints = [endpointOf(options)];
-  return { endpoints, tls: settings.namesFiles ? settings.for(endpoints, say) : tlsToItself(options) };
+  const files = new ClientTlsSettings({ ...flags, clusterSecretFile: "" }, environment);
+  return { endpoints, tls: files.namesFiles ? files.for(endpoints, say) : tlsToItself(options) };
 }
 
 /**
@@ -122,8 +130,12 @@ async function ownOptions(
  * TLS settings for checking the local member. The member's own certificate serves as the client certificate. The server
  * certificate is not verified: it may not cover the local address, and nothing secret is sent.
  */
-function tlsToItself({ clientTls }: ServerOptions): ClientTls {
+function tlsToItself({ clientTls, managed }: ServerOptions): ClientTls {
   if (clientTls === undefined) return {};
+  if (managed?.isSecure === true) {
+    const secrets = clientTls.needsClientCertificate ? readRandomSecrets(managed.secretFile!) : undefined;
+    return { ...(secrets && { secrets }), insecureSkipVerify: true };
+  }
   const { certFile, keyFile } = clientTls.outgoing ?? clientTls;
   return { certFile, keyFile, insecureSkipVerify: true };
 }

@@ -1,4 +1,4 @@
-/** The command `keelson keygen`: creates a master key for the data directory, or an age identity for backups. */
+/** The command `keelson keygen`: creates a cluster secret, a master key for the data directory, or an age identity for backups. */
 import { randomBytes } from "node:crypto";
 import { closeSync, fstatSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -48,8 +48,8 @@ async function newMasterKey(path: string) {
   const material = randomBytes(keyBytes);
   const keyId = await localMasterKey(material, path).currentId();
   const lines = [
-    `Created master key ${keyId} in ${path}. Pass the file to --encryption-key-file.`,
-    "Keep a copy elsewhere: without the key, the data directory cannot be read.",
+    `Created key ${keyId} in ${path}. Pass the file to either --cluster-secret-file or --encryption-key-file.`,
+    "Keep a copy elsewhere: without its master key, an encrypted data directory cannot be read.",
   ];
   return { text: `${material.toHex()}\n`, json: { kind: "master-key", keyId }, lines };
 }
@@ -68,10 +68,10 @@ export const keygenCommand = command({
   usage: "<file>",
   offers: ["file"],
   details:
-    "Creates a master key for --encryption-key-file. With --age, creates a key pair for encrypted " +
+    "Creates 32 random bytes, as a secret for --cluster-secret-file or a master key for --encryption-key-file. With --age, creates a key pair for encrypted " +
     "backups instead. The file is readable only by its owner. An existing file is never overwritten, " +
     "and the secret is never printed.",
-  examples: ["% master.key", "% --age backup.key"],
+  examples: ["% cluster.secret", "% master.key", "% --age backup.key"],
   flags: {
     age: flag(boolean, "create an age identity (private key) for backups, and print its public key"),
     "write-out": writeOutFlag,

@@ -53,7 +53,9 @@ export function parseTopLevel(
  * Rejects a connection flag before the command, which etcdctl allows. The error omits the value, which may be secret.
  */
 function refuseMisplacedFlag(argv: readonly string[]): TopLevel | undefined {
-  const flag = /^--(?:user|password|certs-dir|cacert|cert|key|token-file)(?==|$)/.exec(argv[0]!)?.[0];
+  const flag = /^--(?:user|password|cluster-secret-file|certs-dir|cacert|cert|key|token-file)(?==|$)/.exec(
+    argv[0]!,
+  )?.[0];
   const name = argv.find((word, at) => isCommandName(word) && !/^-[^=]*$/.test(argv[at - 1]!));
   if (flag === undefined || name === undefined) return undefined;
   return refusal(`${flag} must come after the command, as in "keelson ${name} ${flag} ..."`);

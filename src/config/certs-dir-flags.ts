@@ -48,6 +48,7 @@ export function withCertsDir(settings: Settings, hostName: string): Settings {
   if (!isOn("peer-auto-tls", false)) deriveFile("peer-trusted-ca-file", () => paths().peer.caFile);
 
   // The default URLs are http, with which the certificates would have no effect.
+  if (isOn("secure", false)) return { ...settings, byFlag };
   derive("listen-client-urls", () => "https://localhost:2379");
   const listen = byFlag.get("listen-client-urls")!;
   if (isOn("client-cert-auth", true) && !/\b(?:https|unixs):/i.test(listen.text)) {

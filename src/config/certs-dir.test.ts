@@ -106,7 +106,7 @@ describe("the server", () => {
     symlinkSync("..v2", join(directory, "..data_tmp"));
     renameSync(join(directory, "..data_tmp"), join(directory, "..data"));
     rmSync(join(directory, "..v1"), { recursive: true });
-    expect(readKeyPair(certFile, keyFile, false).chain[0]!.x509.subject).toBe("CN=second");
+    expect(readKeyPair(certFile!, keyFile!, false).chain[0]!.x509.subject).toBe("CN=second");
   });
 });
 

@@ -35,3 +35,15 @@ function clientEndpoint(text: string, schemeDefault: string): string {
   const withPort = scheme === undefined && !/:\d+\/?$/.test(url.replace(/\[.*\]/, ""));
   return withPort ? `${url.replace(/\/$/, "")}:${portDefault}` : url;
 }
+
+/**
+ * The secret file that commands take from the environment. The variable alone is not enough, because commands also run
+ * in the environment of members that have a secret but no `--secure`.
+ */
+export function secretFileVariable(
+  environment: Readonly<Record<string, string | undefined>>,
+): { readonly text: string; readonly shownAs: string } | undefined {
+  const shownAs = "KEELSON_CLUSTER_SECRET_FILE";
+  const text = environment[shownAs];
+  return text && /^(?:1|t|true)$/i.test(environment["KEELSON_SECURE"] ?? "") ? { text, shownAs } : undefined;
+}

@@ -4,13 +4,16 @@ import { isSecure } from "../client/server-address";
 import type { ClientTls } from "../client/tls";
 import { keyUsageFix, lacksDigitalSignature } from "../client/x509/key-usage";
 import { readCas, readCertificates, readPrivateKey } from "../client/x509/pem";
+import { type CaSecrets, readRandomSecrets } from "../base/crypto/secret-ca";
 import { messageOf } from "../base/errors";
 import { clientCaIn, clientPairIn, requireFile } from "./certs-dir";
+import { secretFileVariable } from "./client-endpoints";
 import { boolean } from "./flag-types";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 
 /** The values of the TLS flags of a command. */
 export interface ClientTlsFlags {
+  readonly clusterSecretFile?: string | undefined;
   readonly certsDir?: string | undefined;
   /** "name[:password]". Selects the client certificate in `certsDir`. */
   readonly user?: string | undefined;
@@ -26,6 +29,7 @@ export class ClientTlsSettings {
   readonly #certificate: Setting | undefined;
   readonly #key: Setting | undefined;
   readonly #directory: Setting | undefined;
+  readonly #secretFile: string | undefined;
   readonly #user: string | undefined;
   readonly #insecureSkipVerify: boolean;
 
@@ -39,6 +43,7 @@ export class ClientTlsSettings {
     this.#certificate = setting("cert", flags.cert, "ETCDCTL_CERT");
     this.#key = setting("key", flags.key, "ETCDCTL_KEY");
     this.#directory = setting("certs-dir", flags.certsDir, "KEELSON_CERTS_DIR");
+    this.#secretFile = (flags.clusterSecretFile ?? secretFileVariable(environment)?.text) || undefined;
     this.#user = (flags.user ?? environment["ETCDCTL_USER"])?.split(":")[0];
     const variable = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY";
     const skips = environment[variable] || "false";
@@ -50,9 +55,9 @@ export class ClientTlsSettings {
     return this.namesFiles || this.#directory !== undefined;
   }
 
-  /** Whether a CA, certificate or key file is given, other than through `--certs-dir`. */
+  /** Whether a CA, certificate, key or secret file is given, other than through `--certs-dir`. */
   get namesFiles(): boolean {
-    return (this.#ca ?? this.#certificate ?? this.#key) !== undefined;
+    return (this.#ca ?? this.#certificate ?? this.#key ?? this.#secretFile) !== undefined;
   }
 
   /** The TLS settings for these URLs. If no URL uses TLS, the result is empty and the files are not checked. */
@@ -66,7 +71,7 @@ export class ClientTlsSettings {
    */
   checked(warn: (line: string) => void): ClientTls {
     const ca = this.#ca ?? this.#caInDirectory();
-    const hasPair = (this.#certificate ?? this.#key) !== undefined;
+    const hasPair = (this.#certificate ?? this.#key ?? this.#secretFile) !== undefined;
     const [certificate, key] = hasPair ? [this.#certificate, this.#key] : this.#pairInDirectory();
     if (ca !== undefined) readIn(ca, (path) => readCas(path, undefined, warn));
     if (certificate !== undefined || key !== undefined) checkPair(certificate, key, warn);
@@ -75,6 +80,7 @@ export class ClientTlsSettings {
       certFile: certificate?.text,
       keyFile: key?.text,
       insecureSkipVerify: this.#insecureSkipVerify,
+      ...(this.#secretFile !== undefined && { secrets: secretsIn(this.#secretFile) }),
     };
   }
 
@@ -92,6 +98,14 @@ export class ClientTlsSettings {
       const files = pair === undefined ? [] : [pair.certFile, pair.keyFile];
       return files.map((file) => ({ text: requireFile(file, "add it, or pass --cert and --key"), shownAs }));
     });
+  }
+}
+
+function secretsIn(path: string): CaSecrets {
+  try {
+    return readRandomSecrets(path);
+  } catch (error) {
+    throw new BadUsage(messageOf(error));
   }
 }
 

@@ -22,6 +22,7 @@ import {
 import { priorityOf } from "./leader-priority";
 import { withManagedDefaults } from "./managed-flags";
 import type { Endpoint, ServerOptions } from "./server-options";
+import { checkSecureFlags } from "./secure-flags";
 import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings } from "./settings";
 import { readTls } from "./tls-settings";
 
@@ -85,6 +86,8 @@ export function buildOptions(
   const refuse = (name: FlagName, problem: string): never => {
     throw new BadUsage(`${shown(name)}: ${problem}`);
   };
+
+  checkSecureFlags(values, refuse);
 
   const heartbeatIntervalMs = values["heartbeat-interval"];
   const electionTimeoutMs = values["election-timeout"];
@@ -231,7 +234,7 @@ export function buildOptions(
     adminTokenFile: values["admin-token-file"] === "" ? undefined : values["admin-token-file"],
     auditLog: values["audit-log"] || "default",
     auditLogRotation: values["audit-log-rotation-config-json"],
-    namesUsers: values["client-cert-auth"],
+    namesUsers: values["client-cert-auth"] || values.secure,
     hasPasswordListeners: !values["http-client-cert-auth"],
     jwt: values["auth-token"],
     tokenTtlMs: 1_000 * values["auth-token-ttl"],

@@ -6,6 +6,7 @@ import { isIP } from "node:net";
 import { parseDurationMs } from "../base/text/duration";
 import { keepDefault } from "./backups/schedule";
 import { authToken } from "./auth-token";
+import { certificateHosts } from "./certificate-hosts";
 import { cipherSuites } from "./cipher-suites";
 import { parseEndpoints, type UrlUse } from "./endpoint";
 import { BadValue, boolean, custom, duration, type FlagType, integer, list, oneOf, text } from "./flag-types";
@@ -741,6 +742,17 @@ const flags = {
     "",
     'setup file to apply at startup before serving clients, in the format of "keelson apply"',
   ),
+  secure: security(
+    boolean,
+    "false",
+    "with --peers and --cluster-secret-file: use TLS with certificates derived from the secret, require " +
+      "authentication, and listen on all interfaces",
+  ),
+  "tls-san": security(
+    certificateHosts,
+    "",
+    "with --secure: additional host names and IP addresses for the certificate, such as a load balancer's",
+  ),
   "certs-dir": security(
     text,
     "",
@@ -1001,6 +1013,8 @@ const otherOwnFlags: ReadonlySet<FlagName> = new Set<FlagName>([
   "peers",
   "prevent-empty-start",
   "quota-compaction-keep",
+  "secure",
+  "tls-san",
   "wait-cluster-ready-timeout",
 ]);
 

@@ -48,8 +48,10 @@ export function withManagedDefaults(
   warnings: string[],
 ): { readonly settings: Settings; readonly managed: ManagedOptions | undefined } {
   const given = new Given(settings);
+  const isSecure = given.has("secure") && given.value("secure");
   if (!given.has("peers")) {
     for (const name of needPeers) if (given.has(name)) given.refuse(name, "requires --peers (managed mode)");
+    if (isSecure) given.refuse("secure", "requires --peers and --cluster-secret-file");
     return { settings, managed: undefined };
   }
   refuseConflicts(given);
@@ -57,7 +59,7 @@ export function withManagedDefaults(
   if (name.length > nameCharactersMax)
     given.refuse("name", `must not be longer than ${nameCharactersMax} characters with --peers`);
   const clusterSize = clusterSizeOf(given);
-  const peers = sourcesOf(given, clusterSize);
+  const peers = sourcesOf(given, clusterSize, isSecure);
   const addresses = given.value("peers").map(addressOf);
   for (const address of new Set(addresses.filter((one, at) => addresses.indexOf(one) < at))) {
     const effect = given.has("cluster-size")
@@ -72,6 +74,7 @@ export function withManagedDefaults(
   const own = peers.find(({ kind, host }) => kind === "host" && firstLabel(host) === name.toLowerCase());
   derive("name", name, "host name");
   derive("listen-peer-urls", defaultListenUrl(peers, own), "--peers");
+  if (isSecure) derive("listen-client-urls", "https://0.0.0.0:2379", "--secure");
   if (given.has("force-new-cluster-on") && given.value("force-new-cluster-on") === name)
     byFlag.set("force-new-cluster", { text: "true", shownAs: "--force-new-cluster-on" });
 
@@ -98,7 +101,7 @@ export function withManagedDefaults(
   const secretFile = given.value("cluster-secret-file") || undefined;
   return {
     settings: { ...settings, byFlag },
-    managed: { peers, clusterSize, secretFile, findsPeerUrls, findsClientUrls },
+    managed: { peers, clusterSize, secretFile, isSecure, findsPeerUrls, findsClientUrls },
   };
 }
 
@@ -155,9 +158,9 @@ function isSingleName([first, ...others]: readonly PeerItem[]): boolean {
   return others.length === 0 && isIP(first!.host) === 0 && !isLoopbackHost(first!.host);
 }
 
-function sourcesOf(given: Given, clusterSize: number): PeerSource[] {
+function sourcesOf(given: Given, clusterSize: number, isSecure: boolean): PeerSource[] {
   const items = given.value("peers");
-  const hasTls = given.has("peer-cert-file") || given.value("peer-auto-tls");
+  const hasTls = isSecure || given.has("peer-cert-file") || given.value("peer-auto-tls");
   const scheme = hasTls ? "https" : "http";
   return items.map((item): PeerSource => {
     if (item.kind === "srv") return { ...item, scheme };
@@ -165,10 +168,14 @@ function sourcesOf(given: Given, clusterSize: number): PeerSource[] {
       const isGroup = item.kind === "dns" || (clusterSize > 1 && isSingleName(items));
       return { ...item, kind: isGroup ? "dns" : "host", scheme };
     }
-    if (item.scheme === "https" && !hasTls) {
-      const url = urlOf(item.scheme, item.host, item.port);
-      given.refuse("peers", `${url} requires peer TLS; set --peer-cert-file and --peer-key-file`);
-    }
+    const url = urlOf(item.scheme, item.host, item.port);
+    if (item.scheme === "https" && !hasTls)
+      given.refuse(
+        "peers",
+        `${url} requires peer TLS; set --peer-cert-file and --peer-key-file, or --secure`,
+      );
+    if (item.scheme === "http" && isSecure)
+      given.refuse("peers", `${url} does not use TLS, which --secure requires; use https://`);
     return { ...item, kind: "host" };
   });
 }

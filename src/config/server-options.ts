@@ -47,9 +47,11 @@ export type TlsVersion = "TLSv1.2" | "TLSv1.3";
  * files are in PEM format and may change while the server runs.
  */
 export interface TlsSettings {
-  /** The server's certificate with its chain, and its key. */
-  readonly certFile: string;
-  readonly keyFile: string;
+  /** The server's certificate with its chain, and its key. Undefined if the member issues its own (`--secure`). */
+  readonly certFile: string | undefined;
+  readonly keyFile: string | undefined;
+  /** Set by `--secure`: the CAs of the cluster secret are trusted, and an issued certificate covers these hosts. */
+  readonly secure?: { readonly hosts: readonly string[] };
   /** The validity period and hosts of a self-signed certificate. Undefined unless the server generates one. */
   readonly selfSigned: { readonly years: number; readonly hosts: readonly string[] } | undefined;
   /** The client certificate for connections that this server opens. Undefined: `certFile` and `keyFile` are used. */
@@ -109,6 +111,8 @@ export interface ManagedOptions {
   /** Used only when the cluster forms or becomes managed. Afterwards the size is replicated. */
   readonly clusterSize: number;
   readonly secretFile: string | undefined;
+  /** Whether TLS and authentication are set up from the secret (`--secure`). */
+  readonly isSecure: boolean;
   /** Whether the advertised URLs in the options are provisional, because their host is looked up at the start. */
   readonly findsPeerUrls: boolean;
   readonly findsClientUrls: boolean;

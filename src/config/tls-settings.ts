@@ -82,7 +82,7 @@ function listenerTls(
   const isAuto = values[flags.auto] && certFile === "";
   if (values[flags.auto] && !isAuto) warnings.push(`ignoring ${kind} auto TLS since certs given`);
   warnPlain(kind, endpoints, input);
-  if (certFile === "" && !isAuto) {
+  if (certFile === "" && !isAuto && !values.secure) {
     const secure = endpoints.find(hasTls);
     if (secure === undefined) return undefined;
     const needed = `TLS key/cert (--${flags.certFile}, --${flags.keyFile}) must be provided`;
@@ -90,7 +90,8 @@ function listenerTls(
   }
 
   const trustedCaFile = values[flags.trustedCaFile] || undefined;
-  const needsClientCertificate = values[flags.certAuth] || trustedCaFile !== undefined;
+  const needsClientCertificate =
+    values[flags.certAuth] || trustedCaFile !== undefined || (values.secure && kind === "peer");
   if (isAuto && values[flags.certAuth] && trustedCaFile === undefined) {
     refuse(flags.certAuth, `requires --${flags.trustedCaFile} when used with --${flags.auto}`);
   }
@@ -99,7 +100,7 @@ function listenerTls(
     refuse(flags.allowedHosts, `and --${flags.allowedCommonNames} are mutually exclusive`);
   }
   for (const name of [flags.allowedCommonNames, flags.allowedHosts, flags.crlFile] as const) {
-    if (values[name].length > 0 && !needsClientCertificate) {
+    if (values[name].length > 0 && !needsClientCertificate && !values.secure) {
       refuse(name, `requires --${flags.trustedCaFile}; otherwise no client certificate is requested`);
     }
   }
@@ -115,8 +116,9 @@ function listenerTls(
   const directory = join(dataDirectory, "fixtures", kind);
   const outgoing = { certFile: values[flags.clientCertFile], keyFile: values[flags.clientKeyFile] };
   return {
-    certFile: isAuto ? join(directory, "cert.pem") : certFile,
-    keyFile: isAuto ? join(directory, "key.pem") : values[flags.keyFile],
+    certFile: isAuto ? join(directory, "cert.pem") : certFile || undefined,
+    keyFile: isAuto ? join(directory, "key.pem") : values[flags.keyFile] || undefined,
+    ...(values.secure && { secure: { hosts: values["tls-san"] } }),
     selfSigned: isAuto ? { years, hosts: [...new Set(endpoints.map(({ host }) => host))] } : undefined,
     outgoing: outgoing.certFile === "" ? undefined : outgoing,
     needsClientCertificate,
@@ -124,7 +126,7 @@ function listenerTls(
     crlFile: values[flags.crlFile] || undefined,
     allowedCommonNames,
     allowedHosts,
-    checksClientAddress: kind === "peer" && !values["peer-skip-client-san-verification"],
+    checksClientAddress: kind === "peer" && !values["peer-skip-client-san-verification"] && !values.secure,
     ...protocol,
   };
 }

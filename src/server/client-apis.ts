@@ -11,6 +11,7 @@ import { AuditLog } from "../service/audit/audit-log";
 import { rpcEvent } from "../service/audit/audited-rpcs";
 import type { Access } from "../service/auth/access";
 import { awaitCurrentState } from "../service/auth/current-state";
+import { RequiredAuthentication } from "../service/auth/required";
 import { auditSteps } from "../service/managed/audit";
 import { Sampler } from "../service/status/activity/sampler";
 import type { Measures } from "../service/status/member-status";
@@ -80,6 +81,8 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const audit = createAuditLog(parts);
   auditSteps(member.managed, audit);
   const { auth, services, methods, health, access, logins } = createServices(member, options, log, audit);
+  if (access.isRequired)
+    await new RequiredAuthentication(member, services.setup, log).enabled(() => ends.progressed?.());
   // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.
   await ports.applyFile?.apply(member, services.setup, log, () => ends.progressed?.());
   const exposure = exposureOf(options, access.enabled);
@@ -172,7 +175,7 @@ function createMeter({ options, log, member, latency }: ClientApiParts, access: 
 function memberView(member: Member, access: Access, audit: AuditLog): MemberView {
   return {
     leaderKnown: () => member.keepsUp,
-    hasData: () => member.hasData,
+    hasData: () => member.hasData && (access.enabled || !access.isRequired),
     isLearner: () => member.view.isLearner,
     awaitCurrentState: (withoutQuorum) => awaitCurrentState(member, withoutQuorum),
     callers: access,

@@ -1,10 +1,12 @@
 /** Opens the key ring before a server touches its data, and waits for the master key if its source is unavailable. */
 import { EncryptionKeyError } from "../base/crypto/data-keys";
+import type { CaSecrets } from "../base/crypto/secret-ca";
 import { messageOf } from "../base/errors";
 import { type Logger, OncePerMinute } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
 import { systemClock } from "../base/system";
 import type { Disk } from "../base/ports";
+import { refuseSecretAsKey } from "../bootstrap/managed/secure-mode";
 import { hasOwnData } from "../bootstrap/previous-data";
 import { KeyRing, type MasterKeys } from "../storage/encryption/key-ring";
 import { DecryptRefusedError, MasterKeyUnavailableError } from "../storage/encryption/master-key";
@@ -31,13 +33,18 @@ export async function openKeyRing(
   options: ServerOptions,
   disk: Disk,
   log: Logger,
+  secrets?: CaSecrets,
   failed?: (cause: string) => void,
 ): Promise<KeyRing> {
   const masterKeys = await openMasterKeys(options.encryption);
+  const ownKey = options.encryption.key?.kind === "kms" ? undefined : masterKeys.masterKey;
   const warnings = new OncePerMinute();
   let refusals = 0;
   for (let delayMs = retryFirstMs; ; delayMs = Math.min(2 * delayMs, retryLongestMs)) {
     try {
+      // An unavailable source is reported when the ring is opened.
+      if (secrets !== undefined && ownKey !== undefined)
+        refuseSecretAsKey(secrets, await ownKey.currentId().catch(() => undefined), ownKey.source);
       return await openOnce(options, masterKeys, disk, log);
     } catch (error) {
       const mayPass = error instanceof DecryptRefusedError && ++refusals <= refusalsMax;

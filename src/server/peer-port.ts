@@ -17,7 +17,7 @@ import { discoverMembers } from "../bootstrap/discovery";
 import type { PeerPages, PeerTransport, PeerTransportOptions } from "../transport/peer/options";
 import { createPeers } from "../transport/peer/peers";
 import type { ClientTls } from "../client/tls";
-import { clientTlsOf, listenerTls, outgoingTls } from "../transport/tls/security";
+import { clientTlsOf, listenerTls, peerDialTls } from "../transport/tls/security";
 import { versionsOf } from "./health-source";
 import type { ServerTls } from "./tls";
 
@@ -38,9 +38,7 @@ export function openPeers(
     ...managed,
     listenUrls: options.listenPeerEndpoints.map((endpoint) => endpoint.url),
     security: listenerTls(tls.peer, "peer", ["h2", "http/1.1"], log),
-    ...(options.peerTls === undefined
-      ? {}
-      : { outgoingTls: outgoingTls(options.peerTls, options.dataDirectory) }),
+    ...(tls.peer === undefined ? {} : { outgoingTls: peerDialTls(tls.peer, options.dataDirectory) }),
     ...(options.peerLocalAddress !== undefined && { localAddress: options.peerLocalAddress }),
     clock: systemClock,
     rng: systemRng,

@@ -1,6 +1,7 @@
 /** Starts a complete server: one member, and the APIs through which clients use it. */
 import { resolve } from "node:path";
 import type { ServerOptions } from "../config/server-options";
+import type { CaSecrets } from "../base/crypto/secret-ca";
 import { type Logger } from "../base/log";
 import { removedMemberError } from "../member/data-directory";
 import type { Founding } from "../member/membership/bootstrap";
@@ -14,7 +15,8 @@ import { consoleMeasures } from "../metrics/measures";
 import { createMetrics, type Metrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
 import { keepAddress } from "../bootstrap/address";
-import { chooseBootstrap, warnOfOtherCluster } from "../bootstrap/choose-bootstrap";
+import { BootstrapError, chooseBootstrap, warnOfOtherCluster } from "../bootstrap/choose-bootstrap";
+import { downgradeProblem } from "../bootstrap/managed/secure-mode";
 import { becomeVoter } from "../bootstrap/promotion";
 import { systemDisk } from "../storage/disk";
 import { wrapSyncs } from "../storage/disk-wrap";
@@ -65,7 +67,10 @@ export async function withHost<Result>(
   output: Logger,
   ends: Pick<ServerEnds, "progressed" | "waitingForKey">,
   run: (host: ServerHost) => Promise<Result>,
+  secrets?: CaSecrets,
 ): Promise<Result> {
+  const downgrade = downgradeProblem(options);
+  if (downgrade !== undefined) throw new BootstrapError(downgrade);
   const log = withRecentLines(output, () => systemClock.wallMs());
   // With --unsafe-no-fsync, syncs do nothing, and a power failure can lose acknowledged writes. Meant for
   // tests.
@@ -74,8 +79,8 @@ export async function withHost<Result>(
   let ports: ServerPorts | undefined;
   try {
     // Open the key ring first if possible, so that a wrong key file fails before self-signed certificates are written.
-    const opened = mayWaitForKey(options) ? undefined : await openKeyRing(options, disk, log);
-    const tls = openTls(options, log);
+    const opened = mayWaitForKey(options) ? undefined : await openKeyRing(options, disk, log, secrets);
+    const tls = openTls(options, log, secrets);
     ports = await bindServerPorts(options, log, tls);
     const host = { log, disk, lock, tls, ports };
     if (opened !== undefined) return await run({ ...host, keyRing: opened });
@@ -88,7 +93,9 @@ export async function withHost<Result>(
     };
     showWait(waitingForKey);
     waitingApis.open();
-    const keyRing = await openKeyRing(options, disk, log, (cause) => showWait(`${waitingForKey}: ${cause}`));
+    const keyRing = await openKeyRing(options, disk, log, secrets, (cause) =>
+      showWait(`${waitingForKey}: ${cause}`),
+    );
     waitingApis.waiting = undefined;
     ends.waitingForKey?.("");
     return await run({ ...host, keyRing, waitingApis });

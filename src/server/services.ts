@@ -39,8 +39,10 @@ export function createServices(
     slowRead: (fields) => log.warn("apply request took too long", fields),
   });
   const lease = new LeaseService(member);
+  const requiresAuth = options.managed?.isSecure === true;
   const access = new Access(member, {
     audit,
+    isRequired: requiresAuth,
     tokenTtlMs: options.tokenTtlMs,
     jwt: options.jwt === undefined ? undefined : jwtOptions(options.jwt),
   });
@@ -63,7 +65,7 @@ export function createServices(
     maintenance: new MaintenanceService(member),
     lock: new LockService(programs, watching),
     quotas: new QuotaService(member, audit),
-    setup: new SetupService({ member, audit, bcryptCost: options.bcryptCost }),
+    setup: new SetupService({ member, audit, bcryptCost: options.bcryptCost, requiresAuth }),
   };
   const methods = bindMethods({
     ...services,

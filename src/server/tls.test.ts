@@ -55,7 +55,7 @@ test("the certificate of --auto-tls stays the same until it is about to expire",
     "--self-signed-cert-validity=2",
     "--listen-client-urls=https://127.0.0.1:1",
   );
-  const { certFile, keyFile } = options.clientTls!;
+  const [certFile, keyFile] = [options.clientTls!.certFile!, options.clientTls!.keyFile!];
   const open = (): string => {
     openTls(options, new CapturingLogger());
     return readFileSync(certFile, "utf8");

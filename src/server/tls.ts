@@ -1,7 +1,10 @@
 /** Loads the server's certificates, warns before they expire, and reports their expiry in metrics. */
 import type { ServerOptions, TlsSettings } from "../config/server-options";
+import type { CaSecrets } from "../base/crypto/secret-ca";
 import type { Logger } from "../base/log";
+import type { Advertised } from "../bootstrap/managed/peer-discovery";
 import type { Metrics } from "../metrics/metrics";
+import { Issuer } from "../transport/tls/issuer";
 import { keepOwnCertificate } from "../transport/tls/own-certificate";
 import { sharedCaWarning } from "../transport/tls/own-problems";
 import type { EndpointKind } from "../transport/tls/rejections";
@@ -18,20 +21,34 @@ export interface ServerTls {
   readonly expiries: () => readonly { readonly file: string; readonly atMs: number }[];
   /** Checks the files that are in use now. Undefined if clients cannot pass as members. */
   readonly sharedCa: () => ReturnType<typeof sharedCaWarning>;
+  /** Makes the certificates of `--secure` valid for the member's URLs. Managed members may find theirs late. */
+  cover(advertised: Advertised): void;
   showIn(metrics: Metrics): void;
 }
 
 /** Reads all certificates. Throws an error with the name of the file when one cannot be used. */
-export function openTls(options: ServerOptions, log: Logger): ServerTls {
+export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets): ServerTls {
   const { clientTls, peerTls } = options;
   const open = (settings: TlsSettings | undefined, kind: EndpointKind): TlsFiles | undefined => {
     if (settings === undefined) return undefined;
     keepOwnCertificate(settings);
-    const files = new TlsFiles(settings, log, kind);
+    const files = new TlsFiles(
+      settings,
+      log,
+      kind,
+      secrets && new Issuer(secrets, kind, settings.secure?.hosts ?? []),
+    );
     files.watchIfOutside(options.dataDirectory);
     return files;
   };
   const [client, peer] = [open(clientTls, "client"), open(peerTls, "peer")];
+  const cover = ({ advertiseClientUrls, initialAdvertisePeerUrls }: Advertised): void => {
+    const hosts = [...advertiseClientUrls, ...initialAdvertisePeerUrls].flatMap((url) =>
+      url.startsWith("http") ? (URL.parse(url)?.hostname.replace(/^\[|\]$/g, "") ?? []) : [],
+    );
+    for (const files of [client, peer]) files?.issuer?.cover(hosts);
+  };
+  cover(options);
   const expiries = () =>
     Object.entries({ client, peer }).flatMap(([endpoint, files]) =>
       (files?.current().expiries ?? []).map(({ file, atMs }) => ({
@@ -72,6 +89,7 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
     peer,
     expiries,
     sharedCa,
+    cover,
     showIn: (metrics) =>
       metrics.onScrape(() => {
         for (const { endpoint, file, days } of expiries()) {

@@ -16,7 +16,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { keelsonCommand } from "../../../test/tools/server";
 import { CertificateFolder } from "./folder";
-import { parseHost, parseMembers } from "./owners";
+import { parseHost } from "../../config/certificate-hosts";
+import { parseMembers } from "./owners";
 
 const scratch = mkdtempSync(join(tmpdir(), "keelson-certs-"));
 afterAll(() => rmSync(scratch, { recursive: true }));

@@ -17,12 +17,12 @@ const clientDefault = "client";
 const daysMax = 365_000;
 
 /** Refuses an empty path, so that `--dir "$UNSET"` does not write into the working directory. */
-const folderPath = custom("directory", (text) => {
+export const folderPath = custom("directory", (text) => {
   if (text === "") throw new BadValue("the directory name must not be empty");
   return text;
 });
 
-const clientName = custom("name", (text) => {
+export const clientName = custom("name", (text) => {
   const name = ownerName(text);
   if (name === caName || name === peerCaName)
     throw new BadValue(`"${name}" is reserved for a CA; choose another name`);

@@ -14,7 +14,8 @@ import {
 } from "../../base/crypto/certificate";
 import { parseCertificate } from "../../client/x509/parse";
 import { BadFolder, keyMode, type Output, readCertificate, readKeyOf, write } from "./files";
-import { caName, type MemberHosts, parseHost, peerCaName } from "./owners";
+import { parseHost } from "../../config/certificate-hosts";
+import { caName, type MemberHosts, peerCaName } from "./owners";
 
 const dayMs = 24 * 60 * 60 * 1000;
 /** Certificates are backdated by this time, because the clocks of other machines may be behind. */

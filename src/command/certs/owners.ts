@@ -1,5 +1,5 @@
 /** Parses the certificate owners given to `keelson certs`: members with their addresses, and clients. */
-import { isIP } from "node:net";
+import { parseHost } from "../../config/certificate-hosts";
 import { BadValue } from "../../config/flag-types";
 import { memberName } from "../../config/flags";
 
@@ -49,21 +49,4 @@ export function ownerName(text: string): string {
   }
   if (name.length > 64) throw new BadValue(`"${name}" is longer than 64 characters`);
   return name;
-}
-
-/** Reads a host name or IP address. It may have the form of a URL, with scheme and port. */
-export function parseHost(text: string): string {
-  const address = text.replace(/^https?:\/\//i, "").replace(/\/$/, "");
-  const host = isIP(address) > 0 ? address : address.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
-  if (host === "0.0.0.0" || host === "::") {
-    throw new BadValue(
-      `"${text}" is a wildcard for all addresses; specify the address that clients and peers connect to`,
-    );
-  }
-  const isName = /^(?:\*\.)?[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?)*$/i;
-  const isAddress = isIP(host) > 0 && !host.includes("%");
-  if (!isAddress && (!isName.test(host) || host.length > 253 || /^[\d.]+$/.test(host))) {
-    throw new BadValue(`"${text}" is not a valid host name or IP address`);
-  }
-  return host;
 }

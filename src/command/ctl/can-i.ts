@@ -14,6 +14,7 @@ import { type Session, warn } from "./session";
 async function ownName(session: Session): Promise<string> {
   const { login, tls } = (await session.unconnected()).options;
   if (login !== undefined) return login.name;
+  if (tls?.secrets !== undefined && tls.certFile === undefined) return "root";
   const subject = tls?.certFile === undefined ? "" : new X509Certificate(readFileSync(tls.certFile)).subject;
   const name = /^CN=(.+)$/m.exec(subject)?.[1]?.replace(/\\(.)/g, "$1");
   if (name === undefined) throw badArguments("specify the user to test with --as, or log in with --user");

@@ -116,6 +116,7 @@ export class Session extends Printer {
     const flags = {
       endpoints,
       certsDir: prefix === "" ? line.given("certs-dir") : undefined,
+      clusterSecretFile: prefix === "" ? line.given("cluster-secret-file") : undefined,
       cert,
       key,
       cacert,

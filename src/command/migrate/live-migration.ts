@@ -143,7 +143,11 @@ export class LiveMigration {
       );
     }
     const { login, tls, endpoints } = store.client.options;
-    if (auth.enabled && login === undefined && !(tls?.certFile !== undefined && endpoints.every(isSecure))) {
+    if (
+      auth.enabled &&
+      login === undefined &&
+      !((tls?.certFile ?? tls?.secrets) !== undefined && endpoints.every(isSecure))
+    ) {
       throw new Error(
         "--to: the target will require authentication once the users are copied; pass a user with the root role as --to-user",
       );

@@ -13,12 +13,13 @@ import { BootstrapError } from "../../bootstrap/choose-bootstrap";
 import { isDamagedData, noteDamage, takeDamageNote } from "../../bootstrap/managed/damage";
 import { ManagedNode, type ManagedStart } from "../../bootstrap/managed/node";
 import type { PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
+import { markSecure } from "../../bootstrap/managed/secure-mode";
 import { volumeFileName } from "../../bootstrap/managed/volume";
 import { refuseEtcdData, refuseOtherData, takeOverEtcd } from "../../bootstrap/other-data";
 import { readLogIdentity } from "../../storage/wal/identity";
 import { logExists } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
-import { readClusterSecrets, type Secret } from "../../transport/peer/cluster-secret";
+import { readSecretFile, type Secret, type SecretFile } from "../../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../../transport/peer/peer-authentication";
 import { SecretGate } from "../../transport/peer/secret-gate";
 import type { Server } from "../client-apis";
@@ -56,27 +57,38 @@ export async function runManagedServer(
   output: Logger,
   events: ManagedEvents,
 ): Promise<void> {
-  const secrets = secretsOf(managed);
-  await awaitWritableDirectories(options, output, (message) => {
+  const { proofs: secrets, cas } = secretsOf(managed) ?? {};
+  await awaitWritableDirectories(options, output, cas, (message) => {
     events.waiting(message);
     events.progressed?.();
   });
-  await withHost(options, output, events, async (host) => {
+  const run = async (host: ServerHost): Promise<void> => {
     const problem = peerAuthenticationProblem(options, host.tls.sharedCa() !== undefined);
     if (problem !== undefined) throw new BootstrapError(problem);
     const waitingApis = host.waitingApis ?? new WaitingApis(host.ports);
     waitingApis.open();
     await handleOtherData(options, host, events);
+    if (managed.isSecure) rememberSecure(options, host);
     const restoreIo = await openRestoreIo({ ...options, keyRing: host.keyRing }, host.log, () =>
       events.progressed?.(),
     );
     await new ManagedServer(options, host, events, waitingApis, { managed, secrets, restoreIo }).run();
-  });
+  };
+  await withHost(options, output, events, run, cas);
 }
 
-function secretsOf({ secretFile }: ManagedOptions): readonly Secret[] | undefined {
+function rememberSecure({ dataDirectory }: ServerOptions, { disk, log }: ServerHost): void {
   try {
-    return secretFile === undefined ? undefined : readClusterSecrets(secretFile);
+    markSecure(dataDirectory, disk);
+  } catch (error) {
+    // A member must be able to run on a full disk. The next start tries again.
+    log.warn("could not record that --secure is required", { error: messageOf(error) });
+  }
+}
+
+function secretsOf({ secretFile, isSecure }: ManagedOptions): SecretFile | undefined {
+  try {
+    return secretFile === undefined ? undefined : readSecretFile(secretFile, isSecure);
   } catch (error) {
     throw new BootstrapError(messageOf(error));
   }
@@ -177,6 +189,7 @@ class ManagedServer {
     this.#member = member;
     const own = member.state.cluster.members().find(({ ID }) => ID === member.id);
     this.#discovery.useStored(own?.peerURLs ?? []);
+    tls.cover(this.#discovery.advertised);
     const troubled = node.supervise(member);
     const started = serveMember(this.#currentOptions(), this.#hostForMember(), ends, {
       member,

@@ -8,7 +8,7 @@ import { isPartialList, PeerDiscovery } from "../../bootstrap/managed/peer-disco
 import type { DialOptions } from "../../transport/peer/dial";
 import { sendManagedRequest } from "../../transport/peer/managed-requests";
 import type { SecretGate } from "../../transport/peer/secret-gate";
-import { outgoingTls } from "../../transport/tls/security";
+import { peerDialTls } from "../../transport/tls/security";
 import type { ServerHost } from "../server";
 
 /** Longer than DNS usually takes to list a member that has just started. */
@@ -54,7 +54,7 @@ interface NodeIoParts {
 }
 
 export function nodeIoOf(options: ServerOptions, { host, discovery, gate, hasData }: NodeIoParts): NodeIo {
-  const [byName, byAddress] = dialOptionsOf(options, gate);
+  const [byName, byAddress] = dialOptionsOf(options, host, gate);
   // A member with data first asks what its peers remember of it, which needs no address of its own.
   let needsAddress = !hasData;
   return {
@@ -68,6 +68,7 @@ export function nodeIoOf(options: ServerOptions, { host, discovery, gate, hasDat
       const mayBeUnlisted = !needsAddress;
       needsAddress = true;
       const urls = await discovery.discover();
+      host.tls.cover(discovery.advertised);
       if (discovery.isListed || mayBeUnlisted) return urls;
       throw new Error(
         `DNS does not list this member (${options.name}) yet; if its address is translated, set ` +
@@ -81,11 +82,15 @@ export function nodeIoOf(options: ServerOptions, { host, discovery, gate, hasDat
  * The second result does not check the host in a peer's certificate. The peer is still authenticated: by its CA, its
  * allowed name or the secret (`transport/peer/peer-authentication.ts`).
  */
-function dialOptionsOf(options: ServerOptions, gate: SecretGate | undefined): [DialOptions, DialOptions] {
-  const { peerTls, peerLocalAddress: localAddress, dataDirectory } = options;
+function dialOptionsOf(
+  options: ServerOptions,
+  { tls: { peer } }: ServerHost,
+  gate: SecretGate | undefined,
+): [DialOptions, DialOptions] {
+  const { peerLocalAddress: localAddress, dataDirectory } = options;
   const plain = { clock: systemClock, gate, ...(localAddress !== undefined && { localAddress }) };
-  if (peerTls === undefined) return [plain, plain];
-  const tls = outgoingTls(peerTls, dataDirectory);
+  if (peer === undefined) return [plain, plain];
+  const tls = peerDialTls(peer, dataDirectory);
   const anyName = { ...tls, options: () => ({ ...tls.options(), acceptsAnyName: true }) };
   return [
     { ...plain, outgoingTls: tls },

@@ -1,5 +1,6 @@
 /** Waits until the directories of a managed member can be written. A volume may be mounted or handed over late. */
 import { accessSync, constants } from "node:fs";
+import type { CaSecrets } from "../../base/crypto/secret-ca";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import type { ServerOptions } from "../../config/server-options";
@@ -32,11 +33,12 @@ function problemOf({ dataDirectory, walDirectory = dataDirectory }: ServerOption
 export async function awaitWritableDirectories(
   options: ServerOptions,
   log: Logger,
+  secrets: CaSecrets | undefined,
   waiting: (message: string) => void,
 ): Promise<void> {
   let message = problemOf(options);
   if (message === undefined) return;
-  const ports = await (async () => bindServerPorts(options, log, openTls(options, log)))().catch(
+  const ports = await (async () => bindServerPorts(options, log, openTls(options, log, secrets)))().catch(
     (error: unknown) => {
       // Self-signed certificates are stored in the data directory.
       if (options.clientTls === undefined && options.peerTls === undefined) throw error;

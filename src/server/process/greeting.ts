@@ -5,6 +5,7 @@
 import { resolve } from "node:path";
 import type { Server } from "../client-apis";
 import { hasTls, isLoopback, isUnspecified, type ServerOptions } from "../../config/server-options";
+import { shellQuoted } from "../../base/text/shell-words";
 import { keelsonVersion } from "../../base/version";
 
 export function greeting(
@@ -30,7 +31,9 @@ export function greeting(
 }
 
 /** The TLS flags that `keelson ctl` needs for this URL, with placeholders for the file names. */
-function certificateFlags({ clientTls }: ServerOptions, url: string): string {
+function certificateFlags({ clientTls, managed }: ServerOptions, url: string): string {
+  if (managed?.isSecure === true)
+    return `${clientTls?.certFile === undefined ? "" : " --cacert=CA"} --cluster-secret-file=${shellQuoted(managed.secretFile!)}`;
   if (clientTls === undefined || !/^(?:https|unixs):/.test(url)) return "";
   const server = clientTls.selfSigned === undefined ? " --cacert=CA" : " --insecure-skip-tls-verify";
   return clientTls.needsClientCertificate ? `${server} --cert=CERTIFICATE --key=KEY` : server;
@@ -54,12 +57,18 @@ function access(options: ServerOptions, hasUsers: boolean): string[] {
   const someone = open.length === 0 ? "local programs only" : `anyone who can reach ${where}`;
   const { clientTls } = options;
   const isLocked = clientTls?.needsClientCertificate === true && endpoints.every(hasTls);
-  const authorities = clientTls?.trustedCaFile ?? "the system trust store";
+  const isSecure = options.managed?.isSecure === true;
+  const authorities =
+    clientTls?.trustedCaFile ?? (isSecure ? "the cluster secret" : "the system trust store");
   const who = isLocked ? `anyone with a certificate signed by a CA in ${authorities}` : someone;
   const passwords = options.hasPasswordListeners
     ? ["The console's port requires a password or the admin token instead of a certificate."]
     : [];
-  if (hasUsers) return [who, "Clients must authenticate and are limited by their roles.", ...passwords];
+  const setup = isSecure
+    ? ['"keelson credentials" writes the CA certificate and sets the root password.']
+    : [];
+  if (hasUsers)
+    return [who, "Clients must authenticate and are limited by their roles.", ...passwords, ...setup];
   const token = options.adminTokenFile;
   return [
     who,

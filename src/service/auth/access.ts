@@ -23,6 +23,8 @@ export interface AccessOptions {
   /** Set to issue JWTs instead of simple tokens. */
   readonly jwt: JwtOptions | undefined;
   readonly audit?: Audit;
+  /** Set by `--secure`: nothing is served while authentication is disabled. */
+  readonly isRequired?: boolean;
 }
 
 const unknownToken: Caller = { ...nobody, hasBadToken: true };
@@ -30,6 +32,7 @@ const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const tokenLetters = 16;
 
 export class Access implements Identification, Pick<MemberView, "refusal"> {
+  readonly isRequired: boolean;
   readonly #member: Host;
   readonly #simple: SimpleTokens;
   readonly #jwt: Jwt | undefined;
@@ -41,6 +44,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   #auth: AuthTable;
 
   constructor(member: Host, options: AccessOptions) {
+    this.isRequired = options.isRequired ?? false;
     this.#member = member;
     this.#audit = options.audit ?? noAudit;
     this.#simple = new SimpleTokens(options.tokenTtlMs, () => member.monotonicMs());
@@ -87,7 +91,8 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 
   refusal(caller: Caller, permission: Permission): StoreError | undefined {
     const { auth } = this.#member.state;
-    if (!auth.enabled || caller.kind === "member") return undefined;
+    if (caller.kind === "member") return undefined;
+    if (!auth.enabled) return this.isRequired && permission !== "open" ? refuse("noDataYet") : undefined;
     switch (permission) {
       case "root": {
         const refusal = auth.refusalOfRoot(caller);

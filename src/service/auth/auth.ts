@@ -93,6 +93,10 @@ export class AuthService {
   }
 
   async authDisable(value: AuthDisableRequest, call: Call): Promise<AuthDisableResponse> {
+    if (this.#access.isRequired) {
+      checkRoot(this.#member, call);
+      throw refuse("authRequired");
+    }
     return create(AuthDisableResponseSchema, await this.#change({ case: "disable", value }, call));
   }
 

@@ -25,6 +25,8 @@ export interface UserView {
   readonly name: string;
   readonly roles: readonly string[];
   readonly hasPassword: boolean;
+  /** The user may have a password, but none is set. `--secure` creates root in this way. */
+  readonly passwordUnset?: true;
 }
 
 export interface RoleView {
@@ -78,7 +80,14 @@ export class RightsService {
   /** Returns a user's roles and whether it has a password. Undefined if the user does not exist. */
   user(name: string, call: Call): UserView | undefined {
     const user = this.#tableFor(name, call).user(name);
-    return user && { name, roles: user.roles, hasPassword: user.options?.noPassword !== true };
+    if (user === undefined) return undefined;
+    const hasPassword = user.options?.noPassword !== true;
+    return {
+      name,
+      roles: user.roles,
+      hasPassword,
+      ...(hasPassword && user.password.length === 0 && { passwordUnset: true }),
+    };
   }
 
   /** Returns the permissions from all of a user's roles except "root". */

@@ -26,12 +26,16 @@ export function openSetupFile(path: string, environment: Environment): Setup {
 
 /** Reads a server's `--apply-file`. Undefined without that flag. Throws {@link BadUsage}. */
 export function openApplyFile(
-  { applyFile, backupSchedule, settingOrigins }: ServerOptions,
+  { applyFile, backupSchedule, managed, settingOrigins }: ServerOptions,
   environment: Environment,
 ): Setup | undefined {
   if (applyFile === undefined) return undefined;
   try {
     const setup = openSetupFile(applyFile, environment);
+    if (managed?.isSecure === true && setup.authentication === false)
+      throw new BadUsage(
+        `${applyFile} has "authentication: false", which --secure does not allow; remove it`,
+      );
     if (setup.backup === undefined || backupSchedule === undefined) return setup;
     throw new BadUsage(
       `${applyFile} and ${settingOrigins["backup-schedule"]} both set the backup schedule; remove one`,

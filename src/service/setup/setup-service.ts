@@ -24,6 +24,8 @@ interface SetupParts {
   readonly member: MemberWith<"requests" | "state" | "time">;
   readonly audit: Audit;
   readonly bcryptCost: number;
+  /** Set by `--secure`. */
+  readonly requiresAuth?: boolean;
 }
 
 interface CommitOptions {
@@ -42,6 +44,7 @@ export class SetupService {
   /** Changes nothing if it rejects, unless the error is a timeout. @throws {BadSchedule} for an unusable destination. */
   apply(setup: Setup, options: ApplyOptions, call: Call): Promise<ApplyOutcome> {
     return this.commit(options, call, async (plan) => {
+      if (this.parts.requiresAuth === true && setup.authentication === false) throw refuse("authRequired");
       await planSetup(setup, plan);
       const schedule = setup.backup && scheduleOf(setup.backup);
       if (schedule !== undefined && !options.dryRun) await options.probe(schedule);

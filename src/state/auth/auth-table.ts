@@ -455,6 +455,11 @@ export function isPermissionRange(key: Uint8Array, rangeEnd: Uint8Array): boolea
   return high === undefined || low < high;
 }
 
+/** The user root with the role root. A new one has an empty hash, which matches no password until one is set. */
+export function asRoot(user: User = create(UserSchema, { name: Buffer.from(rootName), options: {} })): User {
+  return { ...user, roles: inByteOrder(new Set([...user.roles, rootName])) };
+}
+
 function isOf(permission: Permission, key: Uint8Array, rangeEnd: Uint8Array): boolean {
   return compareBytes(permission.key, key) === 0 && compareBytes(permission.rangeEnd, rangeEnd) === 0;
 }

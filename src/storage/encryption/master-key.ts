@@ -38,13 +38,18 @@ export function quotable(text: string): string {
 }
 
 /** A master key whose bytes this process has. Its id depends only on those bytes. */
-export function localMasterKey(material: Uint8Array, source: string, nonces = new Nonces()): MasterKey {
+export interface LocalMasterKey extends MasterKey {
+  readonly id: string;
+}
+
+export function localMasterKey(material: Uint8Array, source: string, nonces = new Nonces()): LocalMasterKey {
   const derive = (purpose: string, bytes: number) =>
     new Uint8Array(hkdfSync("sha256", material, "", `keelson master key ${purpose}`, bytes));
   const keyId = derive("id", 8).toHex();
   const cipher = new Cipher(derive("wrapping", keyBytes), nonces);
   return {
     source,
+    id: keyId,
     currentId: async () => keyId,
     wrap: async (key) => ({ keyId, ciphertext: cipher.encrypt(0, key, positionOf(Place.ringKey)) }),
     unwrap: async (wrapped) =>
@@ -75,7 +80,7 @@ export function parseMasterKey(content: Uint8Array, source: string): Uint8Array 
 }
 
 /** Reads a key file once. `flag` is the flag that names it. @throws {EncryptionKeyError} */
-export function readMasterKeyFile(path: string, flag: string): MasterKey {
+export function readMasterKeyFile(path: string, flag: string): LocalMasterKey {
   const source = `${flag} ${path}`;
   let content: Uint8Array;
   try {

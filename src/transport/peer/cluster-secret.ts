@@ -1,6 +1,7 @@
 /** The secret that the members of a managed cluster share (`--cluster-secret-file`). */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { utf8Text } from "../../base/bytes";
+import { type CaSecrets, readRandomSecrets } from "../../base/crypto/secret-ca";
 import { messageOf } from "../../base/errors";
 import { BadText, readSavedText } from "../../base/files/saved-text";
 import { readSmallFile, secretLinesOf } from "../../base/files/secret-file";
@@ -39,30 +40,54 @@ export class Secret {
  * `warn` is called if release 0.3.0 uses another secret from the same file.
  */
 export function readClusterSecrets(path: string, warn?: (warning: string) => void): readonly Secret[] {
+  return readSecretFile(path, false, warn).proofs;
+}
+
+export interface SecretFile {
+  readonly proofs: readonly Secret[];
+  /** Set for `--secure`. */
+  readonly cas: CaSecrets | undefined;
+}
+
+/** Reads the file once, because it may be a pipe. See {@link readClusterSecrets}. */
+export function readSecretFile(
+  path: string,
+  isSecure: boolean,
+  warn?: (warning: string) => void,
+): SecretFile {
+  const content = naming(path, () => readSmallFile(path, fileBytesMax));
+  const cas = isSecure ? readRandomSecrets(path, content) : undefined;
+  return { cas, proofs: naming(path, () => proofsIn(path, content, warn)) };
+}
+
+function naming<Result>(path: string, read: () => Result): Result {
   try {
-    const content = readSmallFile(path, fileBytesMax);
-    const secrets = secretsIn(content);
-    if (secrets.length === 0) throw new Error(`the file is empty or has only comments; ${advice}`);
-    if (secrets.length > secretsMax)
-      throw new Error(`the file has more than ${secretsMax} secrets (one per line)`);
-    if (secrets.some(isWeak))
-      throw new Error(
-        `the secret is too weak: each line requires at least ${charactersMin} random characters; ${advice}`,
-      );
-    // Release 0.3.0 takes every line as a secret, byte for byte. Its form with a byte-order mark is as secret as the
-    // plain one, so it stays valid. A comment is not secret, so it is never accepted.
-    const oldSecrets = content
-      .toString("latin1")
-      .split("\n")
-      .flatMap((line) => line.trim() || []);
-    const keys = secrets.flatMap((secret) => [secret, mark + secret]);
-    const own = keys.slice(0, 2).find((key) => key === oldSecrets[0]);
-    if (own === undefined && oldSecrets.length <= secretsMax && !oldSecrets.some(isWeak))
-      warn?.(`--cluster-secret-file ${path}: ${upgradeWarning(oldSecrets.includes(secrets[0]!))}`);
-    return [...new Set([own ?? keys[0]!, ...keys])].map((key) => new Secret(key));
+    return read();
   } catch (error) {
     throw new Error(`--cluster-secret-file ${path}: ${messageOf(error)}`, { cause: error });
   }
+}
+
+function proofsIn(path: string, content: Buffer, warn?: (warning: string) => void): readonly Secret[] {
+  const secrets = secretsIn(content);
+  if (secrets.length === 0) throw new Error(`the file is empty or has only comments; ${advice}`);
+  if (secrets.length > secretsMax)
+    throw new Error(`the file has more than ${secretsMax} secrets (one per line)`);
+  if (secrets.some(isWeak))
+    throw new Error(
+      `the secret is too weak: each line requires at least ${charactersMin} random characters; ${advice}`,
+    );
+  // Release 0.3.0 takes every line as a secret, byte for byte. Its form with a byte-order mark is as secret as the
+  // plain one, so it stays valid. A comment is not secret, so it is never accepted.
+  const oldSecrets = content
+    .toString("latin1")
+    .split("\n")
+    .flatMap((line) => line.trim() || []);
+  const keys = secrets.flatMap((secret) => [secret, mark + secret]);
+  const own = keys.slice(0, 2).find((key) => key === oldSecrets[0]);
+  if (own === undefined && oldSecrets.length <= secretsMax && !oldSecrets.some(isWeak))
+    warn?.(`--cluster-secret-file ${path}: ${upgradeWarning(oldSecrets.includes(secrets[0]!))}`);
+  return [...new Set([own ?? keys[0]!, ...keys])].map((key) => new Secret(key));
 }
 
 function upgradeWarning(isComment: boolean): string {

@@ -11,11 +11,13 @@ import {
 } from "../../client/connect";
 import type { TlsOptions } from "../../client/tls";
 import { socketPathOf, socketProblemOf } from "../../base/net/socket-url";
-import { badCertificateNotice, handshakeProblem } from "../tls/rejections";
+import { badCertificateNotice, handshakeProblem, notTls } from "../tls/rejections";
 import { missingSecret, type SecretGate, wrongSecret } from "./secret-gate";
 
 /** How connections to members are secured. */
 export interface OutgoingTls {
+  /** Set by `--secure`. TLS is then used even for an http URL that the member list still has. */
+  readonly isFromSecret?: boolean;
   /** Returns the TLS options. Called for each new connection. Throws if a certificate or key file cannot be read. */
   options(): TlsOptions;
   /** Checks the peer's verified certificate against the allowed names. Returns the reason if it is refused. */
@@ -60,6 +62,14 @@ const absences: ReadonlySet<string | undefined> = new Set([
   "DNS_ENODATA",
   "ENOENT",
 ]);
+
+const otherCa = `${wrongSecret} (or the peer runs without --secure): its certificate is signed by an unknown CA`;
+const requiresTls =
+  "the peer requires TLS; start this member with --secure, or with peer certificates like the others";
+
+function isUnknownCa(error: NodeJS.ErrnoException): boolean {
+  return error.code === "UNABLE_TO_GET_ISSUER_CERT";
+}
 
 export interface DialOptions {
   readonly clock: Clock;
@@ -111,7 +121,8 @@ export function dial(
     cancel = () => {};
     if (outcome === "accepted" && !socket.destroyed) return connected(socket);
     socket.destroy();
-    if (outcome !== "missing") failed(outcome === "wrong" ? wrongSecret : problem, false);
+    if (outcome === "tls") failed(requiresTls, false);
+    else if (outcome !== "missing") failed(outcome === "wrong" ? wrongSecret : problem, false);
     else if (requiresSecret || gate.isRequired()) failed(missingSecret, false);
     else cancel = connect(target, timeoutMs, options, withoutSecret, failed);
   };
@@ -120,18 +131,20 @@ export function dial(
 }
 
 function connect(
-  { place, authority, isSecure: secure }: PeerTarget,
+  { place, authority, isSecure: isSecureUrl }: PeerTarget,
   timeoutMs: number,
   { clock, outgoingTls = systemTls, localAddress }: DialOptions,
   connected: (socket: Socket) => void,
   failed: (reason: string, isAbsent: boolean) => void,
 ): () => void {
+  const { isFromSecret = false } = outgoingTls;
+  const secure = isSecureUrl || isFromSecret;
   let socket: Socket;
   try {
     socket = secure
       ? openSecureSocket(place, outgoingTls.options(), () => ready(), {
           localAddress,
-          rejected: (error) => reject(error.message),
+          rejected: (error) => reject(isFromSecret && isUnknownCa(error) ? otherCa : error.message),
         })
       : openSocket(place, localAddress).once("connect", () => ready());
   } catch (error) {
@@ -167,6 +180,7 @@ function connect(
   socket.on("error", (error: NodeJS.ErrnoException) => {
     const { message, code } = error;
     const reason = secure && !absences.has(code) ? handshakeProblem(error) : message;
+    if (isFromSecret && reason === notTls) return giveUp("the peer does not use TLS; start it with --secure");
     giveUp(reason || `cannot connect to ${authority}`, code);
   });
   socket.on("close", () => giveUp(`connection to ${authority} closed`));

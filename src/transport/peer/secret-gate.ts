@@ -51,14 +51,20 @@ export class SecretGate {
     }
   }
 
-  /** The dialer's side. Resolves with "missing" if the listener does not know the exchange. The caller limits the time. */
-  async prove(socket: Duplex, authority: string): Promise<"accepted" | "wrong" | "missing"> {
+  /**
+   * The dialer's side. Resolves with "missing" if the listener does not know the exchange, and with "tls" if it accepts
+   * only TLS. The caller limits the time.
+   */
+  async prove(socket: Duplex, authority: string): Promise<"accepted" | "wrong" | "missing" | "tls"> {
     const secret = this.secrets[0]!;
     using reader = new SocketReader(socket, pageHeadBytesMax);
     socket.write(
       `POST ${secretPath} HTTP/1.1\r\nhost: ${authority}\r\nconnection: upgrade\r\nupgrade: keelson-peer\r\n\r\n`,
     );
-    if ((await reader.head()).status !== 101) return "missing";
+    const { status, text } = await reader.head();
+    // Only the refusal of plain text is sent as HTTP/1.0, as by Go.
+    if (text.startsWith("HTTP/1.0 400") && !isEncrypted(socket)) return "tls";
+    if (status !== 101) return "missing";
     const nonce = randomBytes(nonceBytes);
     const challenge = challengeOf(socket, nonce, await reader.bytes(nonceBytes));
     socket.write(Buffer.concat([nonce, secret.prove("dialer", challenge)]));

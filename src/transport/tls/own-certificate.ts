@@ -11,7 +11,8 @@ const renewalMs = 30 * dayMs;
 
 /** Creates a self-signed certificate and key, unless the existing certificate is valid for more than `renewalMs`. */
 export function keepOwnCertificate({ certFile, keyFile, selfSigned }: TlsSettings): void {
-  if (selfSigned === undefined || holds(certFile, keyFile)) return;
+  if (selfSigned === undefined || certFile === undefined || keyFile === undefined) return;
+  if (holds(certFile, keyFile)) return;
   const { years, hosts } = selfSigned;
   const { certificate, key } = makeCertificate({
     commonName: "keelson",

@@ -57,6 +57,28 @@ export function outgoingTls(settings: TlsSettings, dataDirectory?: string): Outg
   };
 }
 
+/** Like {@link outgoingTls}, with the certificate and CAs of `--secure` if the peer listener has them. */
+export function peerDialTls(files: TlsFiles, dataDirectory: string): OutgoingTls {
+  const { settings, issuer } = files;
+  const ofFiles = outgoingTls(settings, dataDirectory);
+  if (issuer === undefined) return ofFiles;
+  return {
+    ...ofFiles,
+    isFromSecret: true,
+    options() {
+      const { ca, cert, key } = files.current();
+      // Only members have a certificate of the secret's peer CA, so a changed name or address need not be checked.
+      return {
+        cert,
+        key,
+        ...ofFiles.options(),
+        ca: ca!,
+        acceptsAnyName: settings.trustedCaFile === undefined,
+      };
+    },
+  };
+}
+
 /**
  * Returns a function that gives the current content of the files. If they are on another file system than the data, which
  * may hang, they are read again only when a Worker has seen them change.

@@ -66,7 +66,6 @@ export class TlsAcceptor {
   /** `secured` gets each connection whose handshake succeeded. */
   constructor(options: TlsAcceptorOptions, secured: (socket: Socket) => void) {
     const { files, protocols } = options;
-    const { needsClientCertificate } = files.settings;
     this.#options = options;
     this.#secured = secured;
     this.#content = files.current();
@@ -77,7 +76,7 @@ export class TlsAcceptor {
     this.#server = createServer({
       ...this.#contextOptions(),
       ALPNProtocols: [...protocols],
-      requestCert: needsClientCertificate && options.skipsClientCertificate !== true,
+      requestCert: this.#content.trust !== undefined && options.skipsClientCertificate !== true,
       // `#check` verifies the certificate by Go's rules.
       rejectUnauthorized: false,
       handshakeTimeout: options.handshakeTimeoutMs ?? handshakeTimeoutMs,
@@ -129,6 +128,7 @@ export class TlsAcceptor {
     const chain = sentChain(socket, kind === "peer");
     if (chain instanceof CertificateError) return this.#refuse(socket, chain.message);
     const [own] = chain;
+    if (own === undefined && !settings.needsClientCertificate) return this.#admit(socket);
     if (own === undefined) return this.#refuse(socket, "tls: client didn't provide a certificate");
     // The socket itself forgets its address once it is closed.
     const { remoteAddress } = this.#clientOf(socket);

@@ -10,6 +10,7 @@ import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import { fingerprintOf, isBesideData, watchFiles } from "../../base/files/outside-files";
 import type { TlsSettings } from "../../config/server-options";
+import type { Issued, Issuer } from "./issuer";
 import { type OwnChain, ownCertificateWarnings } from "./own-problems";
 import type { EndpointKind } from "./rejections";
 import { revokedSerials } from "./revocation-list";
@@ -21,7 +22,7 @@ interface TlsContent {
   readonly coveredCert: string;
   readonly key: string;
   readonly ca: string | undefined;
-  /** The CAs that verify clients. Undefined if clients need no certificate. */
+  /** The CAs that verify clients. Undefined if clients are not asked for a certificate. */
   readonly trust: TrustStore | undefined;
   /** Reasons why others may reject our certificates, each with the file and the fix. */
   readonly warnings: readonly string[];
@@ -41,12 +42,16 @@ export class TlsFiles {
   #state: string;
   #content: TlsContent;
   #isWatched = false;
+  /** `content` is `loaded` with the certificate `issued`. */
+  #completed:
+    { readonly loaded: TlsContent; readonly issued: Issued; readonly content: TlsContent } | undefined;
 
-  /** Loads the files. If a file is unusable, throws an error that names it. */
+  /** Loads the files. If a file is unusable, throws an error that names it. `issuer` is set under `--secure`. */
   constructor(
     readonly settings: TlsSettings,
     log: Logger,
     readonly kind: EndpointKind = "client",
+    readonly issuer?: Issuer,
   ) {
     const { certFile, keyFile, trustedCaFile, crlFile, outgoing } = settings;
     this.#log = log;
@@ -54,7 +59,7 @@ export class TlsFiles {
       (path) => path !== undefined,
     );
     this.#state = fingerprintOf(this.#paths);
-    this.#content = read(settings, kind);
+    this.#content = read(settings, kind, issuer?.cas);
     this.#warn();
   }
 
@@ -69,7 +74,16 @@ export class TlsFiles {
    * before its key.
    */
   current(): TlsContent {
-    return this.#isWatched ? this.#content : this.#reloaded();
+    const loaded = this.#isWatched ? this.#content : this.#reloaded();
+    const issued = this.settings.certFile === undefined ? this.issuer?.current() : undefined;
+    if (issued === undefined) return loaded;
+    if (this.#completed?.loaded !== loaded || this.#completed.issued !== issued) {
+      const { certificate: cert, key, untilMs } = issued;
+      const own = this.kind === "client" ? [{ file: "server certificate (--secure)", atMs: untilMs }] : [];
+      const content = { ...loaded, cert, coveredCert: cert, key, expiries: [...loaded.expiries, ...own] };
+      this.#completed = { loaded, issued, content };
+    }
+    return this.#completed.content;
   }
 
   /**
@@ -87,7 +101,7 @@ export class TlsFiles {
     if (state === this.#state) return this.#content;
     this.#state = state;
     try {
-      this.#content = read(this.settings, this.kind);
+      this.#content = read(this.settings, this.kind, this.issuer?.cas);
       this.#log.info("reloaded TLS files", { files: this.#paths });
       this.#warn();
     } catch (error) {
@@ -99,7 +113,7 @@ export class TlsFiles {
   }
 }
 
-function read(settings: TlsSettings, kind: EndpointKind): TlsContent {
+function read(settings: TlsSettings, kind: EndpointKind, secretCas: readonly Certificate[] = []): TlsContent {
   const { certFile, keyFile, trustedCaFile, crlFile, outgoing, ciphers, minVersion, maxVersion } = settings;
   const expiries: CertificateExpiry[] = [];
   const noteExpiry = (file: string, certificates: readonly Certificate[], pick: typeof Math.min): void =>
@@ -117,8 +131,11 @@ function read(settings: TlsSettings, kind: EndpointKind): TlsContent {
     return texts;
   };
   const isAlsoClient = kind === "peer" && outgoing === undefined && settings.needsClientCertificate;
-  const texts = pair(certFile, keyFile, isAlsoClient ? ["server", "client"] : ["server"]);
-  const needsCover = kind === "client" && lacksDigitalSignature(own[0]!.chain[0]!);
+  const hasPair = certFile !== undefined && keyFile !== undefined;
+  const texts = hasPair
+    ? pair(certFile, keyFile, isAlsoClient ? ["server", "client"] : ["server"])
+    : { cert: "", key: "" };
+  const needsCover = hasPair && kind === "client" && lacksDigitalSignature(own[0]!.chain[0]!);
   if (outgoing !== undefined) pair(outgoing.certFile, outgoing.keyFile, ["client"]);
   const warnings: string[] = [];
   const ca =
@@ -130,11 +147,16 @@ function read(settings: TlsSettings, kind: EndpointKind): TlsContent {
         };
   if (ca !== undefined) noteExpiry(ca.file, ca.trust.anchors, Math.max);
   if (!settings.selfSigned) warnings.push(...own.flatMap((one) => ownCertificateWarnings(one, kind, ca)));
+  const trust =
+    secretCas.length === 0 ? ca?.trust : new TrustStore([...secretCas, ...(ca?.trust.anchors ?? [])]);
   return {
     ...texts,
     coveredCert: needsCover ? readKeyPair(certFile, keyFile, true).texts.cert : texts.cert,
-    ca: ca && certificatesPem(ca.trust.anchors),
-    trust: settings.needsClientCertificate ? (ca?.trust ?? trustStoreOf(undefined)) : undefined,
+    ca: trust && certificatesPem(trust.anchors),
+    trust:
+      settings.needsClientCertificate || secretCas.length > 0
+        ? (trust ?? trustStoreOf(undefined))
+        : undefined,
     warnings,
     revoked: crlFile === undefined ? new Set() : readRevoked(crlFile),
     expiries,

@@ -51,6 +51,11 @@ const userProperties = {
   hasPassword: Type.Boolean({
     description: "False if the user authenticates only with a client certificate.",
   }),
+  passwordUnset: Type.Optional(
+    Type.Literal(true, {
+      description: "Present if the user can have a password, but none has been set yet.",
+    }),
+  ),
 };
 const User = named("User", userProperties);
 

@@ -1,0 +1,113 @@
+/** The CAs that `--secure` derives from the cluster secret. `transport/tls/README.md` describes the design. */
+import { createECDH, createPrivateKey, hkdfSync } from "node:crypto";
+import { messageOf } from "../errors";
+import { readSavedText } from "../files/saved-text";
+import { readSmallFile, secretLinesOf } from "../files/secret-file";
+import { type CertificatePair, clientOnlyComment, makeCertificate } from "./certificate";
+
+/** The lines of a secret file, decoded. The first one signs, and all are trusted. */
+export type CaSecrets = readonly Uint8Array[];
+export type CaKind = "client" | "peer";
+
+const dayMs = 86_400_000;
+/** The end is RFC 5280's value for "no expiry". */
+export const always = { from: new Date("1970-01-01T00:00:00Z"), until: new Date("9999-12-31T23:59:59Z") };
+/** How far the clock of the machine that issues a client certificate may be from those of the members. */
+export const clockToleranceMs = 2 * dayMs;
+/** A command that runs for longer gets a new certificate. */
+const commandRenewalMs = 3_600_000;
+const p256Order = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
+/** 32 random bytes have about 30 distinct values, and fewer than this less than once in a billion times. */
+const distinctBytesMin = 20;
+const advice = 'create one with "keelson keygen FILE"';
+
+/** Reads a file that is to be used with `--secure`. Errors name the file, and never quote its content. */
+export function readRandomSecrets(path: string, content?: Uint8Array): CaSecrets {
+  try {
+    const lines = secretLinesOf(readSavedText(content ?? readSmallFile(path)));
+    if (lines.length === 0) throw new Error(`the file is empty or has only comments; ${advice}`);
+    return lines.map((line, at) => {
+      const bytes = decode(line.trim());
+      if (bytes !== undefined && looksRandom(bytes)) return bytes;
+      const which = lines.length === 1 ? "the secret" : `secret ${at + 1}`;
+      throw new Error(
+        `${which} is too weak: --secure requires 32 random bytes in hexadecimal or base64; ${advice}`,
+      );
+    });
+  } catch (error) {
+    throw new Error(`--cluster-secret-file ${path}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+function decode(text: string): Uint8Array | undefined {
+  if (/^[\da-f]{64}$/i.test(text)) return Uint8Array.fromHex(text);
+  return /^[\w+/-]{43}=$/.test(text) ? Buffer.from(text, "base64") : undefined;
+}
+
+/** Detects repetitions, counting and encoded text. Nothing can detect the hash of a password. */
+function looksRandom(bytes: Uint8Array): boolean {
+  const steps = bytes.map((byte, at) => byte - (bytes[at - 1] ?? 0));
+  const isVaried = [bytes, steps].every((values) => new Set(values).size >= distinctBytesMin);
+  return isVaried && bytes.some((byte) => byte > 0x7e || (byte < 0x20 && byte !== 0x0a));
+}
+
+const derived = new WeakMap<Uint8Array, Partial<Record<CaKind, CertificatePair>>>();
+
+/** Each process makes its own certificate for the CA. They differ only in serial number and signature. */
+export function caOf(secret: Uint8Array, kind: CaKind): CertificatePair {
+  const known = derived.get(secret) ?? {};
+  derived.set(secret, known);
+  return (known[kind] ??= deriveCa(secret, kind));
+}
+
+function deriveCa(secret: Uint8Array, kind: CaKind): CertificatePair {
+  const derive = (purpose: string, bytes: number): string =>
+    Buffer.from(hkdfSync("sha256", secret, "", `keelson ${kind} CA ${purpose}`, bytes)).toHex();
+  // The extra 128 bits make the bias of the reduction negligible (FIPS 186-5, A.2.1).
+  const scalar = (BigInt(`0x${derive("key", 48)}`) % (p256Order - 1n)) + 1n;
+  const commonName = `Keelson ${kind} CA ${derive("name", 8)}`;
+  return makeCertificate({ commonName, uses: ["authority"], ...always }, undefined, p256KeyOf(scalar));
+}
+
+function p256KeyOf(scalar: bigint): string {
+  const d = Buffer.from(scalar.toString(16).padStart(64, "0"), "hex");
+  const curve = createECDH("prime256v1");
+  curve.setPrivateKey(d);
+  const point = curve.getPublicKey();
+  const text = (bytes: Buffer): string => bytes.toString("base64url");
+  const key = {
+    kty: "EC",
+    crv: "P-256",
+    d: text(d),
+    x: text(point.subarray(1, 33)),
+    y: text(point.subarray(33)),
+  };
+  return String(createPrivateKey({ key, format: "jwk" }).export({ type: "pkcs8", format: "pem" }));
+}
+
+/** The certificates (PEM) of the CAs that sign the certificates of the client port and of clients. */
+export function clientCaBundle(secrets: CaSecrets): string {
+  return secrets.map((secret) => caOf(secret, "client").certificate).join("");
+}
+
+/** Issues a certificate that logs in as the user `name`. */
+export function issueClientCertificate(secrets: CaSecrets, name: string, days: number): CertificatePair {
+  const nowMs = Date.now();
+  const [from, until] = [new Date(nowMs - clockToleranceMs), new Date(nowMs + days * dayMs)];
+  return makeCertificate(
+    { commonName: name, uses: ["client"], from, until, comment: clientOnlyComment },
+    caOf(secrets[0]!, "client"),
+  );
+}
+
+const ofCommands = new WeakMap<CaSecrets, { readonly issuedMs: number; readonly pair: CertificatePair }>();
+
+/** The short-lived certificate with which a command logs in as root. Its key is never stored. */
+export function commandCertificate(secrets: CaSecrets): CertificatePair {
+  let known = ofCommands.get(secrets);
+  if (known === undefined || Math.abs(Date.now() - known.issuedMs) > commandRenewalMs) {
+    known = { issuedMs: Date.now(), pair: issueClientCertificate(secrets, "root", clockToleranceMs / dayMs) };
+    ofCommands.set(secrets, known);
+  }
+  return known.pair;
+}

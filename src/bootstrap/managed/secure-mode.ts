@@ -1,0 +1,43 @@
+/** The checks of `--secure` that need files. Both the server and `keelson --check` run them. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { EncryptionKeyError } from "../../base/crypto/data-keys";
+import type { CaSecrets } from "../../base/crypto/secret-ca";
+import type { Disk } from "../../base/ports";
+import { hasTls, type ServerOptions } from "../../config/server-options";
+import { localMasterKey } from "../../storage/encryption/master-key";
+
+/** An empty file in the data directory. It stays when the member's data is replaced. */
+const markerName = "secure-mode";
+
+export function markSecure(dataDirectory: string, disk: Disk): void {
+  if (disk.list(dataDirectory).includes(markerName)) return;
+  disk.open(join(dataDirectory, markerName), "create").close();
+  disk.syncDirectory(dataDirectory);
+}
+
+/** The reason to refuse a start, if the directory was used with `--secure` and would now be served with less. */
+export function downgradeProblem(options: ServerOptions): string | undefined {
+  const { dataDirectory, managed, clientTls, peerTls } = options;
+  const marker = join(dataDirectory, markerName);
+  if (managed?.isSecure === true || !existsSync(marker)) return undefined;
+  const listeners = [
+    ...options.listenClientEndpoints,
+    ...options.listenClientHttpEndpoints,
+    ...options.listenPeerEndpoints,
+  ];
+  const hasCertificates = [clientTls, peerTls].every((tls) => tls !== undefined && !tls.selfSigned);
+  if (hasCertificates && listeners.every(hasTls)) return undefined;
+  return (
+    `${dataDirectory} was used with --secure; add that flag, or set certificates for the client and peer ports ` +
+    `(--certs-dir). To serve it without TLS, delete ${marker}`
+  );
+}
+
+/** The secret is copied to administrators' machines, and must not also decrypt the disks. */
+export function refuseSecretAsKey(secrets: CaSecrets, keyId: string | undefined, source: string): void {
+  if (!secrets.some((secret) => localMasterKey(secret, source).id === keyId)) return;
+  throw new EncryptionKeyError(
+    `--cluster-secret-file contains the master key (${source}); create a separate secret with "keelson keygen FILE"`,
+  );
+}

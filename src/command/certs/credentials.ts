@@ -1,0 +1,161 @@
+/** The command `keelson credentials`: gives clients without the secret access to a cluster that runs with `--secure`. */
+import { randomBytes } from "node:crypto";
+import { renameSync } from "node:fs";
+import { join } from "node:path";
+import { type CaSecrets, clientCaBundle, issueClientCertificate } from "../../base/crypto/secret-ca";
+import { shellQuoted } from "../../base/text/shell-words";
+import { readPem } from "../../client/tls";
+import { BadUsage } from "../../config/bad-usage";
+import { boolean } from "../../config/flag-types";
+import { inDays } from "../../config/flag-units";
+import { command } from "../framework/command-line";
+import { Failure } from "../framework/failure";
+import { flag, inGroup, wholeNumber } from "../framework/flag";
+import { printLines } from "../framework/output";
+import { writeOutFlag } from "../framework/report";
+import { Remote, remoteFlags } from "../inspect/remote";
+import { safe } from "../inspect/screen";
+import { sendRequest } from "../rest-request";
+import { clientName, folderPath } from "./certs";
+import { keyMode, type Output, write } from "./files";
+
+/** The command is usually run right after the members were started. */
+const formingTimeoutMs = 30_000;
+const retryMs = 250;
+const temporaryProblem =
+  /connection refused|not serving|not received|no leader|learner|timed out|no response/;
+const daysMax = 3_650;
+
+interface Written {
+  readonly endpoints: readonly string[];
+  readonly caFile: string;
+  /** Absent if root's password was left unchanged. */
+  readonly passwordFile?: string;
+  readonly clients: readonly { name: string; certFile: string; keyFile: string; until: string }[];
+}
+
+export const credentialsCommand = command({
+  details:
+    "Writes the CA certificate that clients need, and prints the flags for curl, etcdctl and the Kubernetes API server. " +
+    "If root has no password yet, generates one. The secret itself is never sent.",
+  notes: `Files:
+  credentials/ca.crt         the CA of each secret in the file
+  credentials/root.password  the generated password
+  credentials/NAME.crt       logs in as the user NAME, with NAME.key`,
+  examples: [
+    "% --cluster-secret-file cluster.secret",
+    "% --cluster-secret-file cluster.secret --client web",
+    "% --cluster-secret-file cluster.secret --reset-password",
+  ],
+  flags: {
+    dir: flag(folderPath, "directory for the files", { fallback: "credentials" }),
+    client: flag(clientName, "issue or renew a client certificate for this user", { repeats: true }),
+    days: flag(inDays(wholeNumber(1, daysMax)), "validity period of client certificates in days", {
+      fallback: "365",
+    }),
+    "reset-password": flag(boolean, "generate a new password for root, even if it has one"),
+    ...inGroup("Connection", remoteFlags),
+    "write-out": writeOutFlag,
+  },
+  async run({ flags, say }) {
+    const { dir, client: names = [], days } = flags;
+    const remote = await Remote.of(flags);
+    const { secrets, caFile: ownCaFile } = remote.options.tls ?? {};
+    if (secrets === undefined || remote.options.endpoints.some((url) => !/^\w+s:/.test(url)))
+      throw new BadUsage("--cluster-secret-file and https endpoints are required");
+    // Nothing is written before the cluster has accepted the secret, so a wrong one cannot replace good files.
+    const endpoints = await clientUrlsOf(remote, say);
+    const caFile = join(dir, "ca.crt");
+    const clients = names.map((name) => ({
+      name,
+      certFile: join(dir, `${name}.crt`),
+      keyFile: join(dir, `${name}.key`),
+      until: new Date(Date.now() + days * 86_400_000).toISOString(),
+    }));
+    const ownCa = ownCaFile === undefined ? "" : readPem(ownCaFile);
+    write([
+      { path: caFile, text: clientCaBundle(secrets) + ownCa, replace: true },
+      ...clients.flatMap((client) => clientFiles(client, secrets, days)),
+    ]);
+    for (const name of names) if ((await userOf(remote, name)) === undefined) say(missingUserWarning(name));
+    const root = await userOf(remote, "root");
+    const passwordFile = join(dir, "root.password");
+    const setsPassword = flags.resetPassword === true || root?.passwordUnset === true;
+    if (setsPassword) await resetPassword(remote, passwordFile);
+    const written = { endpoints, caFile, ...(setsPassword && { passwordFile }), clients };
+    printLines(flags.writeOut === "json" ? [JSON.stringify(written)] : linesOf(written).map(safe));
+  },
+});
+
+async function clientUrlsOf(remote: Remote, say: (line: string) => void): Promise<string[]> {
+  const deadlineMs = performance.now() + formingTimeoutMs;
+  for (let attempt = 0; ; attempt++) {
+    try {
+      const { body } = await sendRequest<{ members: { clientUrls: string[] }[] }>(remote, {
+        method: "GET",
+        path: "/members",
+      });
+      const urls = body!.members.map(({ clientUrls }) => clientUrls[0]);
+      // A member that has just started may not have published its URL yet. One that is down may never do so.
+      if (!urls.includes(undefined) || attempt >= 8) return urls.filter((url) => url !== undefined);
+    } catch (error) {
+      const mayPass = error instanceof Failure && temporaryProblem.test(error.message);
+      if (!mayPass || performance.now() > deadlineMs) throw error;
+      if (attempt === 0) say(`waiting for the cluster: ${error.message}`);
+    }
+    await Bun.sleep(retryMs);
+  }
+}
+
+function clientFiles(client: Written["clients"][number], secrets: CaSecrets, days: number): Output[] {
+  const { certificate, key } = issueClientCertificate(secrets, client.name, days);
+  return [
+    { path: client.keyFile, text: key, mode: keyMode, replace: true },
+    { path: client.certFile, text: certificate, replace: true },
+  ];
+}
+
+async function userOf(remote: Remote, name: string): Promise<{ passwordUnset?: boolean } | undefined> {
+  const path = `/users/${encodeURIComponent(name)}`;
+  return (await sendRequest<object>(remote, { method: "GET", path, allowsMissing: true })).body;
+}
+
+function missingUserWarning(name: string): string {
+  const add = `keelson ctl user add --no-password ${shellQuoted(name)}`;
+  return `warning: the user ${name} does not exist yet; create it with "${add}", and grant it a role`;
+}
+
+/** The password is stored before it is set, and replaces the previous file only afterwards. */
+async function resetPassword(remote: Remote, path: string): Promise<void> {
+  const password = randomBytes(16).toHex();
+  const pending = `${path}.pending`;
+  write([{ path: pending, text: `${password}\n`, mode: keyMode, replace: true }]);
+  // Unlike a password change, this also works for a root that was created without a password.
+  const body = { setup: { users: [{ name: "root", password }] } };
+  const checkWith = `the password in ${pending}, or pass --reset-password`;
+  await sendRequest(remote, { method: "POST", path: "/apply", body, checkWith });
+  renameSync(pending, path);
+}
+
+function linesOf({ endpoints, caFile, passwordFile, clients }: Written): string[] {
+  const [ca, all, first] = [caFile, endpoints.join(), endpoints[0]!].map(shellQuoted);
+  const user = passwordFile === undefined ? "root" : `"root:$(cat ${shellQuoted(passwordFile)})"`;
+  const { certFile = "NAME.crt", keyFile = "NAME.key" } = clients[0] ?? {};
+  return [
+    `CA certificate: ${caFile}`,
+    `Root password:  ${passwordFile ?? "unchanged; --reset-password generates a new one"}`,
+    ...clients.map(
+      ({ name, certFile: file, until }) => `Client ${name}: ${file}, valid until ${until.slice(0, 10)}`,
+    ),
+    "",
+    "curl:",
+    `  curl --cacert ${ca} -u ${user} ${first}/api/v1/members`,
+    "etcdctl:",
+    `  etcdctl --endpoints ${all} --cacert ${ca} --user ${user} member list`,
+    `Kubernetes API server${clients.length === 0 ? " (--client NAME issues the certificate)" : ""}:`,
+    `  --etcd-servers=${all} --etcd-cafile=${ca} --etcd-certfile=${shellQuoted(certFile)} --etcd-keyfile=${shellQuoted(keyFile)}`,
+    "Console:",
+    `  ${first}/ui/`,
+    "  A browser that imports the CA trusts anyone who has the cluster secret, for any site.",
+  ];
+}

@@ -1,0 +1,68 @@
+/** Enables authentication under `--secure`, and enables it again if a member without that flag disables it. */
+import { create } from "@bufbuild/protobuf";
+import { ownCall } from "../../api/plain-call";
+import { messageOf, refuse } from "../../base/errors";
+import type { Logger } from "../../base/log";
+import type { MemberWith } from "../../member/member";
+import { RoleSchema } from "../../proto/gen/etcd/auth_pb";
+import { asRoot, rootName } from "../../state/auth/auth-table";
+import type { Plan } from "../setup/section";
+import type { SetupService } from "../setup/setup-service";
+
+type Host = MemberWith<"onAuthChange" | "state">;
+
+const retryMs = 500;
+const pollMs = 20;
+
+export class RequiredAuthentication {
+  #isEnabling = false;
+
+  constructor(
+    private readonly member: Host,
+    private readonly setup: SetupService,
+    private readonly log: Logger,
+  ) {
+    member.onAuthChange(() => void this.#enable());
+    void this.#enable();
+  }
+
+  /** Resolves when authentication is enabled. Calls `waiting` repeatedly until then. Rejects if the member stops. */
+  async enabled(waiting: () => void): Promise<void> {
+    const { member } = this;
+    while (!member.state.auth.enabled) {
+      if (member.stopping) throw refuse("stopped");
+      waiting();
+      await member.pause(pollMs);
+    }
+  }
+
+  async #enable(): Promise<void> {
+    const { member, setup, log } = this;
+    if (this.#isEnabling) return;
+    this.#isEnabling = true;
+    let problem: string | undefined;
+    while (!member.stopping && !member.state.auth.enabled) {
+      try {
+        const { changes } = await setup.commit({ dryRun: false, prune: false }, ownCall, planEnabling);
+        if (changes.length > 0) log.info("enabled authentication, because --secure is set");
+      } catch (error) {
+        if (messageOf(error) !== problem && !member.stopping && !member.state.auth.enabled)
+          log.warn("not serving clients until authentication is enabled", { reason: messageOf(error) });
+        problem = messageOf(error);
+        await member.pause(retryMs);
+      }
+    }
+    this.#isEnabling = false;
+  }
+}
+
+async function planEnabling(plan: Plan): Promise<void> {
+  const { auth } = plan.member.state;
+  if (auth.enabled) return;
+  plan.put({ kind: "authentication" }, true, [{ field: "state", before: "disabled", after: "enabled" }]);
+  plan.command.authEnabled = true;
+  // This raises the auth revision, so the same plan of another member is refused, and cannot reset a new password.
+  plan.command.users.push(asRoot(auth.user(rootName)));
+  if (auth.permissionsOf(rootName) === undefined)
+    plan.command.roles.push(create(RoleSchema, { name: Buffer.from(rootName) }));
+}

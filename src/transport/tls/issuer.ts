@@ -1,0 +1,83 @@
+/** Issues and renews the certificate of one listener under `--secure`. Certificate and key exist only in memory. */
+import { hostname, networkInterfaces } from "node:os";
+import { type CertificatePair, makeCertificate } from "../../base/crypto/certificate";
+import { always, type CaKind, type CaSecrets, caOf } from "../../base/crypto/secret-ca";
+import { isUnspecifiedHost } from "../../base/net/loopback";
+import { type Certificate, parseCertificate } from "../../client/x509/parse";
+import { certificateBlocks } from "../../client/x509/pem";
+
+const dayMs = 86_400_000;
+/** For clients whose clock is behind. */
+const backdatedMs = 30 * dayMs;
+const lifetimeMs = 90 * dayMs;
+const renewalMs = dayMs;
+
+export interface Issued extends CertificatePair {
+  readonly issuedMs: number;
+  readonly untilMs: number;
+}
+
+export class Issuer {
+  /** The CAs of all secrets. The first one signs. */
+  readonly cas: readonly Certificate[];
+  readonly #signer: CertificatePair;
+  readonly #hosts = new Set(["localhost", "127.0.0.1", "::1"]);
+  #issued: Issued | undefined;
+
+  constructor(
+    secrets: CaSecrets,
+    private readonly kind: CaKind,
+    hosts: readonly string[],
+  ) {
+    const cas = secrets.map((secret) => caOf(secret, kind));
+    this.cas = cas.map(({ certificate }) => parseCertificate(certificateBlocks(certificate)[0]!));
+    this.#signer = cas[0]!;
+    this.cover(hosts);
+  }
+
+  /** Adds host names and addresses to the certificate. */
+  cover(hosts: readonly string[]): void {
+    const before = this.#hosts.size;
+    for (const host of hosts) this.#hosts.add(host);
+    if (this.#hosts.size > before) this.#issued = undefined;
+  }
+
+  /** Called for each connection, so that renewal depends on no timer, and follows a clock that jumps either way. */
+  current(): Issued {
+    const nowMs = Date.now();
+    if (this.#issued === undefined || Math.abs(nowMs - this.#issued.issuedMs) > renewalMs)
+      this.#issued = this.#issue(nowMs);
+    return this.#issued;
+  }
+
+  #issue(nowMs: number): Issued {
+    const hosts = [...this.#hosts, hostname(), ...localAddresses()].map((host) => host.toLowerCase());
+    const dated = { from: new Date(nowMs - backdatedMs), until: new Date(nowMs + lifetimeMs) };
+    const request = {
+      commonName: "Keelson member",
+      hosts: [...new Set(hosts.filter(isCertifiable))],
+      // Peers also prove the secret on each connection, so an expiry would only make the quorum depend on clocks.
+      ...(this.kind === "peer"
+        ? { uses: ["server", "client"] as const, ...always }
+        : { uses: ["server"] as const, ...dated }),
+    };
+    return { ...makeCertificate(request, this.#signer), issuedMs: nowMs, untilMs: request.until.getTime() };
+  }
+}
+
+/** One malformed name, such as the host name "(none)", would make clients reject the whole certificate. */
+function isCertifiable(host: string): boolean {
+  return !isUnspecifiedHost(host) && /^(?:(?:\*\.)?[\w-]+(?:\.[\w-]+)*|[\da-f.]*:[\da-f:.]+)$/.test(host);
+}
+
+function localAddresses(): string[] {
+  try {
+    const all = Object.values(networkInterfaces()).flatMap((found = []) =>
+      found.map(({ address }) => address),
+    );
+    return all.filter((address) => !address.startsWith("fe80:"));
+  } catch {
+    // A systemd sandbox can forbid listing the network interfaces.
+    return [];
+  }
+}
