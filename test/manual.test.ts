@@ -3,15 +3,17 @@ import { expect, test } from "bun:test";
 import { existsSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { slugOf } from "../src/console/components/markdown";
-import { topics } from "../src/console/manual";
+import { findTopic, topics } from "../src/console/manual";
 import { manualIndex } from "../src/console/manual-index";
+import { movedSectionsOf } from "../src/console/moved-sections";
 import { Glob } from "bun";
 import { CertificateFolder } from "../src/command/certs/folder";
 import { parseTopLevel } from "../src/command/top-level";
 import { readImport } from "../src/bulk/files/import-file";
 import { scenarios } from "./bench/profiles";
-import { repositoryDir } from "./tools/install";
+import { repositoryDir, runToEnd } from "./tools/install";
 import { manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
+import { releases } from "./tools/released";
 import { scratchDir } from "./tools/server";
 
 const ownPages = manualPages.filter((page) => page !== "README.md");
@@ -77,6 +79,39 @@ test("every link from the program into the manual leads to an existing page and 
     ({ page, anchor }) => !ownPages.includes(page) || (anchor !== undefined && !hasAnchor(page, anchor)),
   );
   expect(broken.map(({ path, link }) => `${path}: ${link}`)).toEqual([]);
+});
+
+const anchorsOf = (text: string): string[] =>
+  Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) => slugOf(heading!));
+
+test.each(Object.entries(releases))("every page and section of the manual of %s can still be opened", (_, { commit }) => {
+  const git = (...words: string[]) => runToEnd(["git", "-C", repositoryDir, ...words]);
+  const pages = git("ls-tree", "--name-only", commit, "web/docs/").match(/[a-z-]+(?=\.md$)/gm)!;
+  const lost = pages.flatMap((name) => {
+    const topic = findTopic(name);
+    if (topic === undefined) return [name];
+    const known = [...anchorsOf(topic.text.source), ...movedSectionsOf(topic.name).map(({ anchor }) => anchor)];
+    return anchorsOf(git("show", `${commit}:web/docs/${name}.md`))
+      .filter((anchor) => !known.includes(anchor))
+      .map((anchor) => `${name}#${anchor}`);
+  });
+  expect(lost, "add them to src/console/moved-sections.ts").toEqual([]);
+});
+
+test("a moved section leads to an existing heading, and does not hide one", () => {
+  const wrong = topics.flatMap(({ name, text }) =>
+    movedSectionsOf(name).filter(({ anchor, href }, at, all) => {
+      const [page, section] = basename(href).split("#");
+      const target = topics.find((topic) => topic.name === page);
+      return (
+        target === undefined ||
+        (section !== undefined && !anchorsOf(target.text.source).includes(section)) ||
+        anchorsOf(text.source).includes(anchor) ||
+        all.findIndex((other) => other.anchor === anchor) !== at
+      );
+    }),
+  );
+  expect(wrong).toEqual([]);
 });
 
 test("every marked block is run by a test that names its mark", () => {
@@ -146,7 +181,7 @@ test("every command in the manual parses", () => {
 
 test("benchmark rows cited in the manual exist", () => {
   const names = new Set(scenarios.map(({ name }) => name));
-  const named = ["web/docs/performance.md", "test/bench/README.md"]
+  const named = ["web/docs/etcd.md", "test/bench/README.md"]
     .flatMap((page) => [...pageText(page).matchAll(/--rows ([\w,-]+)/g)])
     .flatMap(([, rows]) => rows!.split(","));
   expect(named.length).toBeGreaterThan(2);
@@ -163,7 +198,7 @@ test("messages that the manual explains exist in the program", () => {
     .filter((path) => !path.endsWith(".test.ts"))
     .map(pageText)
     .join("\n");
-  const explained = [...pageText("web/docs/startup-errors.md").matchAll(/^\| (`.*?`) +\|/gm)]
+  const explained = [...pageText("web/docs/errors.md").matchAll(/^\| (`.*?`) +\|/gm)]
     .flatMap(([, cell]) => [...cell!.matchAll(/`([^`]+)`/g)].map(([, message]) => message!))
     // The shell says it.
     .filter((message) => message !== "Illegal instruction");

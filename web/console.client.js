@@ -11,6 +11,10 @@ function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
+// A link into an earlier manual can name a section that has moved (moved-sections.ts).
+const movedSection = all(".moved").find(({ id }) => `#${id}` === location.hash);
+if (movedSection) location.replace(find("a", movedSection).href);
+
 /* Time zone. The server converts the times in pages (time-zone.ts), and these are the same formats. */
 
 const clockFormat = new Intl.DateTimeFormat("en-US", {

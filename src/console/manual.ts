@@ -1,49 +1,38 @@
 /** The pages of the manual. The help index, its search and the redirects of renamed pages follow from this table. */
 import accessText from "../../web/docs/access.md" with { type: "text" };
 import alertsText from "../../web/docs/alerts.md" with { type: "text" };
-import applyText from "../../web/docs/apply.md" with { type: "text" };
 import backupsText from "../../web/docs/backups.md" with { type: "text" };
-import clustersText from "../../web/docs/clusters.md" with { type: "text" };
 import commandsText from "../../web/docs/commands.md" with { type: "text" };
 import configurationText from "../../web/docs/configuration.md" with { type: "text" };
 import consoleText from "../../web/docs/console.md" with { type: "text" };
-import diagnosticsText from "../../web/docs/diagnostics.md" with { type: "text" };
 import encryptionText from "../../web/docs/encryption.md" with { type: "text" };
+import errorsText from "../../web/docs/errors.md" with { type: "text" };
 import etcdText from "../../web/docs/etcd.md" with { type: "text" };
 import flagsText from "../../web/docs/flags.md" with { type: "text" };
-import fullDisksText from "../../web/docs/full-disks.md" with { type: "text" };
+import formatsText from "../../web/docs/formats.md" with { type: "text" };
 import guaranteesText from "../../web/docs/guarantees.md" with { type: "text" };
 import helmText from "../../web/docs/helm.md" with { type: "text" };
-import importExportText from "../../web/docs/import-export.md" with { type: "text" };
+import helmValuesText from "../../web/docs/helm-values.md" with { type: "text" };
 import installText from "../../web/docs/install.md" with { type: "text" };
-import keysText from "../../web/docs/keys.md" with { type: "text" };
-import kubeadmText from "../../web/docs/kubeadm.md" with { type: "text" };
 import kubernetesText from "../../web/docs/kubernetes.md" with { type: "text" };
 import limitsText from "../../web/docs/limits.md" with { type: "text" };
-import managedText from "../../web/docs/managed.md" with { type: "text" };
+import membersText from "../../web/docs/members.md" with { type: "text" };
 import metricsText from "../../web/docs/metrics.md" with { type: "text" };
 import migrationText from "../../web/docs/migration.md" with { type: "text" };
 import monitoringText from "../../web/docs/monitoring.md" with { type: "text" };
-import performanceText from "../../web/docs/performance.md" with { type: "text" };
 import productionText from "../../web/docs/production.md" with { type: "text" };
 import quickStartText from "../../web/docs/quick-start.md" with { type: "text" };
-import quotasText from "../../web/docs/quotas.md" with { type: "text" };
-import replicationText from "../../web/docs/replication.md" with { type: "text" };
 import restText from "../../web/docs/rest.md" with { type: "text" };
-import runbooksText from "../../web/docs/runbooks.md" with { type: "text" };
-import safeguardsText from "../../web/docs/safeguards.md" with { type: "text" };
-import serviceText from "../../web/docs/service.md" with { type: "text" };
-import snapshotsText from "../../web/docs/snapshots.md" with { type: "text" };
+import restoreText from "../../web/docs/restore.md" with { type: "text" };
 import spaceText from "../../web/docs/space.md" with { type: "text" };
-import startupErrorsText from "../../web/docs/startup-errors.md" with { type: "text" };
-import terminalText from "../../web/docs/terminal.md" with { type: "text" };
+import statesText from "../../web/docs/states.md" with { type: "text" };
 import tlsText from "../../web/docs/tls.md" with { type: "text" };
 import troubleshootingText from "../../web/docs/troubleshooting.md" with { type: "text" };
 import upgradesText from "../../web/docs/upgrades.md" with { type: "text" };
 import { markdown, type MarkdownText } from "./components/markdown";
 
 export interface Topic {
-  readonly group: "Getting started" | "Operating" | "Concepts" | "Reference";
+  readonly group: "Getting started" | "Developing" | "Operating" | "Concepts" | "Reference";
   /** The file name in `web/docs/` without its extension. The page is served at /ui/help/NAME. */
   readonly name: string;
   readonly text: MarkdownText;
@@ -58,300 +47,65 @@ export interface Topic {
 /** In display order. */
 export const topics: readonly Topic[] = [
   {
-    group: "Getting started",
-    name: "quick-start",
-    text: markdown(quickStartText),
-    summary: "Start a demo cluster, write a key and watch a failover.",
-    keywords: "demo, tutorial, getting started, quickstart",
-  },
+group: "Getting started", name: "quick-start", text: markdown(quickStartText), summary: "Start a demo cluster, write a key and watch a failover.", keywords: "demo, tutorial, getting started, quickstart",},
   {
-    group: "Getting started",
-    name: "install",
-    text: markdown(installText),
-    summary: "Build the executable, or run Keelson with npm or in a container.",
-    keywords: "install, build, npm, Docker, container",
-  },
+group: "Getting started", name: "install", text: markdown(installText), summary: "Install the executable, or run Keelson in a container.", keywords: "install, build, Docker, container",},
   {
-    group: "Getting started",
-    name: "production",
-    text: markdown(productionText),
-    summary: "Deploy with Helm, Docker Compose or systemd, including TLS and backups.",
-    keywords: "deployment, Docker Compose",
-  },
+group: "Getting started", name: "production", text: markdown(productionText), summary: "Run a secure cluster on three machines, under systemd or with Docker Compose.", keywords: "deployment, secure cluster, systemd, unit file, Docker Compose", formerNames: ["service"],},
   {
-    group: "Getting started",
-    name: "kubernetes",
-    text: markdown(kubernetesText),
-    summary: "Use Keelson as the storage backend of the API server, or run it on Kubernetes.",
-    keywords: "k8s, kube-apiserver, static pod, revision bump",
-  },
+group: "Getting started", name: "helm", text: markdown(helmText), summary: "Install, scale and upgrade a cluster with Helm, or migrate from the Bitnami chart.", keywords: "Helm, StatefulSet, Argo CD, Bitnami",},
   {
-    group: "Getting started",
-    name: "kubeadm",
-    text: markdown(kubeadmText),
-    summary: "Replace etcd in a running Kubernetes control plane.",
-    keywords: "kubeadm, Kubernetes control plane",
-  },
+group: "Getting started", name: "kubernetes", text: markdown(kubernetesText), summary: "Use Keelson as the storage backend of the API server, and migrate a kubeadm cluster.", keywords: "k8s, kube-apiserver, kubeadm, Kubernetes control plane", formerNames: ["kubeadm"],},
   {
-    group: "Getting started",
-    name: "helm",
-    text: markdown(helmText),
-    summary: "Install, scale and recover a cluster with Helm, or migrate from the Bitnami chart.",
-    keywords: "Helm, StatefulSet, Argo CD, Bitnami",
-  },
+group: "Getting started", name: "migration", text: markdown(migrationText), summary: "Migrate from a running or stopped etcd cluster, and migrate back.", keywords: "migration, migrate, cutover, runbook", formerNames: ["moving", "runbooks"],},
   {
-    group: "Getting started",
-    name: "migration",
-    text: markdown(migrationText),
-    summary: "Migrate from a running or stopped etcd cluster, and migrate back.",
-    keywords: "migration, migrate, cutover",
-    formerNames: ["moving"],
-  },
+group: "Developing", name: "rest", text: markdown(restText), summary: "Read, write, watch and lock keys, and administer a cluster, with curl.", keywords: "REST, HTTP API, curl, OpenAPI",},
   {
-    group: "Operating",
-    name: "configuration",
-    text: markdown(configurationText),
-    summary: "Configure a member with flags, environment variables or a file.",
-    keywords: "settings, config, YAML",
-  },
+group: "Developing", name: "console", text: markdown(consoleText), summary: "Work with keys, import and export files, and guard against mistakes.", keywords: "console, web UI, CLI, etcdctl, shortcuts, cluster name, import, export, moment, protected prefix, automatic rollback, durations", formerNames: ["keys", "terminal", "import-export", "safeguards"],},
   {
-    group: "Operating",
-    name: "service",
-    text: markdown(serviceText),
-    summary: "Run a member with a minimal systemd unit.",
-    keywords: "systemd, unit file, watchdog",
-  },
+group: "Operating", name: "configuration", text: markdown(configurationText), summary: "Configure a member with flags, environment variables or a file.", keywords: "settings, config, YAML",},
   {
-    group: "Operating",
-    name: "clusters",
-    text: markdown(clustersText),
-    summary: "Create a secure cluster, and add, replace, restart or remove members.",
-    keywords:
-      "cluster, membership, secure cluster, add a member, replace a member, rolling restart, quorum loss, leader priority",
-  },
+group: "Operating", name: "members", text: markdown(membersText), summary: "Add, remove, replace and restart members.", keywords: "cluster, membership, managed mode, scale, add a member, replace a member, rolling restart, leader priority, quorum, failover, high availability, Raft, replication", formerNames: ["clusters", "first-cluster", "managed", "replication"],},
   {
-    group: "Operating",
-    name: "managed",
-    text: markdown(managedText),
-    summary: "Form, repair and scale a cluster automatically.",
-    keywords: "self-healing, scale, operator, automatic repair",
-  },
+group: "Operating", name: "upgrades", text: markdown(upgradesText), summary: "Upgrade without downtime, roll back, and review the changes in each release.", keywords: "update, downgrade, version, release notes",},
   {
-    group: "Operating",
-    name: "tls",
-    text: markdown(tlsText),
-    summary: "Create and renew certificates, and fix TLS connection errors.",
-    keywords: "TLS, SSL, mTLS, certificate, CA, HTTPS",
-  },
+group: "Operating", name: "tls", text: markdown(tlsText), summary: "Secure connections with the cluster secret or with your own certificates.", keywords: "TLS, SSL, mTLS, certificate, CA, HTTPS, cluster secret",},
   {
-    group: "Operating",
-    name: "access",
-    text: markdown(accessText),
-    summary: "Manage users and roles, the audit log, the admin token and proxies.",
-    keywords:
-      "RBAC, authentication, authorization, access control, security, users, roles, permissions, password, login, audit log",
-  },
+group: "Operating", name: "access", text: markdown(accessText), summary: "Manage users and roles with a setup file, and configure the audit log and proxies.", keywords: "RBAC, authentication, authorization, access control, security, users, roles, permissions, password, login, audit log, apply, setup file, GitOps", formerNames: ["apply"],},
   {
-    group: "Operating",
-    name: "apply",
-    text: markdown(applyText),
-    summary: "Define users, roles and backup settings in a YAML file.",
-    keywords: "GitOps, infrastructure as code, apply",
-  },
+group: "Operating", name: "encryption", text: markdown(encryptionText), summary: "Encrypt data directories and backups, and rotate their keys.", keywords: "encryption, KMS, key rotation, master key, age",},
   {
-    group: "Operating",
-    name: "upgrades",
-    text: markdown(upgradesText),
-    summary: "Upgrade without downtime, roll back, and review the changes in each release.",
-    keywords: "update, downgrade, version, release notes",
-  },
+group: "Operating", name: "backups", text: markdown(backupsText), summary: "Schedule and verify backups in directories and S3, and save snapshots.", keywords: "backup, S3, snapshot, snapshot save", formerNames: ["snapshots"],},
   {
-    group: "Operating",
-    name: "console",
-    text: markdown(consoleText),
-    summary: "Navigation, shortcuts, the cluster name and color, time zones and command history.",
-    keywords: "console, web UI, command palette, shortcuts, cluster name, label, time zone, command history",
-  },
+group: "Operating", name: "restore", text: markdown(restoreText), summary: "Restore to a point in time, or recover from the loss of members.", keywords: "point-in-time, point-in-time restore, point-in-time recovery, PITR, disaster recovery, quorum loss, snapshot restore, undo",},
   {
-    group: "Operating",
-    name: "keys",
-    text: markdown(keysText),
-    summary: "Search, edit and compare keys, undo changes, and inspect leases and locks.",
-    keywords: "keys, browse, history, diff, editor, decode",
-  },
+group: "Operating", name: "space", text: markdown(spaceText), summary: "Compact the history, recover from NOSPACE, and limit prefixes and users.", keywords: "space, NOSPACE, database space exceeded, compaction, defrag, disk full, ENOSPC, compression, quota, rate limit, multi-tenancy", formerNames: ["alarms", "full-disks", "quotas"],},
   {
-    group: "Operating",
-    name: "import-export",
-    text: markdown(importExportText),
-    summary: "Import keys from JSON, YAML, .env, etcd and Consul files, and export them.",
-    keywords: "import, export, Consul, dump, dotenv",
-  },
+group: "Operating", name: "monitoring", text: markdown(monitoringText), summary: "Set up Prometheus, Grafana, health checks and logging.", keywords: "Grafana, Prometheus, dashboard, health check, probe, logs, logging",},
   {
-    group: "Operating",
-    name: "safeguards",
-    text: markdown(safeguardsText),
-    summary: "Protected prefixes, moments, automatic rollback and change attribution.",
-    keywords: "rollback, undo, moment, protected prefix, delete protection",
-  },
+group: "Operating", name: "troubleshooting", text: markdown(troubleshootingText), summary: "Find the cause and the fix for common problems, by symptom.", keywords: "troubleshoot, debugging, status, top, doctor, slow, latency, alarm, CORRUPT, corruption", formerNames: ["diagnosis", "diagnostics"],},
   {
-    group: "Operating",
-    name: "backups",
-    text: markdown(backupsText),
-    summary: "Restore to a point in time, and schedule backups to directories and S3.",
-    keywords:
-      "backup, restore, point-in-time, point-in-time restore, point-in-time recovery, PITR, disaster recovery, S3",
-  },
+group: "Concepts", name: "guarantees", text: markdown(guaranteesText), summary: "What you can rely on for durability, consistency, access and secrecy.", keywords: "linearizability, consistency, durability, clock skew",},
   {
-    group: "Operating",
-    name: "snapshots",
-    text: markdown(snapshotsText),
-    summary: "Take, verify and restore snapshots.",
-    keywords: "snapshot restore, snapshot save",
-  },
+group: "Concepts", name: "etcd", text: markdown(etcdText), summary: "Compatibility, differences and performance.", keywords: "compatibility, JSON gateway, performance, benchmark, throughput", formerNames: ["performance"],},
   {
-    group: "Operating",
-    name: "encryption",
-    text: markdown(encryptionText),
-    summary: "Encrypt data directories, backups and snapshots.",
-    keywords: "encryption, KMS, key rotation, master key, age",
-  },
+group: "Reference", name: "commands", text: markdown(commandsText), summary: "All commands, with their flags and examples.", keywords: "CLI reference",},
   {
-    group: "Operating",
-    name: "space",
-    text: markdown(spaceText),
-    summary: "Space usage, the database quota, the NOSPACE alarm, compaction and defragmentation.",
-    keywords: "space, NOSPACE, database space exceeded, compaction, compact, defrag, disk usage, compression",
-    formerNames: ["alarms"],
-  },
+group: "Reference", name: "flags", text: markdown(flagsText), summary: "All server flags and their defaults.", keywords: "options, environment variables",},
   {
-    group: "Operating",
-    name: "full-disks",
-    text: markdown(fullDisksText),
-    summary: "What happens when a disk is full, and how to recover.",
-    keywords: "disk full, ENOSPC, no space left on device",
-  },
+group: "Reference", name: "helm-values", text: markdown(helmValuesText), summary: "All values of the Helm chart and their defaults.", keywords: "values.yaml",},
   {
-    group: "Operating",
-    name: "quotas",
-    text: markdown(quotasText),
-    summary: "Limit the storage and request rate of prefixes and users.",
-    keywords: "quota, rate limit, throttling, multi-tenancy",
-  },
+group: "Reference", name: "metrics", text: markdown(metricsText), summary: "All Prometheus metrics, with their types and labels.", keywords: "metrics",},
   {
-    group: "Operating",
-    name: "monitoring",
-    text: markdown(monitoringText),
-    summary: "Set up Prometheus, Grafana, health checks and logging.",
-    keywords: "Grafana, Prometheus, dashboard, health check, probe, logs, logging",
-  },
+group: "Reference", name: "alerts", text: markdown(alertsText), summary: "The Prometheus alerts and how to respond to them.", keywords: "alerting, Alertmanager",},
   {
-    group: "Operating",
-    name: "alerts",
-    text: markdown(alertsText),
-    summary: "The Prometheus alerts and how to respond to them.",
-    keywords: "alerting, Alertmanager",
-  },
+group: "Reference", name: "states", text: markdown(statesText), summary: "Verdicts, member states, wait reasons and the checks of keelson doctor.", keywords: "verdict, wait reasons",},
   {
-    group: "Operating",
-    name: "troubleshooting",
-    text: markdown(troubleshootingText),
-    summary: "Find the cause and the fix for common problems, by symptom.",
-    keywords: "troubleshoot, debugging, slow, alarm, CORRUPT, corruption, disarm",
-  },
+group: "Reference", name: "errors", text: markdown(errorsText), summary: "Startup errors, exit codes and the problem types of the REST API.", keywords: "startup errors, crash loop, exit codes", formerNames: ["startup-errors", "does-not-start"],},
   {
-    group: "Operating",
-    name: "diagnostics",
-    text: markdown(diagnosticsText),
-    summary: "Inspect a cluster with the status, top, doctor and sql commands.",
-    keywords: "status, top, doctor, SQL, latency, hot keys, scrub",
-    formerNames: ["diagnosis"],
-  },
+group: "Reference", name: "limits", text: markdown(limitsText), summary: "Size and concurrency limits of the server, imports and the console.", keywords: "maximum, capacity",},
   {
-    group: "Operating",
-    name: "startup-errors",
-    text: markdown(startupErrorsText),
-    summary: "Find out why a member does not start, and how to fix the problem.",
-    keywords: "startup, crash loop",
-    formerNames: ["does-not-start"],
-  },
-  {
-    group: "Operating",
-    name: "runbooks",
-    text: markdown(runbooksText),
-    summary: "Use etcd procedures to restore a snapshot, replace a member or roll back.",
-    keywords: "runbook, procedure, data directory",
-  },
-  {
-    group: "Concepts",
-    name: "replication",
-    text: markdown(replicationText),
-    summary: "How a cluster tolerates failures, and what the roles, member states and health statuses mean.",
-    keywords:
-      "replication, quorum, failover, high availability, Raft, leader, election, learner, split brain, verdict",
-  },
-  {
-    group: "Concepts",
-    name: "guarantees",
-    text: markdown(guaranteesText),
-    summary: "Consistency and durability guarantees, and their limits.",
-    keywords: "linearizability, consistency, durability, clock skew",
-  },
-  {
-    group: "Concepts",
-    name: "etcd",
-    text: markdown(etcdText),
-    summary: "Supported etcd features, differences, and the drop-in image.",
-    keywords: "compatibility, JSON gateway",
-  },
-  {
-    group: "Concepts",
-    name: "performance",
-    text: markdown(performanceText),
-    summary: "Benchmark results compared with etcd, and how to reproduce them.",
-    keywords: "benchmark, throughput",
-  },
-  {
-    group: "Reference",
-    name: "terminal",
-    text: markdown(terminalText),
-    summary: "Connection flags, keelson ctl, shell completion, and formats for times and sizes.",
-    keywords: "CLI, etcdctl, etcdutl, shell completion, exit codes, durations",
-  },
-  {
-    group: "Reference",
-    name: "commands",
-    text: markdown(commandsText),
-    summary: "All commands, with their flags and examples.",
-    keywords: "CLI reference",
-  },
-  {
-    group: "Reference",
-    name: "metrics",
-    text: markdown(metricsText),
-    summary: "All Prometheus metrics, with their types and labels.",
-    keywords: "metrics",
-  },
-  {
-    group: "Reference",
-    name: "flags",
-    text: markdown(flagsText),
-    summary: "All server flags and their defaults.",
-    keywords: "options, environment variables",
-  },
-  {
-    group: "Reference",
-    name: "rest",
-    text: markdown(restText),
-    summary: "A curl tutorial for keys, history, watches, locks and transactions.",
-    keywords: "REST, HTTP API, curl, OpenAPI",
-  },
-  {
-    group: "Reference",
-    name: "limits",
-    text: markdown(limitsText),
-    summary: "Size and concurrency limits of the server, imports and the console.",
-    keywords: "maximum, capacity",
-  },
+group: "Reference", name: "formats", text: markdown(formatsText), summary: "The setup file, import files, audit log entries and SQL views.", keywords: "schema, SQL",},
 ];
 
 export function topicHref({ name }: Topic): string {

@@ -1,4 +1,4 @@
-/** The manual's clusters: the blocks for one machine run as they stand there, unit and manifest are read by the real parser. */
+/** Runs recipes for clusters as they are written: those of the manual, and those of `static-cluster-recipes.ts`. */
 import { expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -9,6 +9,7 @@ import { waitingFunctions } from "../terminal/programs";
 import { asRoot, ensureDebianProgram, which } from "../tools/install";
 import { manualBlock, manualPath } from "../tools/manual";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
+import { joiningMember, joiningMemberWithTls, mutualTlsCluster, staticCluster, staticPod, systemdUnit } from "./static-cluster-recipes";
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 
@@ -72,7 +73,7 @@ async function runOnOneMachine(memberCount: number, ...blocks: readonly string[]
 }
 
 test.skipIf(calibrating)("three members on one machine, and a fourth that joins", async () => {
-  const output = await runOnOneMachine(4, manualBlock("cluster"), manualBlock("join"));
+  const output = await runOnOneMachine(4, staticCluster, joiningMember);
   const [status, members] = [
     output.split("\n").filter((line) => /3\.7\.0/.test(line)),
     output.split("\n").filter((line) => /started/.test(line)),
@@ -89,7 +90,7 @@ test.skipIf(calibrating)("three members with mutual TLS, and a fourth that joins
     "unset ETCDCTL_CERT ETCDCTL_KEY",
     "keelson ctl --command-timeout=2s get greeting 2> /dev/null || echo refused",
   ];
-  const output = await runOnOneMachine(4, manualBlock("tls cluster"), manualBlock("tls join"), ...checks);
+  const output = await runOnOneMachine(4, mutualTlsCluster, joiningMemberWithTls, ...checks);
   expect(output.match(/ is healthy$/gm)?.length).toBe(3);
   expect(output).toContain("members: 4\n");
   expect(output).toEndWith("refused\n");
@@ -104,7 +105,7 @@ function options(argv: readonly string[]) {
 
 /** The unit's command with its variables filled in, for one of the three machines. */
 function unitCommand(machine: number): string[] {
-  const unit = manualBlock("unit").replaceAll("\\\n", " ");
+  const unit = systemdUnit.replaceAll("\\\n", " ");
   const environment = new Map(
     [...unit.matchAll(/^Environment=(.*)$/gm)]
       .flatMap(([, list]) => list!.split(" "))
@@ -122,7 +123,7 @@ interface Probe {
   readonly httpGet: { readonly host: string; readonly port: number; readonly path: string };
 }
 
-const pod = parseYaml(manualBlock("manifest")) as {
+const pod = parseYaml(staticPod) as {
   kind: string;
   spec: { containers: { command: string[]; livenessProbe: Probe; startupProbe: Probe }[] };
 };
@@ -146,7 +147,7 @@ test("the systemd unit's command line is accepted", () => {
   });
   expect(told.initialCluster.map(({ name }) => name)).toEqual(["m1", "m2", "m3"]);
   // Five starts within ten seconds, and systemd gives a unit up for good.
-  expect(manualBlock("unit")).toContain("RestartSec=10s");
+  expect(systemdUnit).toContain("RestartSec=10s");
 });
 
 test("the static pod's command line is accepted", () => {

@@ -58,13 +58,13 @@ test("the manual is searched too", async () => {
 });
 
 test.each([
-  ["RBAC", "Authentication and access control (RBAC)"],
-  ["point-in-time", "Backups and point-in-time restore"],
-  ["failover", "Replication, quorum and failover"],
+  ["RBAC", "Users and access control"],
+  ["point-in-time", "Restore"],
+  ["failover", "Members"],
   ["encryption", "Encryption at rest"],
   ["Grafana", "Monitoring"],
   ["Helm", "Helm chart"],
-  ["quorum", "Replication, quorum and failover"],
+  ["quorum", "Members"],
   ["troubleshooting", "Troubleshooting"],
 ])("the first result of a search of the help for %s opens %s", async (find, title) => {
   const { html } = await reader.get(`/ui/help?find=${find}`);
@@ -74,8 +74,8 @@ test.each([
 
 test.each([
   ["moving", "migration"],
-  ["does-not-start", "startup-errors"],
-  ["diagnosis", "diagnostics"],
+  ["does-not-start", "errors"],
+  ["diagnosis", "troubleshooting"],
   ["alarms", "space"],
 ])("the former manual page %s redirects to %s", async (former, name) => {
   expect((await reader.get(`/ui/help/${former}`)).url).toBe(`/ui/help/${name}`);

@@ -10,8 +10,9 @@ const folder = scratchDir("tour");
 const pages = [
   "web/docs/quick-start.md",
   "web/docs/rest.md",
-  "web/docs/import-export.md",
-  "web/docs/snapshots.md",
+  "web/docs/console.md",
+  "web/docs/backups.md",
+  "web/docs/restore.md",
 ];
 
 interface Step {
@@ -111,7 +112,6 @@ test("the second terminal saw the changes, once each", async () => {
 });
 
 test("the restored data directory serves the keys", async () => {
-  expect(manualBlock("start restored")).toBe("keelson --data-dir restored\n");
   restored = await startKeelson({ dataDir: join(folder, "restored") });
   const read = await fetch(`${restored.url}/api/v1/kv/greeting`);
   expect(await read.text()).toBe("hello again");

@@ -9,6 +9,20 @@ import { until } from "../tools/until";
 
 const env = { WEB_PASSWORD: "s3cret-web" };
 
+const applyOutput = `+ role "web"
+    + permission: read key "motd"
+    + permission: readwrite prefix "web/"
++ role "root"
++ user "root"
+    + role: root
++ user "web"
+    + role: web
++ protected prefix "web/"
+~ authentication
+    ~ state: disabled -> enabled
+Applied 6 changes.
+`;
+
 function newSetup(): string {
   const directory = scratchDir("apply");
   writeFileSync(join(directory, "setup.yaml"), manualBlock("apply file"));
@@ -46,7 +60,7 @@ test("the command secures a server, can be repeated, and changes its own passwor
       .split("\n")
       .map((line) => line.split(" ").slice(2));
     expect((await apply(dryRun!)).out).toEndWith("Dry run: 6 changes not applied.\n");
-    expect(await apply(real!)).toEqual({ code: 0, out: manualBlock("apply output"), error: "" });
+    expect(await apply(real!)).toEqual({ code: 0, out: applyOutput, error: "" });
     expect(await apply(["-f", "setup.yaml"])).toMatchObject({ code: 0, out: "No changes.\n" });
     expect([await put(url), await put(url, "web:s3cret-web")]).toEqual([401, 201]);
 

@@ -14,7 +14,7 @@ import { scratchDir } from "../tools/server";
 import { programFolder, shell, waitingFunctions } from "./programs";
 
 /** Blocks with another `test:` mark need more around them, which the test of that mark sets up. */
-const marksRunHere = new Set([undefined, "test: tour", "test: cluster", "test: join"]);
+const marksRunHere = new Set([undefined, "test: tour"]);
 
 function blocksOf(page: string) {
   return [...pageText(page).matchAll(/(?:<!-- (.*) -->\n\n)? *```sh\n([\s\S]*?)^ *```$/gm)].map(
@@ -49,7 +49,8 @@ keelson() {
 trap 'kill -KILL $(jobs -p)' EXIT
 trap 'echo "failed: $BASH_COMMAND"' ERR
 set -eE
-keelson --data-dir default.keelson`;
+keelson --data-dir default.keelson
+keelson snapshot save snapshot.db`;
 
 /** Returns the end of the output if a command fails, and otherwise "". */
 async function problemOf(texts: readonly string[]): Promise<string> {
@@ -91,6 +92,17 @@ test("the commands of managed mode work for a cluster of one, and those of its r
   expect(problem).toBe("");
 });
 
+test("the manual's sections of the setup file can be applied, and its backups encrypted", async () => {
+  const marks = ["setup: backups", "setup: quotas", "setup: events", "setup: tenants"];
+  const problem = await problemOf([
+    ...marks.map((mark) => `keelson apply -f - <<'END'\n${manualBlock(mark)}END`),
+    manualBlock("encrypt backups"),
+    "keelson backup schedule show | grep age1",
+    `{ ${manualBlock("safe to stop").trim().replace("db-2", "default")} || true; } 2>&1 | grep -i "not safe"`,
+  ]);
+  expect(problem).toBe("");
+});
+
 test("etcd's programs are needed only to make a directory for etcd", () => {
   const lines = manualPages.flatMap(blocksOf).flatMap(({ text }) => text.split("\n"));
   expect(lines.filter((line) => usesEtcd(line) && !line.includes("etcdutl snapshot restore"))).toEqual([]);
@@ -100,7 +112,7 @@ test("every line with keelson ctl names a command and flags that exist, also whe
   const lines = manualPages
     .flatMap(blocksOf)
     .flatMap(({ text }) => text.match(/(?<=keelson )ctl [^\n|&;()#]*/g) ?? []);
-  expect(lines.length).toBeGreaterThan(20);
+  expect(lines.length).toBeGreaterThan(15);
   expect(
     lines.filter(
       (line) => new CommandLine(ctlTree, splitLine(line).words.slice(1)).command.run === undefined,

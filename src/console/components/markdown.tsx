@@ -83,11 +83,15 @@ function block(token: Token): Child {
     case "space":
       return undefined;
     case "html":
-      // HTML comments in the manual are markers for tests, so they are not shown.
-      return /^<!--[^>]*-->\s*$/.test(token.raw) ? undefined : token.raw;
+      return withoutComment(token);
     default:
       return token.raw;
   }
+}
+
+/** HTML comments in the manual are markers for tests, so they are not shown. */
+function withoutComment({ raw }: Token): Child {
+  return /^<!--(?:(?!-->)[^])*-->\s*$/.test(raw) ? undefined : raw;
 }
 
 function CodeBlock({ text }: { readonly text: string }): Html {
@@ -186,6 +190,8 @@ function inline(tokens: readonly Token[] | undefined): Child {
           inline(content)
         );
       }
+      case "html":
+        return withoutComment(token);
       case "escape":
       case "text":
         return plain((token as Tokens.Text).text);

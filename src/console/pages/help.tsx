@@ -7,6 +7,7 @@ import { LinkButton } from "../components/button";
 import { slugOf } from "../components/markdown";
 import type { Html } from "../html";
 import { findTopic, topicHref, topics } from "../manual";
+import { movedSectionsOf } from "../moved-sections";
 import type { Page, PageContent } from "../page";
 import { sections } from "../navigation";
 import { redirect } from "../visit";
@@ -101,7 +102,14 @@ const helpTopic: Page = {
       trail: [{ text: "Help", href: "/ui/help" }],
       body: (
         <div class="manual">
-          <article class="prose">{body}</article>
+          <article class="prose">
+            {body}
+            {movedSectionsOf(name).map(({ anchor, href }) => (
+              <p id={anchor} class="moved">
+                <a href={href}>This section has moved.</a>
+              </p>
+            ))}
+          </article>
           <Contents name={name} headings={headings} />
         </div>
       ),

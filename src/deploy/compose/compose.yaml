@@ -1,7 +1,18 @@
 # Three Keelson members with TLS, authentication, backups and Prometheus. `keelson init compose` has created secrets/.
 #
 #   docker compose up -d --wait
-#   docker compose --profile grafana up -d
+#   docker compose --profile grafana up -d    # port 3000; the password is in secrets/grafana/admin-password
+#
+# To upgrade or reconfigure, run `docker compose up -d --wait keelson-1`, and repeat it for each member.
+# After you add a file to secrets/shared/, run `keelson init compose .` to set its permissions.
+#
+# To enable encryption at rest, run these commands, and keep copies of both keys elsewhere:
+#
+#   keelson keygen secrets/shared/master-key
+#   keelson keygen --age ../backup.key
+#   echo "ENCRYPTION_KEY=master-key" >> .env
+#   echo "BACKUP_RECIPIENT=$(grep -o 'age1.*' ../backup.key)" >> .env
+#   keelson init compose .
 
 x-member: &member
   image: ${KEELSON_IMAGE:-keelson:@VERSION@}

@@ -14,6 +14,8 @@ test("the migration page works as documented", async () => {
   const page = "web/docs/migration.md";
   const blocks = new Map(markedBlocks(page).map(({ mark, text }) => [mark, text]));
   expect(blocks.size).toBe(pageText(page).match(/```sh/g)!.length);
+  // `runbooks.test.ts` runs these.
+  for (const mark of ["runbook: restore", "runbook: roll back"]) blocks.delete(mark);
   const { folder, data, snapshot, expected } = etcdFixture("3.6.16/plain");
   symlinkSync(data, join(folder, "etcd-data"));
   symlinkSync((await ensureEtcd()).etcdutl, join(folder, "etcdutl"));

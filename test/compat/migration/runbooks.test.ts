@@ -56,7 +56,7 @@ test("a member folder from either etcdutl replaces the data, also when the same 
   const { dataDir } = server;
   const { etcdutl } = await ensureEtcd();
   const folder = dirname(dataDir);
-  cpSync(plain.snapshot, join(folder, "backup.db"));
+  cpSync(plain.snapshot, join(folder, "snapshot.db"));
   const run = (mark: string, program: string) =>
     runToEnd(["bash", "-ec", manualBlock(mark)], {
       cwd: folder,

@@ -32,13 +32,13 @@ test.each(Object.entries(variants))("helm lint accepts the variant %s", async (_
 });
 
 test("the manual's values are accepted, and it names all values", async () => {
-  const objects = await render(parse(manualBlock("helm values")) as object);
+  const objects = await render(parse(manualBlock("production values")) as object);
   expect(parse(find<DataObject>(objects, "ConfigMap").data!["apply.yaml"]!)).toMatchObject({
     authentication: true,
     users: [{ name: "root" }, { name: "web", passwordFile: "/etc/keelson/secrets/web-password" }],
-    backup: { to: ["s3://backups/production"] },
+    backup: { to: ["s3://backups/keelson"] },
   });
-  const page = pageText("web/docs/helm.md");
+  const page = pageText("web/docs/helm-values.md");
   const unnamed = Object.keys(chartFile("values.yaml")).filter(
     (name) => !new RegExp(`\`${name}[.\`]`).test(page),
   );

@@ -84,7 +84,7 @@ isolatedTest(
     const greetingAt = (port: number) =>
       asRoot(`ETCDCTL_ENDPOINTS=https://127.0.0.1:${port} keelson ctl get greeting --print-value-only`);
 
-    await runShell(manualBlock("production compose encryption"), shell);
+    await runShell(encryptionCommands(shell.cwd), shell);
     await project.up();
     await project.healthy();
     await exported(

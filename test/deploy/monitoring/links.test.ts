@@ -17,13 +17,3 @@ test("each alert links to its section of the manual, which has its severity", ()
     alertRules.map(({ alert, annotations, labels }) => [alert, annotations.runbook_url, labels.severity]),
   );
 });
-
-test.each(["alerts", "production"])("the sections that %s.md links to exist", (name) => {
-  const links = [...pageText(`web/docs/${name}.md`).matchAll(/\]\(([\w-]+\.md)?#([\w-]+)\)/g)];
-  expect(links.length).toBeGreaterThan(2);
-  const broken = links.filter(([, page = `${name}.md`, slug]) => {
-    const headings = pageText(`web/docs/${page}`).match(/(?<=^#{2,} ).*/gm) ?? [];
-    return !headings.map(slugOf).includes(slug!);
-  });
-  expect(broken.map(([link]) => link)).toEqual([]);
-});
