@@ -82,21 +82,29 @@ test("every link from the program into the manual leads to an existing page and 
 });
 
 const anchorsOf = (text: string): string[] =>
-  Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) => slugOf(heading!));
+  Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) =>
+    slugOf(heading!),
+  );
 
-test.each(Object.entries(releases))("every page and section of the manual of %s can still be opened", (_, { commit }) => {
-  const git = (...words: string[]) => runToEnd(["git", "-C", repositoryDir, ...words]);
-  const pages = git("ls-tree", "--name-only", commit, "web/docs/").match(/[a-z-]+(?=\.md$)/gm)!;
-  const lost = pages.flatMap((name) => {
-    const topic = findTopic(name);
-    if (topic === undefined) return [name];
-    const known = [...anchorsOf(topic.text.source), ...movedSectionsOf(topic.name).map(({ anchor }) => anchor)];
-    return anchorsOf(git("show", `${commit}:web/docs/${name}.md`))
-      .filter((anchor) => !known.includes(anchor))
-      .map((anchor) => `${name}#${anchor}`);
-  });
-  expect(lost, "add them to src/console/moved-sections.ts").toEqual([]);
-});
+test.each(Object.entries(releases))(
+  "every page and section of the manual of %s can still be opened",
+  (_, { commit }) => {
+    const git = (...words: string[]) => runToEnd(["git", "-C", repositoryDir, ...words]);
+    const pages = git("ls-tree", "--name-only", commit, "web/docs/").match(/[a-z-]+(?=\.md$)/gm)!;
+    const lost = pages.flatMap((name) => {
+      const topic = findTopic(name);
+      if (topic === undefined) return [name];
+      const known = new Set([
+        ...anchorsOf(topic.text.source),
+        ...movedSectionsOf(topic.name).map(({ anchor }) => anchor),
+      ]);
+      return anchorsOf(git("show", `${commit}:web/docs/${name}.md`))
+        .filter((anchor) => !known.has(anchor))
+        .map((anchor) => `${name}#${anchor}`);
+    });
+    expect(lost, "add them to src/console/moved-sections.ts").toEqual([]);
+  },
+);
 
 test("a moved section leads to an existing heading, and does not hide one", () => {
   const wrong = topics.flatMap(({ name, text }) =>
@@ -198,10 +206,12 @@ test("messages that the manual explains exist in the program", () => {
     .filter((path) => !path.endsWith(".test.ts"))
     .map(pageText)
     .join("\n");
-  const explained = [...pageText("web/docs/errors.md").matchAll(/^\| (`.*?`) +\|/gm)]
-    .flatMap(([, cell]) => [...cell!.matchAll(/`([^`]+)`/g)].map(([, message]) => message!))
-    // The shell says it.
-    .filter((message) => message !== "Illegal instruction");
+  const explained = [
+    ...pageText("web/docs/troubleshooting.md")
+      .split(/^## /m)
+      .find((section) => section.startsWith("A member does not start"))!
+      .matchAll(/^\| (`.*?`) +\|/gm),
+  ].flatMap(([, cell]) => [...cell!.matchAll(/`([^`]+)`/g)].map(([, message]) => message!));
   expect(explained.length).toBeGreaterThan(10);
   expect(explained.filter((message) => !program.includes(message))).toEqual([]);
 });

@@ -5,6 +5,7 @@ import type { Command } from "./framework/command-line";
 import type { Flags } from "./framework/flag";
 import { descriptionOf, examplesOf, flagGroupsOf, flagRow, usageOf } from "./framework/help";
 import { etcdFlagsByStatus, renamedFlags, serverFlags } from "./help";
+import { remoteFlags } from "./inspect/remote";
 
 const block = (lines: readonly string[]): string => ["```text", ...lines, "```"].join("\n");
 
@@ -18,6 +19,21 @@ function flagTables(flags: Flags, heading: (title: string) => string[]): string[
   ]);
 }
 
+const { "write-out": _format, ...sharedFlags } = remoteFlags;
+
+/** The flags of a command, with a link in place of those that it shares with most others. */
+function ownFlagTables(flags: Flags): string[] {
+  const shared = Object.entries<Flags[string]>(sharedFlags);
+  const same = new Set(shared.filter(([name, { help }]) => flags[name]?.help === help).map(([name]) => name));
+  const tables = (own: Flags) => flagTables(own, (title) => (title === "Flags" ? [] : [`${title}:`]));
+  if (!same.has("cacert")) return tables(flags);
+  const missing = shared.filter(([name]) => !(name in flags)).map(([name]) => code(`--${name}`));
+  return [
+    ...tables(Object.fromEntries(Object.entries(flags).filter(([name]) => !same.has(name)))),
+    `Accepts the [connection flags](#connection-flags)${missing.length === 0 ? "" : `, except ${missing.join(", ")}`}.`,
+  ];
+}
+
 /** The section of a command, followed by those of its subcommands. Inherited flags are not repeated. */
 function sectionsOf(name: string, command: Command, level = "##"): string[] {
   const { flags = {}, notes, examples, commands: below = {} } = command;
@@ -25,7 +41,7 @@ function sectionsOf(name: string, command: Command, level = "##"): string[] {
     `${level} ${name}`,
     prose(descriptionOf(command)),
     `Usage: ${code(usageOf(name, command))}`,
-    ...flagTables(flags, (title) => (title === "Flags" ? [] : [`${title}:`])),
+    ...ownFlagTables(flags),
     ...(notes === undefined ? [] : [block([notes])]),
     ...(examples === undefined ? [] : [block(examplesOf(command, name))]),
     ...Object.entries(below).flatMap(([word, one]) => sectionsOf(`${name} ${word}`, one, "###")),
@@ -44,6 +60,9 @@ async function commandsPage(): Promise<string[]> {
       ["Command", "Description"],
       commandNames.map((name) => [`[${code(name)}](#keelson-${name})`, commands[name].summary]),
     ),
+    "## Connection flags",
+    "Commands that connect to a cluster share these flags. `keelson ctl` has its own, which follow etcdctl.",
+    ...flagTables(sharedFlags, () => []),
     ...sections.flat(),
     ...sectionsOf("etcdutl", await links.etcdutl()),
   ];
@@ -58,7 +77,7 @@ function flagsPage(): string[] {
   return [
     "# Server flags",
     generatedMark,
-    "This page lists the flags for running a member. To read the same list in a terminal, run `keelson help server`. You can also set each flag with an environment variable or in a [configuration file](configuration.md). For the accepted formats of durations and sizes, see [Command line](terminal.md#times-durations-and-sizes).",
+    "This page lists the flags for running a member. To read the same list in a terminal, run `keelson help server`. You can also set each flag with an environment variable or in a [configuration file](configuration.md). For the accepted formats of durations and sizes, see [Command line](console.md#times-durations-and-sizes).",
     ...flagTables(serverFlags(), (title) => [`## ${title === "Flags" ? "General" : title}`]),
     "## Ignored flags",
     "These etcd flags are accepted with a warning and have no effect.",

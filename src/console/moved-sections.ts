@@ -41,7 +41,8 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   console: {
     "#web-console":
       "navigation command-palette keyboard-shortcuts cluster-name-and-color time-zone command-history background-jobs",
-    "#connect-from-the-command-line": "connect-to-a-cluster completion shell-completion output-and-exit-codes",
+    "#connect-from-the-command-line":
+      "connect-to-a-cluster completion shell-completion output-and-exit-codes",
     "#work-with-keys": `find find-keys edit-a-value go-back-in-time view-history-and-undo-changes watch watch-keys transactions
       leases-locks-and-elections history-and-changes browse-and-change-keys who-changed-a-key find-out-who-changed-a-key
       who-watches-a-key find-out-who-watches-a-key`,
@@ -62,7 +63,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
       "encrypted-backups changing-the-recipients restoring-an-encrypted-backup verification-without-the-private-key encrypted-snapshots",
     "#what-is-not-encrypted": "what-remains-visible-in-the-data-directory what-remains-visible-in-a-backup",
   },
-  errors: { "#startup-errors": "error-messages" },
+  errors: { "troubleshooting#a-member-does-not-start": "error-messages exit-codes" },
   etcd: {
     "#differences-from-etcd": "what-is-the-same what-is-different supported-features",
     "#json-gateway": "the-json-gateway",
@@ -92,6 +93,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   limits: {
     "#console-limits": "in-the-console",
+    "space#memory": "watchers slow-readers",
     "space#nospace": "when-the-database-is-full",
     "etcd#differences-from-etcd": "not-in-this-release",
   },
@@ -113,7 +115,8 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     restore: "disaster-recovery",
     "restore#recover-from-quorum-loss":
       "when-a-majority-is-lost-for-good recover-from-quorum-loss lost-quorum continuing-with-one-member",
-    "restore#recover-from-total-loss": "restoring-from-a-backup revision-after-a-restore preventing-an-empty-start",
+    "restore#recover-from-total-loss":
+      "restoring-from-a-backup revision-after-a-restore preventing-an-empty-start",
     "restore#choose-a-series-or-an-earlier-point": "choosing-a-series-or-an-earlier-point",
     "states#member-states": "member-states",
     "states#verdicts": "verdicts",

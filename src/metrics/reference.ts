@@ -48,7 +48,7 @@ const ownGroups: readonly Group[] = [
     "While authentication is enabled, the `destination` label contains the first 8 hexadecimal digits of the destination's SHA-256 hash.",
   ],
   ["Encryption at rest", /^keelson_encryption_/],
-  ["Managed mode", /^keelson_managed_/, "These metrics are exported only in [managed mode](managed.md)."],
+  ["Managed mode", /^keelson_managed_/, "These metrics are exported only in [managed mode](members.md)."],
   [
     "Quotas and fair scheduling",
     /^keelson_(?:quota|scheduler)/,

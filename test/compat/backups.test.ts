@@ -322,23 +322,23 @@ test("the manual restores to five minutes ago in at most five commands", async (
 });
 
 const recipes: Readonly<Record<string, string>> = {
-"backups to a folder": `keelson --backup-schedule 1h --backup-to backups --backup-log-interval 1m
+  "backups to a folder": `keelson --backup-schedule 1h --backup-to backups --backup-log-interval 1m
 `,
-"backups by command": `keelson backup schedule set --when daily --to "$PWD/backups" --log-interval 1m
+  "backups by command": `keelson backup schedule set --when daily --to "$PWD/backups" --log-interval 1m
 keelson backup now
 keelson backup list
 `,
-"restore from a folder": `keelson snapshot list backups
+  "restore from a folder": `keelson snapshot list backups
 keelson snapshot restore backups --data-dir newest --bump-revision 1000000000 --mark-compacted
 keelson snapshot restore backups --data-dir by-revision --to-revision 3
 keelson snapshot restore backups --data-dir by-time --to-time 2030-01-02T03:04:05Z
 `,
-"verify a folder": `keelson snapshot verify backups
+  "verify a folder": `keelson snapshot verify backups
 `,
-"backups to a bucket": `keelson --backup-schedule 1h --backup-to s3://backups/production \\
+  "backups to a bucket": `keelson --backup-schedule 1h --backup-to s3://backups/production \\
   --s3-endpoint https://s3.example.com --s3-credentials-file s3-credentials
 `,
-"fetch from a bucket": `keelson snapshot fetch s3://backups/production backup.db \\
+  "fetch from a bucket": `keelson snapshot fetch s3://backups/production backup.db \\
   --s3-endpoint https://s3.example.com --s3-credentials-file s3-credentials
 `,
 };

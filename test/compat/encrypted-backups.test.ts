@@ -220,9 +220,11 @@ test("encryption is enabled on an existing series, and commands and REST accept 
     bash(`keelson snapshot verify backups --identity key.txt
       keelson keygen master.key
       keelson snapshot restore backups --identity key.txt --data-dir restored --encryption-key-file master.key`);
-    expect(bash(`keelson snapshot save backup.db.age --recipient "$(age-keygen -y key.txt)"
+    expect(
+      bash(`keelson snapshot save backup.db.age --recipient "$(age-keygen -y key.txt)"
       keelson snapshot verify backup.db.age --identity key.txt
-      keelson sql backup.db.age --identity key.txt "SELECT key FROM keys"`)).toContain("greeting");
+      keelson sql backup.db.age --identity key.txt "SELECT key FROM keys"`),
+    ).toContain("greeting");
     bash(manualBlock("decrypt with age"));
     bash(`keelson snapshot fetch backups fetched.age --identity key.txt --recipient ${other.recipient}`);
     bash("keelson snapshot status fetched.age -w table --identity <(cat other.txt)");

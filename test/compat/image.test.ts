@@ -90,7 +90,7 @@ test("the manual's command builds the drop-in image for etcd", () => {
 test("tags in the manual follow the releases", () => {
   const manual = manualPages.map(pageText).join("\n");
   const tags = [...manual.matchAll(/(?:\/etcd:|imageTag: )(\S+)/g)].map(([, tag]) => tag);
-  expect(tags).toEqual(Array(3).fill(`${etcdLevel}-0`));
-  const own = [...manual.matchAll(/(?<![\w-])keelson:(\d\S*)/g)].map(([, tag]) => tag);
-  expect(own).toEqual(Array(4).fill(version));
+  expect(new Set(tags)).toEqual(new Set([`${etcdLevel}-0`]));
+  const own = [...manual.matchAll(/(?<![\w-])keelson:(\d+\.\S*)/g)].map(([, tag]) => tag);
+  expect(new Set(own)).toEqual(new Set([version]));
 });

@@ -9,7 +9,14 @@ import { waitingFunctions } from "../terminal/programs";
 import { asRoot, ensureDebianProgram, which } from "../tools/install";
 import { manualBlock, manualPath } from "../tools/manual";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
-import { joiningMember, joiningMemberWithTls, mutualTlsCluster, staticCluster, staticPod, systemdUnit } from "./static-cluster-recipes";
+import {
+  joiningMember,
+  joiningMemberWithTls,
+  mutualTlsCluster,
+  staticCluster,
+  staticPod,
+  systemdUnit,
+} from "./static-cluster-recipes";
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 

@@ -1,4 +1,4 @@
-/** A member that has no disk space for a committed restore behaves as `web/docs/full-disks.md` says. */
+/** A member that has no disk space for a committed restore behaves as `web/docs/space.md#full-disks` says. */
 import { expect, test } from "bun:test";
 import { cpSync, renameSync } from "node:fs";
 import { startCluster } from "../tools/cluster";

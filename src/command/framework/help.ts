@@ -17,6 +17,12 @@ export function descriptionOf({ summary = "", details }: Command): string {
   return `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.${details === undefined ? "" : ` ${details}`}`;
 }
 
+/** Some defaults are the word "default" itself, which the description may already explain. */
+function defaultRemark(fallback: string, help: string): string | undefined {
+  if (fallback !== "default") return `default ${fallback}`;
+  return help.includes("default") ? undefined : 'defaults to "default"';
+}
+
 /** How a flag is written, and its description. */
 export function flagRow([name, one]: readonly [string, Flag]): [string, string] {
   const { type, help, short, fallback, variable, isRequired, repeats, offer } = one;
@@ -26,7 +32,7 @@ export function flagRow([name, one]: readonly [string, Flag]): [string, string] 
     variable,
     isRequired && "required",
     repeats && "can be repeated",
-    fallback && `default ${fallback}`,
+    fallback && defaultRemark(fallback, help),
   ].filter(Boolean);
   return [
     `${short === undefined ? "" : `-${short}, `}--${name}${value}`,

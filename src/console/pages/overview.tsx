@@ -108,7 +108,7 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
       )}
       {verdict.kind === "no-quorum" && (
         <p>
-          <a href="/ui/help/clusters#recover-from-quorum-loss">Recover from quorum loss</a>
+          <a href="/ui/help/restore#recover-from-quorum-loss">Recover from quorum loss</a>
         </p>
       )}
       {(verdict.cause === "clients-rejected" || verdict.cause === "requests-failing") && (

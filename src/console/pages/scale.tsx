@@ -27,7 +27,7 @@ function notManaged(title: string): PageContent {
   const body = (
     <Empty title="This cluster is not in managed mode.">
       <p>Start all members with --peers to enable automatic scaling and repair.</p>
-      <LinkButton href="/ui/help/managed">Open the manual</LinkButton>
+      <LinkButton href="/ui/help/members">Open the manual</LinkButton>
     </Empty>
   );
   return { title, trail, body };

@@ -39,9 +39,11 @@ tls:
     duration: 2160h
 
 auth:
+  # Changing this to false later does not disable authentication in the cluster.
   enabled: true
   # Default: a random password.
   rootPassword: ""
+  # A Secret with the root password, under the key existingSecretKey.
   existingSecret: ""
   existingSecretKey: root-password
   # - name: web
@@ -52,6 +54,7 @@ auth:
   #   roles: [web]
   users: []
 
+# Prefixes in which a range delete requires confirmation.
 protectedPrefixes: []
 
 # - prefix: web/
@@ -117,6 +120,7 @@ quotaBackendBytes: 0
 logLevel: info
 
 extraArgs: []
+# An ETCD_ variable is an error if the chart sets the corresponding flag.
 extraEnv: []
 extraEnvFrom: []
 extraContainers: []
@@ -124,6 +128,7 @@ extraInitContainers: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Kubernetes does not allow changing these after installation.
 persistence:
   # If disabled, the data is lost when a majority of the pods is replaced at the same time.
   enabled: true
@@ -153,6 +158,7 @@ service:
 serviceAccount:
   create: true
   name: ""
+  # Use annotations to assign a cloud identity instead of S3 keys.
   annotations: {}
 
 # Keeps members on different nodes: soft, hard or none. Ignored if affinity has podAntiAffinity.
@@ -166,7 +172,7 @@ podLabels: {}
 podAnnotations: {}
 terminationGracePeriodSeconds: 30
 
-# "enabled: false" removes a security context.
+# "enabled: false" removes a security context. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 2379
@@ -196,6 +202,7 @@ readinessProbe:
   timeoutSeconds: 5
   failureThreshold: 3
 
+# With fewer than three members, an eviction interrupts service.
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1

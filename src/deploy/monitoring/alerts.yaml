@@ -3,6 +3,8 @@
 groups:
   - name: keelson-availability
     rules:
+      # If all scrapes fail, the cluster may be healthy. If a majority of the members have lost their data, recover
+      # from quorum loss.
       - alert: KeelsonNoLeader
         expr: |
           count by (namespace, job) (up{job=~".*keelson.*"})
@@ -14,6 +16,7 @@ groups:
           description: Writes are failing, or the members cannot be scraped. Start the stopped members, or fix the network between them.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonnoleader
 
+      # The job name must contain "keelson". With Helm, check that Prometheus selects the ServiceMonitor.
       - alert: KeelsonMetricsMissing
         expr: |
           absent(up{job=~".*keelson.*"})
@@ -24,6 +27,7 @@ groups:
           description: No other alert can fire. Check that the members exist, and check the scrape configuration.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonmetricsmissing
 
+      # If the disk is lost, start the member with an empty disk and the same name.
       - alert: KeelsonMemberDown
         expr: |
           up{job=~".*keelson.*"} == 0
@@ -34,6 +38,7 @@ groups:
           description: Check that the machine and the process are running, and check the member's log.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonmemberdown
 
+      # If they are running, check the peer port and DNS, and search their logs for rejected connections.
       - alert: KeelsonVotersUnreachable
         expr: |
           max by (namespace, job) (
@@ -81,6 +86,7 @@ groups:
 
   - name: keelson-storage
     rules:
+      # Every write waits for an fsync, which should take less than 10 ms. --wal-dir puts the log on a dedicated disk.
       - alert: KeelsonSlowDisk
         expr: |
           histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*keelson.*"}[5m])) > 0.1
@@ -102,6 +108,7 @@ groups:
           description: Usage is {{ $value | humanizePercentage }}. Delete keys and compact, or raise --quota-backend-bytes.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonquotaalmostfull
 
+      # Repairing a member requires free space for a second copy of the data.
       - alert: KeelsonDiskAlmostFull
         expr: |
           keelson_disk_free_bytes{job=~".*keelson.*"} / keelson_disk_size_bytes{job=~".*keelson.*"} < 0.1
@@ -143,6 +150,7 @@ groups:
 
   - name: keelson-quotas
     rules:
+      # Compaction does not help, because history does not count toward these limits.
       - alert: KeelsonTenantQuotaAlmostFull
         expr: |
           max by (namespace, job, limit) (
@@ -167,6 +175,7 @@ groups:
 
   - name: keelson-backups
     rules:
+      # With authentication, the destination label is the first 8 hex digits of the destination's SHA-256.
       - alert: KeelsonBackupOverdue
         expr: |
           max by (namespace, job, destination) (keelson_snapshot_overdue{job=~".*keelson.*"}) == 1
@@ -269,6 +278,8 @@ groups:
           description: Run keelson managed status, or check the member's log, for the cause and the fix.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonmemberwaiting
 
+      # If the volumes are not persistent, fix that first, because restarting a majority of the members would lose
+      # data.
       - alert: KeelsonRepeatedRepairs
         expr: |
           sum by (namespace, job) (

@@ -7,24 +7,43 @@ import { HexId, oneOf } from "../requests/peer-json";
 export const clusterSizeMax = 15;
 
 export const waitReasons = [
+  /** The member was repaired recently. Check its disk. */
   "back-off",
+  /** Another member is joining, or the leader has just changed. */
   "busy",
+  /** A learner is downloading the data. */
   "catching-up",
+  /** `--wal-dir` or `--force-new-cluster-on` does not match the data directory. */
   "configuration",
+  /** `--peers` cannot be resolved, or does not include this member. */
   "discovery",
+  /** The data directory is full, not writable, or too small for a repair. */
   "disk",
+  /** Two members have the same name or peer URL, or a data directory was copied or swapped. */
   "duplicate",
+  /** The members are forming a new cluster or restoring its data. */
   "forming",
+  /** The cluster has fewer members than its intended size. */
   "missing-members",
+  /** The cluster is already at its intended size. */
   "no-place",
+  /** There is no leader, or the next membership change would break quorum. */
   "no-quorum",
+  /** A peer has data but is not running, so no new cluster is formed; or a member retains `set-aside-N-kept`. */
   "not-empty",
+  /** Some members are still running without `--peers`. */
   "not-managed",
+  /** The data belongs to another cluster, `--peers` resolves to more than one cluster, or the cluster is split. */
   "other-cluster",
+  /** Automatic actions are paused. */
   "paused",
+  /** The member was removed when the cluster was scaled down. */
   "removed",
+  /** The backup cannot be restored, the members name different sources, or `--prevent-empty-start` applies. */
   "restore",
+  /** `--cluster-size` differs between members, or does not match the number of members in `--peers`. */
   "size-mismatch",
+  /** A peer does not respond, rejects this member's credentials, or is not running in managed mode. */
   "unreachable",
 ] as const;
 export type WaitReason = (typeof waitReasons)[number];

@@ -29,7 +29,7 @@ const freeSpace = "free up disk space on this file system, then restart the memb
 const raiseFileLimit = "raise the limit on open files (ulimit -n, or LimitNOFILE in systemd)";
 
 /** Remedies by the error codes of the system and of SQLite. */
-const remedyOfCode: readonly (readonly [RegExp, string])[] = [
+export const remedyOfCode: readonly (readonly [RegExp, string])[] = [
   [/^(?:EACCES|EPERM|SQLITE_(?:CANTOPEN|PERM|READONLY).*)$/, fixPermissions],
   [/^EROFS$/, "mount the file system read-write; if the kernel made it read-only, check the disk first"],
   [/^(?:ENOENT|ENOTDIR|EISDIR|EEXIST|ELOOP|ENAMETOOLONG)$/, fixPath],

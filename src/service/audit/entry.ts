@@ -6,20 +6,25 @@ export const auditResults = ["ok", "refused", "unknown"] as const;
 
 export const auditEntryShape = () =>
   Type.Object({
-    time: Type.String(),
-    member: Type.String(),
+    time: Type.String({ description: "The time in UTC." }),
+    member: Type.String({ description: "The member that handled the request." }),
     kind: Type.Union(auditKinds.map((kind) => Type.Literal(kind))),
-    /** How the caller is known: "user", "certificate", "admin token", "member" or "anonymous". */
-    as: Type.String(),
-    user: Type.String(),
-    remote: Type.String(),
-    action: Type.String(),
-    detail: Type.String(),
-    /** "unknown" means that the request failed but may still take effect, for example after a timeout. */
-    result: Type.Union(auditResults.map((result) => Type.Literal(result))),
+    as: Type.String({
+      description:
+        'The type of identity, such as "user", "certificate", "admin token", "member" or "anonymous".',
+    }),
+    user: Type.String({ description: "The name of that identity." }),
+    remote: Type.String({ description: "The address of the client, or of its proxy." }),
+    action: Type.String({ description: "The operation, such as Auth/UserAdd." }),
+    detail: Type.String({ description: "The arguments of the operation." }),
+    result: Type.Union(
+      auditResults.map((result) => Type.Literal(result)),
+      { description: '"unknown" means that the change may still take effect, for example after a timeout.' },
+    ),
     error: Type.Optional(Type.String()),
-    /** Set on a summary line: the number of events that were suppressed in the last minute. */
-    count: Type.Optional(Type.Integer()),
+    count: Type.Optional(
+      Type.Integer({ description: "In a summary, the number of further events in the last minute." }),
+    ),
   });
 
 export type AuditEntry = Static<ReturnType<typeof auditEntryShape>>;

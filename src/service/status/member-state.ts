@@ -39,16 +39,27 @@ export const roleLabels = {
 export type MemberRole = keyof typeof roleLabels;
 
 export const stateLabels = {
+  /** The member is at most a few seconds behind the leader. */
   "in-sync": "In sync",
+  /** The member is further behind the leader. */
   lagging: "Lagging",
+  /** The member does not respond to status requests. */
   unreachable: "Unreachable",
+  /** The member was added to the cluster, but has not started yet. */
   "not-started": "Not started",
+  /** The member is receiving a copy of the leader's database. */
   "installing-snapshot": "Installing snapshot",
+  /** The member is running, but is not connected to a leader. */
   "no-leader": "No leader",
+  /** The member is waiting for its disk, or is not committing or applying writes. */
   stalled: "Stalled",
+  /** The member is applying a restore. */
   restoring: "Restoring",
+  /** The member's first status report has not arrived yet. */
   checking: "Checking",
+  /** A CORRUPT alarm is active for the member. */
   corrupt: "Corrupt",
+  /** The member has found damage in its database. */
   damaged: "Damaged",
 } as const;
 export type MemberState = keyof typeof stateLabels;

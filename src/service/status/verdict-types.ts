@@ -8,15 +8,25 @@ import type { Pace } from "./slowness";
  * kinds.
  */
 export const verdictCauses = [
+  /** The cluster is the target of a migration that has not been cut over. */
   "migration",
+  /** The cluster was the source of `keelson migrate --freeze-source`. */
   "frozen",
+  /** The database has reached its quota. */
   "quota",
+  /** A member's disk is full. */
   "disk-full",
+  /** A NOSPACE alarm is active for another reason. */
   "alarm",
+  /** Members are applying a restore. */
   "restore",
+  /** Members are unable to sync, commit or apply writes. */
   "stalled",
+  /** A member has found damage in its database. */
   "damaged",
+  /** Most requests to a member time out or fail from overload, or it is at its connection limit. */
   "requests-failing",
+  /** Most requests to a member fail the TLS handshake, login or permission check, or are sent to a learner. */
   "clients-rejected",
 ] as const;
 export type VerdictCause = (typeof verdictCauses)[number];

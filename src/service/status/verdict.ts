@@ -22,14 +22,23 @@ import {
 import { type Slowness, slownessOf } from "./slowness";
 
 export const verdictKinds = [
+  /** All voting members are in sync, and the cluster can tolerate a failure. */
   "healthy",
+  /** Request latency or fsync latency is high, or a member's process stalls. */
   "slow",
+  /** The cluster works, but has no redundancy, is low on space, or has a backup or configuration problem. */
   "at-risk",
+  /** A member is unreachable, lagging or failing requests, or the cluster is below its intended size. */
   "degraded",
+  /** The cluster has a quorum, but does not accept or complete writes. */
   "read-only",
+  /** At least half of the voting members are unreachable, or an election is in progress. */
   "no-quorum",
+  /** The responding member is not in the cluster's member list. */
   "isolated",
+  /** A CORRUPT alarm is active. */
   "corrupt",
+  /** The members have not reported their status yet. */
   "unknown",
 ] as const;
 export type VerdictKind = (typeof verdictKinds)[number];

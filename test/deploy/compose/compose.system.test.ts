@@ -24,6 +24,14 @@ async function initProject() {
   return { cwd: join(parent, "keelson"), path };
 }
 
+/** The commands that the comment at the top of `compose.yaml` gives for encryption at rest. */
+function encryptionCommands(cwd: string): string {
+  const comment = /^# To enable encryption.*\n#\n((?:#   .*\n)+)/m.exec(
+    readFileSync(join(cwd, "compose.yaml"), "utf8"),
+  );
+  return comment![1]!.replaceAll(/^#   /gm, "");
+}
+
 test("all services are confined, and the members share one command line", async () => {
   const { cwd } = await initProject();
   expect(Object.keys(readServices(cwd))).toEqual([...members, "prometheus"]);

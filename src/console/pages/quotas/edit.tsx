@@ -128,7 +128,7 @@ function content(request: PageRequest, draft: Draft, error?: BadQuota): PageCont
             Requests that exceed a limit are rejected.
             {target.kind === "prefix" && " All clients of a prefix share its limits."} Deletes are always
             allowed, and a limit below the current usage does not delete any data. Leave a field empty for no
-            limit. <a href="/ui/help/quotas">Learn more</a>
+            limit. <a href="/ui/help/space#quotas">Learn more</a>
           </p>
           {isFixed ? (
             <div class="field">

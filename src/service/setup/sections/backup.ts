@@ -14,10 +14,12 @@ import { closedObject, type Detail, section } from "../section";
 
 const BackupShape = closedObject("SetupBackup", {
   schedule: Type.String({ description: 'A duration, a cron expression in UTC, or "off".' }),
-  to: Type.Optional(Type.Array(Type.String())),
-  keep: Type.Optional(Type.String()),
-  logInterval: Type.Optional(Type.String()),
-  maxAge: Type.Optional(Type.String()),
+  to: Type.Optional(Type.Array(Type.String(), { description: "Absolute paths of directories, or S3 URLs." })),
+  keep: Type.Optional(Type.String({ description: "The retention, as for --backup-keep." })),
+  logInterval: Type.Optional(Type.String({ description: "How often the log is archived. Default: off." })),
+  maxAge: Type.Optional(
+    Type.String({ description: "The age at which a backup is overdue. Default: two intervals." }),
+  ),
   recipients: Type.Optional(
     Type.Array(Type.String(), {
       description: "The age public keys for encrypting backups. Unchanged if omitted.",

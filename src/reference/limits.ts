@@ -1,0 +1,136 @@
+/** The page of limits, from the constants that enforce them. */
+import { bytesOf, countOf, spanOf, written } from "../base/text/format";
+import { code, generatedMark, table } from "../base/text/reference-page";
+import { type FlagName, flagOf } from "../config/flags";
+import { recordLimits } from "../state/database/named-records";
+import { constantOf, sourceText } from "./source";
+
+type Row = readonly [resource: string, limit: string];
+
+/** The unit follows from the name of the constant. */
+function limit(path: string, name: string): string {
+  const value = constantOf(path, name);
+  if (/bytes/i.test(name))
+    return (
+      written(bytesOf(value)).replace(/[\d.]+/, (digits) => String(Number(digits))) +
+      (name.includes("PerSecond") ? "/s" : "")
+    );
+  if (/Ms(?:Max|$)/.test(name)) return written(spanOf(value));
+  return countOf(value) + (name.includes("Seconds") ? " s" : "");
+}
+
+const shared = (name: string): string => limit("base/limits.ts", name);
+const withFlag = (name: FlagName, value = countOf(Number(flagOf(name).fallback))): string =>
+  `${value} (${code(`--${name}`)})`;
+
+/** The capacity of the first pool in a file that users share (`base/domain/shared-pool.ts`). */
+function pool(path: string): string {
+  const capacity = /new SharedPool\("\w+", ([\d_]+)/.exec(sourceText(path))?.[1];
+  if (capacity === undefined) throw new Error(`src/${path} has no pool with a numeric capacity`);
+  return `${countOf(Number(capacity.replaceAll("_", "")))} (shared)`;
+}
+
+function sections(): Record<string, readonly Row[]> {
+  return {
+    "Server limits": [
+      ["Request size", withFlag("max-request-bytes", shared("requestBytesMaxDefault"))],
+      ["Database size", withFlag("quota-backend-bytes", shared("quotaBytesDefault"))],
+      ["Free disk space below which writes fail", shared("diskReserveBytes")],
+      ["Members", limit("member/managed/protocol.ts", "clusterSizeMax")],
+      ["Lease TTL", shared("leaseTtlSecondsMax")],
+      ["Watchers per stream", limit("watch/bounds.ts", "streamWatchersMax")],
+      ["Concurrent large range requests", limit("service/kv/kv.ts", "largeRangesMax")],
+      ["Queued large range requests", shared("waitingRangesMax")],
+      ["File descriptors that clients cannot use", limit("transport/connection-limit.ts", "reservedMax")],
+      ["Peer connections", limit("transport/peer/limits.ts", "connectionsMax")],
+      ["Certificates in a chain", limit("client/x509/verify.ts", "chainLengthMax")],
+      ["RSA key size in bits", limit("client/x509/verify.ts", "rsaBitsMax")],
+      [
+        "Nested JSON objects in a gateway request",
+        limit("transport/gateway/json-reader.ts", "messageCountMax"),
+      ],
+    ],
+    "Large transactions": [
+      ["Operations per transaction", withFlag("max-txn-ops")],
+      ["Operations and comparisons, including nested ones", limit("state/txn/validate.ts", "nestedOpsMax")],
+      ["Response to a transaction or range delete", shared("txnResponseBytesMax")],
+      ["Response with an idempotency key", shared("storedResponseBytesMax")],
+      ["Data scanned by a transaction", shared("txnScanBytesMax")],
+    ],
+    "REST limits": [
+      ["Requests per second from a remote address", withFlag("rest-requests-per-second")],
+      ["Keys per page of a list, unless it is streamed", limit("rest/operations/keys.ts", "pageKeysMax")],
+      ["Keys listed for a lease", limit("rest/operations/leases.ts", "keysOfLeaseMax")],
+      ["Idempotency keys", pool("state/idempotency/stored-results.ts")],
+      ["Stored idempotent results", shared("storedResultsBytesMax")],
+      ["Lifetime of an idempotency key", shared("idempotencyRetentionMs")],
+    ],
+    "Administration limits": [
+      ["Setup file", limit("service/setup/setup-file.ts", "setupBytesMax")],
+      ["Users in a setup file", limit("service/setup/sections/users.ts", "usersMax")],
+      ["Roles in a setup file", limit("service/setup/sections/roles.ts", "rolesMax")],
+      ["Permissions in a setup file", limit("service/setup/sections/roles.ts", "permissionsMax")],
+      ["Password", limit("service/auth/passwords.ts", "passwordBytesMax")],
+      ["Quotas", limit("state/database/named-records.ts", "quotasMax")],
+      ["Prefix or user name of a quota", limit("service/quotas/quota-input.ts", "nameBytesMax")],
+      ["Protected prefixes", countOf(recordLimits.perKind)],
+      ["Moments", limit("state/safeguards/moments.ts", "momentsMax")],
+      ["Pending rollbacks", `${countOf(recordLimits.perKind)} (shared)`],
+      ["Delay of an automatic rollback", limit("service/safeguards/rollbacks.ts", "rollbackSecondsMax")],
+      ["Running jobs per member", pool("service/jobs.ts")],
+      ["Backup destinations", limit("config/backups/schedule.ts", "destinationsMax")],
+      ["Backup recipients", limit("base/crypto/age/keys.ts", "recipientsMax")],
+      ["Open restore previews per member", limit("service/restore/previews.ts", "previewsMax")],
+      ["Idle time of a restore preview", limit("service/restore/previews.ts", "unusedMsMax")],
+      ["Searchable audit entries of each kind per member", limit("service/audit/audit-log.ts", "keptMax")],
+      ["Characters in a cluster name", limit("base/domain/cluster-label.ts", "labelNameLengthMax")],
+    ],
+    "Import limits": [
+      ["File size", limit("bulk/files/formats.ts", "importFileBytesMax")],
+      ["Keys per import", limit("bulk/files/formats.ts", "importKeysMax")],
+      ["Keys per copy, rename or undo", limit("bulk/selection.ts", "selectedKeysMax")],
+      ["Total size of keys and values", limit("bulk/write-plan.ts", "planBytesMax")],
+      ["Nesting depth", limit("values/nesting.ts", "nestingMax")],
+      ["JSON entry in a list, excluding strings", limit("bulk/files/json-list.ts", "structureBytesMax")],
+      ["Characters in a top-level YAML entry", limit("bulk/files/yaml-file.ts", "entryCharactersMax")],
+      ["Lines in a top-level YAML entry", limit("bulk/files/yaml-file.ts", "entryLinesMax")],
+      ["Tokens in a top-level YAML entry", limit("bulk/files/yaml-file.ts", "entryTokensMax")],
+    ],
+    "Console limits": [
+      ["Longest key that can be opened", limit("console/pages/keys/list-url.ts", "linkedBytesMax")],
+      ["Value with a preview in lists", limit("console/pages/keys/key-table.tsx", "valueBytesMax")],
+      ["Displayed part of a value", limit("console/components/content.tsx", "shownBytesMax")],
+      ["Value in the text editor", limit("console/values/edited-text.ts", "editableBytesMax")],
+      ["Hex and base64 views", limit("values/decoders.ts", "writtenBytesMax")],
+      ["JSON and YAML views", limit("values/field-diff.ts", "parsedBytesMax")],
+      ["JSON syntax check", limit("values/broken-syntax.ts", "jsonBytesMax")],
+      ["Decompressed gzip value", limit("values/decoders.ts", "inflatedBytesMax")],
+      ["Lines of a diff", limit("values/line-diff.ts", "shownLinesMax")],
+      [
+        "Conditions or operations in the transaction builder",
+        limit("console/pages/keys/txn-draft.ts", "rowsMax"),
+      ],
+      ["Keys per delete", limit("console/pages/keys/delete.tsx", "deletedKeysMax")],
+      ["Operations in an atomic undo or rename", limit("service/browse/key-browser.ts", "stepOperationsMax")],
+      ["Form size", limit("console/action-runner.ts", "bodyBytesMaxDefault")],
+      ["Size of a form with a value", limit("console/pages/keys/edit.tsx", "formBytesMax")],
+      [
+        "Minimum upload rate of a large form",
+        limit("console/action-runner.ts", "largeFormBytesPerSecondMin"),
+      ],
+      ["Pages with live updates per member", pool("console/live.ts")],
+    ],
+  };
+}
+
+export function limitsPage(): string[] {
+  return [
+    "# Limits",
+    generatedMark,
+    "This page lists the fixed limits, and the defaults of those that have a flag. For shared limits, and those that depend on the member's memory, see [Memory](space.md#memory).",
+    ...Object.entries(sections()).flatMap(([heading, rows]) => [
+      `## ${heading}`,
+      table(["Resource", "Limit"], rows),
+    ]),
+  ];
+}
