@@ -338,7 +338,7 @@ async function answers(ask: (server: number) => Promise<unknown>): Promise<reado
 }
 
 describe("[E17] matches a real etcd for", () => {
-  test.each(callers.map((caller) => [caller] as const))("%s", async (caller) => {
+  test.each(callers.map((caller) => [caller] as const))("%s over gRPC", async (caller) => {
     await restore();
     const different: unknown[] = [];
     for (const { name, ask } of questions) {

@@ -1,5 +1,3 @@
-# See "Helm chart" in the manual for details.
-
 # Number of members, 1 to 15. Change it with `helm upgrade`, not with `kubectl scale`.
 replicas: 3
 

@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
 import { refuse as refusal } from "../../base/errors";
 import { type AutoCompaction, startAutoCompaction } from "./auto-compaction";
@@ -40,6 +40,21 @@ test("[E20] periodic mode compacts once per period, to the revision of one perio
   clock.run(60 * minuteMs);
   expect(compacted).toHaveLength(3);
 });
+
+test.each([-1, 1])(
+  "a clock jump of %d days does not change the history that periodic mode retains",
+  (days) => {
+    const { clock, compacted } = watched({ mode: "periodic", periodMs: 10 * minuteMs });
+    clock.run(15 * minuteMs);
+    const jumpedMs = clock.wallMs() - clock.monotonicMs() + days * 24 * 60 * minuteMs;
+    using _jump = spyOn(clock, "wallMs").mockImplementation(() => jumpedMs + clock.monotonicMs());
+    clock.run(6 * minuteMs);
+    expect(compacted).toEqual([
+      { revision: 1, atMinutes: 10 },
+      { revision: 601, atMinutes: 20 },
+    ]);
+  },
+);
 
 test("periodic mode compacts hourly if the period exceeds an hour", () => {
   const { clock, compacted } = watched({ mode: "periodic", periodMs: 180 * minuteMs });
