@@ -49,8 +49,7 @@ keelson() {
 trap 'kill -KILL $(jobs -p)' EXIT
 trap 'echo "failed: $BASH_COMMAND"' ERR
 set -eE
-keelson --data-dir default.keelson
-keelson snapshot save snapshot.db`;
+keelson --data-dir default.keelson`;
 
 /** Returns the end of the output if a command fails, and otherwise "". */
 async function problemOf(texts: readonly string[]): Promise<string> {
@@ -79,7 +78,8 @@ async function problemOf(texts: readonly string[]): Promise<string> {
 }
 
 test.each(manualPages.filter((page) => runnable(page).length > 0))("the commands of %s run", async (page) => {
-  expect(await problemOf(runnable(page))).toBe("");
+  const before = page.endsWith("/restore.md") ? ["keelson snapshot save snapshot.db"] : [];
+  expect(await problemOf([...before, ...runnable(page)])).toBe("");
 });
 
 test("the commands of managed mode work for a cluster of one, and those of its restore are accepted", async () => {
