@@ -27,6 +27,7 @@ function sentencesOf(page: string): Sentence[] {
   const text = page
     .replaceAll(/```[\s\S]*?```/g, "")
     .replaceAll(commentPattern, "✓")
+    .replaceAll(/<!-- test: .*? -->/g, "")
     .replaceAll(/`[^`]*`/g, "CODE");
   return text.split(/^#+ /m).flatMap((part) => {
     const [heading = "", ...lines] = part.split("\n");
@@ -116,7 +117,7 @@ test("a comment counts only for the sentence before it, and a skipped or renamed
   const sources = [
     'test("it holds", f)',
     'test.each([1])(\n  "it holds", f)',
-    'test.skip("it holds", f)',
+    'test.if(false)("it holds", f)',
     'test("it held", f)',
   ];
   expect(sources.map((source) => hasTest(source, "it holds"))).toEqual([true, true, false, false]);

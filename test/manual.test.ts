@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { existsSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { slugOf } from "../src/console/components/markdown";
-import { findTopic, topics } from "../src/console/manual";
+import { topics } from "../src/console/manual";
 import { manualIndex } from "../src/console/manual-index";
 import { movedSectionsOf } from "../src/console/moved-sections";
 import { Glob } from "bun";
@@ -11,9 +11,8 @@ import { CertificateFolder } from "../src/command/certs/folder";
 import { parseTopLevel } from "../src/command/top-level";
 import { readImport } from "../src/bulk/files/import-file";
 import { scenarios } from "./bench/profiles";
-import { repositoryDir, runToEnd } from "./tools/install";
-import { manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
-import { releases } from "./tools/released";
+import { repositoryDir } from "./tools/install";
+import { anchorsOf, manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
 import { scratchDir } from "./tools/server";
 
 const ownPages = manualPages.filter((page) => page !== "README.md");
@@ -80,31 +79,6 @@ test("every link from the program into the manual leads to an existing page and 
   );
   expect(broken.map(({ path, link }) => `${path}: ${link}`)).toEqual([]);
 });
-
-const anchorsOf = (text: string): string[] =>
-  Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) =>
-    slugOf(heading!),
-  );
-
-test.each(Object.entries(releases))(
-  "every page and section of the manual of %s can still be opened",
-  (_, { commit }) => {
-    const git = (...words: string[]) => runToEnd(["git", "-C", repositoryDir, ...words]);
-    const pages = git("ls-tree", "--name-only", commit, "web/docs/").match(/[a-z-]+(?=\.md$)/gm)!;
-    const lost = pages.flatMap((name) => {
-      const topic = findTopic(name);
-      if (topic === undefined) return [name];
-      const known = new Set([
-        ...anchorsOf(topic.text.source),
-        ...movedSectionsOf(topic.name).map(({ anchor }) => anchor),
-      ]);
-      return anchorsOf(git("show", `${commit}:web/docs/${name}.md`))
-        .filter((anchor) => !known.has(anchor))
-        .map((anchor) => `${name}#${anchor}`);
-    });
-    expect(lost, "add them to src/console/moved-sections.ts").toEqual([]);
-  },
-);
 
 test("a moved section leads to an existing heading, and does not hide one", () => {
   const wrong = topics.flatMap(({ name, text }) =>

@@ -1,6 +1,7 @@
 /**
  * Where the sections of released manuals are now. A server never sees the fragment of a URL, so the page that a released
- * URL opens, after any redirect, has to forward the reader itself. `test/manual.test.ts` checks every released heading.
+ * URL opens, after any redirect, has to forward the reader itself. `test/manual-urls.system.test.ts` checks every
+ * released heading.
  */
 
 /** By page: the link to each current section, and the former anchors that lead there, separated by spaces. */

@@ -7,6 +7,7 @@ import { join, resolve } from "node:path";
 import { Glob } from "bun";
 import { ensureDebianProgram, repositoryDir, which } from "./install";
 import { keelsonCommand, scratchDir } from "./server";
+import { slugOf } from "../../src/console/components/markdown";
 
 interface MarkedBlock {
   readonly mark: string;
@@ -56,3 +57,9 @@ export function manualPath(keelson: readonly string[] = keelsonCommand()): strin
   else writeFileSync(program, `#!/bin/sh\nexec '${keelson.join("' '")}' "$@"\n`, { mode: 0o755 });
   return folder;
 }
+
+/** The anchors that the console gives to the sections of a page. */
+export const anchorsOf = (text: string): string[] =>
+  Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) =>
+    slugOf(heading!),
+  );
