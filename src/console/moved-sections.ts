@@ -13,7 +13,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#admin-token": "the-token",
     "#audit-log": "the-audit-log",
     "#proxies-and-load-balancers": "behind-a-proxy behind-a-load-balancer cross-origin-requests browsers",
-    "guarantees#access": "access-by-endpoint",
+    "#access-without-authentication": "access-by-endpoint",
     "formats#setup-file": "file-format",
     "commands#keelson-apply": "command-options",
     rest: "rest-api",
@@ -36,7 +36,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#order-of-precedence": "what-overrules-what",
     "#configuration-file": "the-file",
     "#validate-the-configuration": "check-it-before-a-restart",
-    "flags#member": "addresses listen-addresses",
+    "#listen-addresses": "addresses",
     "flags#ignored-flags": "settings-of-etcd-that-are-not-there unsupported-etcd-settings",
   },
   console: {
