@@ -1,5 +1,5 @@
 /** Identifies the flow of a request: its caller, its key prefix and its kind. */
-import { emptyBytes, toBinaryString } from "../../base/bytes";
+import { emptyBytes } from "../../base/bytes";
 import type { Trace } from "../../base/trace";
 import { hostOf } from "../requests/client-address";
 
@@ -61,7 +61,7 @@ export function flowOf(
   return {
     user,
     client: user === "" ? hostOf(remote ?? "") : "",
-    prefix: toBinaryString(key.subarray(0, prefixLength(key))),
+    prefix: Buffer.prototype.latin1Slice.call(key, 0, prefixLength(key)),
     kind,
     weight,
   };

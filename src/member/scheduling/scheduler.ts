@@ -8,7 +8,7 @@ import { contendedResponsesMax } from "../../watch/bounds";
 import { hostOf, ipv4Of } from "../requests/client-address";
 import { Brake } from "./brake";
 import { Bystanders, periodMs } from "./bystanders";
-import { Contention } from "./contention";
+import { Contention, prefixHashOf } from "./contention";
 import { readCostUs, scheduledKeyOf, sliceCostUs, writeBytesOf, writeCostUs } from "./costs";
 import { Delays } from "./delays";
 import { FairGate } from "./fair-gate";
@@ -95,10 +95,15 @@ export class Scheduler {
     const { operation, user, clientIpv4, clientAddress, byMember, requestId } = command;
     const key = this.isEnabled && !byMember ? scheduledKeyOf(operation) : undefined;
     if (key === undefined) return;
-    this.#consensus.notice(user, clientIpv4 || clientAddress, key);
-    this.#eventLoop.notice(user, clientIpv4 || clientAddress, key);
+    this.#noticeInBoth(user, clientIpv4 || clientAddress, key);
     if (isProposedHere || !this.isContended || requestId === undefined) return;
     this.#bystanders.charge(requestId.memberId, this.#writeCostUs(writeBytesOf(operation)), true);
+  }
+
+  #noticeInBoth(user: string, address: number | string, key: Uint8Array): void {
+    const hash = prefixHashOf(key);
+    this.#consensus.notice(user, address, hash);
+    this.#eventLoop.notice(user, address, hash);
   }
 
   #writeCostUs(bytes: number): number {
@@ -139,9 +144,8 @@ export class Scheduler {
     const { user } = call.caller;
     this.#source = call.remote ?? "";
     const address = user === "" ? this.#addressOf(this.#source) : 0;
-    this.#eventLoop.notice(user, address, key);
-    if (isSerializable) return;
-    this.#consensus.notice(user, address, key);
+    if (isSerializable) return this.#eventLoop.notice(user, address, prefixHashOf(key));
+    this.#noticeInBoth(user, address, key);
     if (this.isContended) this.#bystanders.charge(this.#source, 0, true);
   }
 
@@ -240,10 +244,7 @@ export class Scheduler {
    */
   catchUp(owner: Requester, key: Uint8Array, step: () => void): void {
     const { caller, remote } = owner;
-    if (remote !== undefined) {
-      this.#consensus.notice(caller.user, this.#addressOf(remote), key);
-      this.#eventLoop.notice(caller.user, this.#addressOf(remote), key);
-    }
+    if (remote !== undefined) this.#noticeInBoth(caller.user, this.#addressOf(remote), key);
     this.#push(this.#flowOf("watch", owner, key), owner, step);
   }
 

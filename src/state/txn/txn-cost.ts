@@ -32,6 +32,8 @@ const recordFieldsBytesMax = 64;
 /** {@link costBound} looks up the size of this many key ranges (30 µs each) and keys. For more it assumes the worst. */
 const boundedRangesMax = 128;
 const boundedKeysMax = 2_048;
+/** It also assumes the worst for the first keys, up to this many bytes. That saves a typical transaction its lookups. */
+const assumedBytesMax = 32 * 1024;
 
 /**
  * Returns an upper bound for what {@link TxnCost} would measure in any branch, without visiting keys. It differs between
@@ -41,7 +43,7 @@ export function costBound(store: MvccStore, txn: TxnRequest): TxnLimits {
   const longestBytes = store.rows.longestBytes + keyOverheadBytes;
   const sum = { responseBytes: 0, scanBytes: 0, putBytes: 0, reads: 0, keys: 0, ranges: 0 };
   const boundOfKey = (key: Uint8Array): number => {
-    if (++sum.keys > boundedKeysMax) return longestBytes;
+    if (++sum.keys > boundedKeysMax || sum.keys * longestBytes <= assumedBytesMax) return longestBytes;
     const entry = store.index.find(toBinaryString(key));
     return Math.min(
       longestBytes,
