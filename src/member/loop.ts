@@ -18,8 +18,6 @@ import type { Clock } from "../base/ports";
 export interface LoopHost {
   /** Called at the start of each iteration of the loop. Passes queued proposals and reads to Raft. */
   submitQueued(): void;
-  /** Called with new entries when they are passed to the log. */
-  appended?(entries: readonly Entry[]): void;
   /**
    * Applies a committed entry. Returns "again" if the entry is only partly applied: the loop must pass it again.
    * Returns "hold" if nothing may be applied now: the host wakes the loop when applying can resume.
@@ -210,7 +208,6 @@ export class ConsensusLoop {
       this.#lazyHardState = undefined;
       this.#unpersisted.push(pending);
       if (!this.#logIsFull) this.#append(pending);
-      this.#host.appended?.(ready.entries);
     } else {
       this.#lazyHardState = ready.hardState ?? this.#lazyHardState;
       if (ready.sendAfterPersist.length > 0) this.#send(ready.sendAfterPersist);

@@ -6,7 +6,6 @@ import type { FeatureLevels } from "../base/feature-level";
 import type { ClusterId, MemberId } from "../base/ids";
 import type { Rng } from "../base/rng";
 import type { Compress } from "../base/compression/zstd";
-import type { Precompressor } from "../state/mvcc/precompressor";
 import type { StateMachine } from "../state/state-machine";
 import type { PeerMessage } from "./requests/peer-message";
 import type { Clock, Disk } from "../base/ports";
@@ -109,8 +108,6 @@ export interface Ports {
   readonly disk: Disk;
   readonly peers: Peers;
   readonly compress: Compress;
-  /** Absent if all rows are compressed on the event loop. */
-  readonly precompressor?: Precompressor | undefined;
   /** Opens the state database at `path`. Creates it if it does not exist. */
   openDatabase(path: string): Database;
   /**

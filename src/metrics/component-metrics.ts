@@ -37,6 +37,9 @@ export const componentMetrics = {
   keelson_quota_freed_bytes_total: counter(
     "Total bytes reclaimed by compactions that ran because the database was near its quota.",
   ),
+  keelson_database_deferred_rows: gauge(
+    "Upper bound on the number of rows that were written under load and are waiting for compression.",
+  ),
   keelson_quota_alarms_disarmed_total: counter(
     "Total number of NOSPACE alarms that this member disarmed automatically.",
   ),

@@ -102,6 +102,11 @@ export function sampleMember(metrics: Metrics, member: Host): void {
   exportValue(metrics.catalogue, "keelson_quota_compactions_total", () => member.healer.done.compactions);
   exportValue(metrics.catalogue, "keelson_quota_freed_bytes_total", () => member.healer.done.freedBytes);
   exportValue(metrics.catalogue, "keelson_quota_alarms_disarmed_total", () => member.healer.done.disarmed);
+  exportValue(
+    metrics.catalogue,
+    "keelson_database_deferred_rows",
+    () => member.state.conversion.deferredRows,
+  );
   sampleWritability(metrics, member);
   sampleVoters(metrics, member);
   sampleStorage(metrics, member);

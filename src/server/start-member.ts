@@ -9,8 +9,6 @@ import { type Metrics } from "../metrics/metrics";
 import { workObserver } from "../metrics/observe-work";
 import { applyObserver, logObserver } from "../metrics/sample-member";
 import { compressInThreadPool } from "../base/compression/zstd";
-import { availableParallelism } from "node:os";
-import { WorkerPrecompressor } from "../storage/jobs/precompressor";
 import { hasCommitSpace } from "../storage/commit-space";
 import { startDatabaseJobs } from "../storage/jobs/jobs";
 import { beginSnapshot } from "../storage/jobs/pinned-snapshot";
@@ -90,7 +88,6 @@ export function startMember(
       disk,
       peers,
       compress: compressInThreadPool,
-      precompressor: availableParallelism() > 1 ? new WorkerPrecompressor() : undefined,
       openDatabase: openStateDatabase,
       hasCommitSpace: ({ filename }, waitingBytes) => hasCommitSpace(filename, waitingBytes),
       startDatabaseJobs,

@@ -136,6 +136,12 @@ test("30 seeds in managed mode reproducibly satisfy every invariant, and the cov
   expect(await searchGoals(goals, results, { seconds: 60, managed: true })).toEqual([]);
 });
 
+test("members that defer compression satisfy every invariant, also across restarts", async () => {
+  const results = await run([206, 216, 221].map((seed) => ({ seed, seconds: 30 })));
+  expect(failures(results)).toEqual([]);
+  expect(results.some(({ counts }) => (counts["rows: start with deferred rows"] ?? 0) > 0)).toBe(true);
+});
+
 test("the same seeds have the same traces in another process", async () => {
   const results = await run(numbered(6, { seconds: 10, twice: true }));
   expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));

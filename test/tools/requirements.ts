@@ -12,7 +12,7 @@ import { minioTool } from "./s3";
 import { scratchDir } from "./server";
 
 /** The shell, and the programs of coreutils that the quick tests may run. */
-const basicPrograms = "sh cat env mkfifo nice rmdir sleep stty true".split(" ");
+const basicPrograms = "sh cat env mkfifo rmdir sleep stty true".split(" ");
 
 /** Makes the PATH of the quick tests. With it, a test that needs any other program fails on every machine. */
 export function quickPath(): string {

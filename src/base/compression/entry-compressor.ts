@@ -57,6 +57,8 @@ export function payloadBytes(entries: readonly Payload[]): number {
 }
 
 export class EntryCompressor {
+  /** Set while the processor is the bottleneck. New runs are then compressed only for a congested disk or link. */
+  savesProcessor = false;
   readonly #compress: Compress;
   readonly #isEnabled: () => boolean;
   readonly #runBytesMin: number;
@@ -74,13 +76,15 @@ export class EntryCompressor {
 
   /**
    * Divides all `entries` into runs, and starts to compress those that are new. Returns undefined if none of them will
-   * be compressed.
+   * be compressed. `isCongested` says that the caller's disk or link does not keep up.
    */
-  runsOf(entries: readonly Payload[]): Run[] | undefined {
+  runsOf(entries: readonly Payload[], isCongested = false): Run[] | undefined {
     if (payloadBytes(entries) < this.#runBytesMin || !this.#isEnabled()) return undefined;
     const runs: Run[] = [];
     for (let start = 0; start < entries.length;) {
-      const run = this.#find(entries, start) ?? this.#begin(entries.slice(start, runEnd(entries, start)));
+      const run =
+        this.#find(entries, start) ??
+        this.#begin(entries.slice(start, runEnd(entries, start)), isCongested || !this.savesProcessor);
       runs.push(run);
       start += run.payloads.length;
     }
@@ -100,10 +104,10 @@ export class EntryCompressor {
     return run?.payloads.every(matches) === true ? run : undefined;
   }
 
-  #begin(entries: readonly Payload[]): Run {
+  #begin(entries: readonly Payload[], isWanted: boolean): Run {
     const run: Run = { payloads: entries.map(({ data }) => data), compressed: undefined, busy: undefined };
     const bytes = payloadBytes(entries);
-    if (bytes < this.#runBytesMin) return run;
+    if (!isWanted || bytes < this.#runBytesMin) return run;
     this.#known.set(run.payloads[0]!, run);
     if (this.#skip > 0) {
       this.#skip--;

@@ -3,7 +3,6 @@ import type { WatchHub } from "../../watch/hub";
 import { connect, type ConnectedMember } from "../connect";
 import { reserveStartSpace } from "../data-directory";
 import type { LoopHost } from "../loop";
-import { precompress } from "../precompression";
 import type { PeerMessage } from "../requests/peer-message";
 import type { ClusterParts } from "./cluster";
 import type { Core } from "./core";
@@ -47,14 +46,12 @@ export function startParts(member: ConnectedMember, core: Core, parts: MemberPar
   core.loop.wake();
 }
 
-function loopHostOf({ raft, loop, state, ports, fatal }: Core, parts: MemberParts): LoopHost {
+function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
   const { router, applier, hub, reads, proposals, housekeeping, transfers, restore } = parts;
   return {
     submitQueued: () => router.submitQueued(),
-    appended: (entries) => ports.precompressor && precompress(entries, state, ports.precompressor),
     apply: (entry) => applier.apply(entry),
     applied(index) {
-      ports.precompressor?.forget(index);
       hub.flush();
       reads.applied(index);
       if (proposals.sendable) loop.wake();
@@ -108,6 +105,7 @@ function startTimers(core: Core, parts: MemberParts): void {
   });
   timers.every(100, () => {
     scheduler.tick();
+    parts.housekeeping.deferredCompression.tick();
     parts.hub.tick(clock.monotonicMs());
     parts.clockSync.check();
   });
@@ -140,7 +138,6 @@ export async function stopParts(core: Core, parts: MemberParts): Promise<void> {
   core.timers.stop();
   parts.lessor.demote();
   parts.applier.stop();
-  core.ports.precompressor?.stop();
   core.scheduler.stop();
   parts.proposals.stop();
   parts.reads.stop();

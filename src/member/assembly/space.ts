@@ -44,6 +44,7 @@ export function assembleSpace(member: Host, core: Core, parts: RequestParts & Cl
     checkpointBytes: () => member.storage.housekeeping.checkpointBytes,
     quotaBytes,
     compression: options.compression ?? true,
+    marginBytes: options.bounds?.deferralMarginBytes,
     memberId: self,
     shortage,
     restoreNeedsSpace,

@@ -3,6 +3,7 @@
  * are replaced together with the database.
  */
 import { join } from "node:path";
+import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { LogIndex, Term } from "../../base/ids";
 import { type Records, storedSchedule } from "../../state/backup-records";
@@ -25,6 +26,7 @@ import { CommitRetries } from "./commit-retries";
 import { Commits } from "./commits";
 import { Compaction } from "./compaction";
 import { RowConversion } from "./conversion";
+import { DeferredCompression } from "./deferred-compression";
 import { Defragmentation } from "./defragmentation";
 import { FreePages } from "./free-pages";
 import { diskIsFull } from "./pause";
@@ -34,13 +36,14 @@ import { WritePace } from "./write-pace";
 interface HousekeepingHost extends CompactingMember {
   readonly state: StateMachine;
   readonly options: MemberOptions;
-  readonly space: Pick<SpaceGuard, "isShort" | "disks" | "measureDatabase">;
+  readonly space: Pick<SpaceGuard, "isShort" | "disks" | "measureDatabase" | "allowsUncompressed">;
 }
 
 interface HousekeepingParts {
   readonly scheduler: { readonly isFlooded: boolean };
   readonly member: HousekeepingHost;
   readonly log: DurableLog;
+  readonly compressor: EntryCompressor;
   /** Bytes written to the Raft log since the member started. Used to estimate how much SQLite has written. */
   readonly loggedBytes: () => number;
   readonly ports: Ports;
@@ -57,6 +60,7 @@ interface HousekeepingParts {
 export class Housekeeping {
   readonly compaction: Compaction;
   readonly conversion: RowConversion;
+  readonly deferredCompression: DeferredCompression;
   readonly defragmentation: Defragmentation;
   /** The last entry that is known to be archived at every backup destination. */
   archivedIndex: LogIndex = 0;
@@ -124,6 +128,12 @@ export class Housekeeping {
       defragmentation: this.defragmentation,
     });
     this.compaction = new Compaction({ ...paced(), finished: () => this.#freePages.check() });
+    this.deferredCompression = new DeferredCompression({
+      ...paced(),
+      compressor: parts.compressor,
+      space: () => member.space,
+      defragmentation: this.defragmentation,
+    });
     this.conversion = new RowConversion({
       ...shared,
       commits,

@@ -16,8 +16,11 @@ const copiesOfWrite = 3;
 const reserveShare = 1 / 8;
 /**
  * During its first compression, a database counts as at most this share of the quota, plus its growth since the start.
+ * Compression is deferred only below this share.
  */
 const uncompressedShareMax = 1 / 2;
+/** Covers what is written between two measurements of the database, and the uncompressed log. */
+const deferralMarginBytes = 64 * 1024 ** 2;
 
 interface SpaceGuardOptions {
   readonly state: StateMachine;
@@ -29,6 +32,8 @@ interface SpaceGuardOptions {
   /** Negative if there is no quota. */
   readonly quotaBytes: number;
   readonly compression: boolean;
+  /** Overrides `deferralMarginBytes`. */
+  readonly marginBytes: number | undefined;
   readonly memberId: MemberId;
   /**
    * `refusesWrites` is true if too few members have disk space. The guard calls `check` when this member runs short of
@@ -176,6 +181,13 @@ export class SpaceGuard {
       if (this.#compressing !== state.database) this.#exemptBytes = quotaBytes < 0 ? 0 : excessBytes;
       this.#exemptBytes = Math.min(this.#exemptBytes, excessBytes);
       this.#compressing = state.database;
+    } else if (quotaBytes >= 0 && state.conversion.deferredRows > 0) {
+      // What compression will save is unknown, but these rows were written below this share of the quota.
+      const deferredBytesMax = uncompressedShareMax * quotaBytes;
+      this.#exemptBytes = Math.max(
+        0,
+        Math.min(bytes - deferredBytesMax, Math.max(deferredBytesMax, this.#exemptBytes)),
+      );
     } else if (this.#exemptBytes > 0) {
       const { totalBytes, inUseBytes } = state.sizes();
       this.#exemptBytes = Math.min(this.#exemptBytes, totalBytes - inUseBytes);
@@ -196,6 +208,14 @@ export class SpaceGuard {
   /** The database size that is compared with the quota, as last measured. */
   get usedBytes(): number {
     return this.#usedBytes;
+  }
+
+  /** Whether the database takes less than half of its quota, and less than half of the disk space available to it. */
+  get allowsUncompressed(): boolean {
+    const { quotaBytes, marginBytes = deferralMarginBytes } = this.#options;
+    const bytes = this.#usedBytes + this.#exemptBytes + this.#admittedBytes + marginBytes;
+    if (this.#isShort || this.#logIsFull || bytes >= this.#spareBytes - this.#writtenBytes) return false;
+    return quotaBytes < 0 || bytes < uncompressedShareMax * quotaBytes;
   }
 
   /** True if free disk space is below the reserve (see `spareBytesOf`), or SQLite cannot commit for lack of space. */

@@ -1,4 +1,5 @@
 /** Joins the small fields of an encoded message with its large values, which the writer has not copied. */
+import type { Slab } from "../../base/slab";
 import { marginBytes, takeMargins } from "./margins";
 
 export interface LargeValue {
@@ -8,10 +9,15 @@ export interface LargeValue {
 }
 
 /** `values` are in the order in which they were written, so the message's last one comes first. */
-export function joinValues(small: Uint8Array, values: readonly LargeValue[], totalBytes: number): Uint8Array {
+export function joinValues(
+  small: Uint8Array,
+  values: readonly LargeValue[],
+  totalBytes: number,
+  slab: Slab,
+): Uint8Array {
   const inPlace = joinInPlace(small, values, totalBytes);
   if (inPlace !== undefined) return inPlace;
-  const joined = new Uint8Array(Buffer.allocUnsafeSlow(totalBytes).buffer);
+  const joined = slab.take(totalBytes);
   let at = 0;
   let from = 0;
   for (let i = values.length - 1; i >= 0; i--) {

@@ -4,6 +4,7 @@
  * than encoding them. Large values are only noted, and joined with the rest when the size of the message is known.
  * For a rare or out-of-range value, the writer throws `unusual`. The protobuf library then encodes the message.
  */
+import { Slab } from "../../base/slab";
 import { varintBytesMax, varintHalvesSize, writeVarintHalves } from "../wire";
 import { unusual } from "./fields";
 import { joinValues, type LargeValue } from "./large-values";
@@ -23,6 +24,7 @@ export class Writer {
   /** The large values of the current message, and their total size. */
   #large: LargeValue[] = [];
   #largeBytes = 0;
+  readonly #slab = new Slab();
 
   /** Bytes of the current message so far. */
   get length(): number {
@@ -37,7 +39,7 @@ export class Writer {
       this.#large = [];
       this.#largeBytes = 0;
       this.#at = this.#end;
-      message = joinValues(message, large, totalBytes);
+      message = joinValues(message, large, totalBytes, this.#slab);
     }
     // Drop an oversized buffer. Otherwise the next small message would share it and keep it in memory.
     if (this.#buffer.length > sharedBytes) {

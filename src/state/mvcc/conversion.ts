@@ -1,11 +1,11 @@
 /**
  * Rewrites all rows to match the member's compression and encryption settings, in one pass over the table. Also removes
- * the dictionaries that no row needs. The progress is committed together with the rows, so it is included when the
- * database is sent to another member.
+ * the dictionaries that no row needs, and compresses the rows whose compression was deferred. The progress is committed
+ * together with the rows, so it is included when the database is sent to another member.
  */
 import { Type } from "@sinclair/typebox";
 import { hardeningFormat } from "../../base/feature-level";
-import { jsonCodec, type JsonOf } from "../database/codecs";
+import { jsonCodec, type JsonOf, optional } from "../database/codecs";
 import { isDamage } from "../database/damage";
 import { declareValue } from "../database/kinds";
 import type { Resealing } from "../database/resealing";
@@ -32,6 +32,8 @@ const PassShape = Type.Object({
   firstDictionary: Type.Integer(),
   /** Whether the pass turns compression on or off. Other passes hardly change the size of the database. */
   resizes: Type.Optional(Type.Boolean()),
+  /** Rows after this one may be waiting for compression, whatever the form. Independent of the pass. */
+  deferredAfter: optional(Type.Integer()),
 });
 type Pass = JsonOf<typeof PassShape>;
 
@@ -76,8 +78,10 @@ export class Conversion {
 
   /** The settings must be loaded first. Until then, new rows are not compressed. */
   *load(): Generator<void, void> {
-    const { rows } = this.#store;
+    const { rows, journal } = this.#store;
     this.#pass = this.#stored.get() ?? noPass;
+    const after = this.#pass.deferredAfter;
+    if (after !== undefined) rows.deferred = { after, last: journal.position.nextSequence - 1 };
     yield* rows.dictionaries.load(this.#pass.firstDictionary);
     rows.codec.compresses = this.#pass.form.startsWith(compressed);
   }
@@ -157,6 +161,7 @@ export class Conversion {
     rows.dictionaries.retireBelow(firstDictionary);
     rows.chooser.reset();
     rows.codec.compresses = form.startsWith(compressed);
+    if (!rows.codec.compresses) rows.deferred = undefined;
   }
 
   /** Converts the next rows: at most `rowsMax`, and about `bytesMax` uncompressed bytes. */
@@ -169,6 +174,29 @@ export class Conversion {
     const { reached, oldBytes, newBytes } = rows.convert(pass.after, pass.last, rowsMax, bytesMax);
     this.#save({ ...pass, after: reached });
     return { waiting: false, oldBytes, newBytes };
+  }
+
+  /** At most this many rows are waiting for {@link compressDeferred}. */
+  get deferredRows(): number {
+    const { deferred } = this.#store.rows;
+    return deferred === undefined ? 0 : deferred.last - deferred.after;
+  }
+
+  /** Like {@link step}, for the oldest rows whose compression was deferred. */
+  compressDeferred(rowsMax: number, bytesMax: number): ConversionStep {
+    const { rows, pins } = this.#store;
+    const { deferred } = rows;
+    if (deferred === undefined || pins.oldest < 0) return waitingStep;
+    const { reached, oldBytes, newBytes } = rows.convert(deferred.after, deferred.last, rowsMax, bytesMax);
+    deferred.after = reached;
+    if (reached >= deferred.last) rows.deferred = undefined;
+    return { waiting: false, oldBytes, newBytes };
+  }
+
+  /** Call this before each commit. */
+  saveDeferred(): void {
+    const deferredAfter = this.#store.rows.deferred?.after;
+    if (deferredAfter !== this.#pass.deferredAfter) this.#save({ ...this.#pass, deferredAfter });
   }
 
   #reseal(rowsMax: number, bytesMax: number): ConversionStep {

@@ -93,12 +93,6 @@ export class DictionaryChooser {
     return own ?? this.#dictionaries.current(wide);
   }
 
-  /** The dictionary that {@link choose} would return for a key now. Changes nothing. */
-  peek(key: Uint8Array): PrefixDictionary | undefined {
-    const { narrow, wide } = prefixesOf(key, 0, key.length);
-    return this.#dictionaries.current(narrow) ?? this.#dictionaries.current(wide);
-  }
-
   #note(prefix: string, wide: string, slot: number, sequence: number, bytes: number): void {
     const writes = this.#writes.get(prefix) ?? this.#track(prefix, prefix === wide);
     writes.samples[slot] = sequence;

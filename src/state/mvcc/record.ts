@@ -5,6 +5,8 @@
  */
 import { assert } from "../../base/assert";
 import { emptyBytes } from "../../base/bytes";
+import { plainKeyId, sealOverheadBytes } from "../../base/crypto/seal";
+import type { Slab } from "../../base/slab";
 import { readVarint, readVarint64, varintEnd, varintSize, writeVarint } from "../../proto/wire";
 
 const keyTag = 0x0a;
@@ -27,7 +29,10 @@ export class RecordFields {
   lease = 0n;
 }
 
-/** Encodes one version of a key. `lease` is the lease id as encoded by `encodeInt64`, or undefined. */
+/**
+ * Encodes one version of a key. `lease` is the lease id as encoded by `encodeInt64`, or undefined. If `slab` is given,
+ * the result is allocated from it, and is in the form that `sealPlain` returns.
+ */
 export function encodeRecord(
   key: Uint8Array,
   create: number,
@@ -35,14 +40,17 @@ export function encodeRecord(
   version: number,
   value: Uint8Array,
   lease: Uint8Array | undefined,
+  slab?: Slab,
 ): Uint8Array {
   let size = 1 + varintSize(key.length) + key.length + 3;
   size += varintSize(create) + varintSize(mod) + varintSize(version);
   if (value.length > 0) size += 1 + varintSize(value.length) + value.length;
   if (lease !== undefined) size += 1 + lease.length;
-  const record = new Uint8Array(size);
-  record[0] = keyTag;
-  let at = writeVarint(record, 1, key.length);
+  const record = slab === undefined ? new Uint8Array(size) : slab.take(sealOverheadBytes + size);
+  let at = 0;
+  if (slab !== undefined) record[at++] = plainKeyId;
+  record[at++] = keyTag;
+  at = writeVarint(record, at, key.length);
   record.set(key, at);
   at += key.length;
   record[at++] = createTag;
@@ -60,7 +68,7 @@ export function encodeRecord(
 }
 
 /** Writes a value as it appears in a record, with tag and length. Returns the offset after it. */
-export function writeValueField(target: Uint8Array, offset: number, value: Uint8Array): number {
+function writeValueField(target: Uint8Array, offset: number, value: Uint8Array): number {
   target[offset] = valueTag;
   const at = writeVarint(target, offset + 1, value.length);
   target.set(value, at);

@@ -9,7 +9,7 @@
  * the revisions can be read without decompression. The length is stored in decimal digits so that SQL can read it.
  * Dictionary 0 is the empty dictionary. Encryption authenticates a row's sequence number, revision and header.
  */
-import { compress, type Dictionary, emptyDictionary, plainBytesMax } from "../../base/compression/lz77";
+import { compress, emptyDictionary, plainBytesMax } from "../../base/compression/lz77";
 import { cipherOverheadBytes, Place, positionOf } from "../../base/crypto/cipher";
 import type { Revision } from "../../base/ids";
 import { plainKeyId, sealOverheadBytes, sealPlain, sealPlainInto } from "../../base/crypto/seal";
@@ -20,7 +20,6 @@ import type { RowValues } from "../database/uncommitted-writes";
 import type { Dictionaries } from "./dictionaries";
 import type { DictionaryChooser } from "./dictionary-chooser";
 import { copyBytes, headAt, type LazyRecord, PackedRecord, readNumber, unpack } from "./packed-record";
-import type { Precompressor } from "./precompressor";
 import { parseRecord, RecordFields } from "./record";
 import type { RecordArena } from "./record-arena";
 
@@ -64,16 +63,14 @@ const scratch = new Uint8Array(plainBytesMax);
 export class RowCodec {
   /** Whether new rows are compressed. `Conversion` sets it. */
   compresses = false;
-  /** Consulted for each value before it is compressed here. */
-  precompressor: Precompressor | undefined;
   readonly #dictionaries: Dictionaries;
-  readonly #chooser: Pick<DictionaryChooser, "choose" | "peek">;
+  readonly #chooser: Pick<DictionaryChooser, "choose">;
   readonly #sealer: Sealer;
   readonly #noteDamage: (error: DamagedStateError) => unknown;
 
   constructor(
     dictionaries: Dictionaries,
-    chooser: Pick<DictionaryChooser, "choose" | "peek">,
+    chooser: Pick<DictionaryChooser, "choose">,
     sealer: Sealer,
     /** Notified of damage that a {@link PackedRecord} finds later. */
     noteDamage: (error: DamagedStateError) => unknown,
@@ -84,22 +81,27 @@ export class RowCodec {
     this.#chooser = chooser;
   }
 
-  encode(sequence: number, main: Revision, sub: number, record: Uint8Array): Uint8Array {
-    const compressed = this.#mayCompress(record.length)
+  /** `plain` is the result of `sealPlain(record)`, if the caller has it. */
+  encode(sequence: number, main: Revision, sub: number, record: Uint8Array, plain?: Uint8Array): Uint8Array {
+    const compressed = this.mayCompress(record.length)
       ? this.#compress(sequence, main, sub, record)
       : undefined;
-    if (compressed !== undefined) return compressed;
+    return compressed ?? this.encodeUncompressed(sequence, main, sub, record, plain);
+  }
+
+  encodeUncompressed(
+    sequence: number,
+    main: Revision,
+    sub: number,
+    record: Uint8Array,
+    plain?: Uint8Array,
+  ): Uint8Array {
     return this.#sealer.writeId() === plainKeyId
-      ? sealPlain(record)
+      ? (plain ?? sealPlain(record))
       : this.#sealer.encrypt(record, positionOf(Place.row, sequence, main, sub));
   }
 
-  /** The dictionary with which a value of this key would be compressed now. */
-  dictionaryFor(key: Uint8Array): Dictionary {
-    return this.#chooser.peek(key) ?? emptyDictionary;
-  }
-
-  #mayCompress(recordBytes: number): boolean {
+  mayCompress(recordBytes: number): boolean {
     return this.compresses && recordBytes >= recordBytesMin && recordBytes <= plainBytesMax;
   }
 
@@ -111,10 +113,8 @@ export class RowCodec {
     const bytesMax = Math.floor(record.length * compressedShareMax) - headerBytes - valueAt;
     if (bytesMax <= 0 || headBytes > headBytesMax) return undefined;
     const dictionary = this.#chooser.choose(sequence, record, keyStart, keyEnd);
-    const value =
-      this.precompressor?.take(record.subarray(valueStart, valueEnd), dictionary ?? emptyDictionary) ??
-      compress(record, headBytes, valueEnd, dictionary ?? emptyDictionary, bytesMax);
-    if (value === undefined || value === "incompressible" || value.length > bytesMax) return undefined;
+    const value = compress(record, headBytes, valueEnd, dictionary ?? emptyDictionary, bytesMax);
+    if (value === undefined || value.length > bytesMax) return undefined;
 
     writeNumber(scratch, 0, 4, Bun.hash.crc32(record));
     writeNumber(scratch, 4, 2, headBytes);
@@ -215,7 +215,7 @@ export class RowCodec {
       (isCompressed &&
         (!this.compresses || this.#dictionaries.isRetired(readNumber(stored, dictionaryAt, 4))));
     if (isStale) return this.encode(sequence, main, sub, this.decode(row));
-    if (isCompressed || !this.#mayCompress(recordBytesOf(stored))) return undefined;
+    if (isCompressed || !this.mayCompress(recordBytesOf(stored))) return undefined;
     return this.#compress(sequence, main, sub, this.decode(row));
   }
 }

@@ -3,7 +3,9 @@
  */
 import { assert } from "../../base/assert";
 import { fromBinaryString } from "../../base/bytes";
+import { openPlain } from "../../base/crypto/seal";
 import type { LeaseId, Revision } from "../../base/ids";
+import { Slab } from "../../base/slab";
 import { DamagedStateError } from "../database/damage";
 import type { Lease, LeaseTable } from "../lease/lease-table";
 import type { Journal } from "../database/position";
@@ -22,6 +24,11 @@ import { RowSet } from "./row-set";
 const loadSliceRows = 500;
 /** Rebuilding the key index also yields after this many bytes. Loading them takes about two milliseconds. */
 const loadSliceBytes = 1024 ** 2;
+/**
+ * From this size, an uncompressed row and the record for watchers share their bytes. Smaller arrays are cheaper to copy,
+ * because they stay inside the garbage-collected heap.
+ */
+const sharedValueBytesMin = 1_000;
 
 /** The metadata of one version of a key, for comparisons and filters. */
 export interface VersionView {
@@ -63,6 +70,7 @@ export class MvccStore {
   contentObserver: ContentObserver | undefined = undefined;
   /** The changes of the write that is under way. Readers do not see them yet. */
   #changes: Change[] = [];
+  readonly #slab = new Slab();
 
   constructor(
     readonly journal: Journal,
@@ -216,8 +224,10 @@ export class MvccStore {
     const live = entry !== undefined && entry.live;
     const create = live ? entry.create : main;
     const version = live ? entry.version + 1 : 1;
-    const record = encodeRecord(keyBytes, create, main, version, value, lease?.encodedId);
-    const sequence = this.rows.append(main, sub, record);
+    const slab = value.length >= sharedValueBytesMin ? this.#slab : undefined;
+    const encoded = encodeRecord(keyBytes, create, main, version, value, lease?.encodedId, slab);
+    const record = slab === undefined ? encoded : openPlain(encoded);
+    const sequence = this.rows.append(main, sub, record, slab && encoded);
     this.indexVersion(entry, key, sequence, main, create, version, lease, record.length);
     this.#changes.push({ type: "put", key, revision: main, sub, created: version === 1, record });
     return version;

@@ -3,12 +3,12 @@ import type { DatabaseImage } from "../ports";
 import type { ReportProgress } from "../../base/ports";
 import type { HeldFile } from "./checkpoint-worker";
 import type { JobThread } from "./job-thread";
-import type { LowPriorityJob } from "./low-priority-worker";
+import type { ReadingJob } from "./reading-worker";
 
 interface HeldImageParts {
   readonly held: HeldFile;
   /** A Worker for this image alone, so that a long read does not delay the readers of other images. */
-  readonly worker: JobThread<LowPriorityJob>;
+  readonly worker: JobThread<ReadingJob>;
   /** Stops the image's Worker and frees its view of the database file. Called once, when the image is closed. */
   readonly release: (reason: string) => void;
 }

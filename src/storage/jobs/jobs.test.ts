@@ -174,7 +174,7 @@ test("a snapshot file has rows of every kind", async () => {
   expect(await checkedRows()).toBe("sound");
 });
 
-test("a low-priority process can take snapshots without raising its priority", async () => {
+test("all threads keep the priority of the process during a long job", async () => {
   const script = `
     import { readdirSync, readFileSync } from "node:fs";
     import { StateMachine } from ${JSON.stringify(join(import.meta.dir, "../../state/state-machine"))};
@@ -182,23 +182,24 @@ test("a low-priority process can take snapshots without raising its priority", a
     import { startDatabaseJobs } from ${JSON.stringify(join(import.meta.dir, "jobs"))};
     const state = StateMachine.open(openStateDatabase("${join(directory, "low.db")}"));
     const jobs = startDatabaseJobs("${join(directory, "low.db")}", state);
-    let least = 19;
+    const seen = new Set();
     const niceOf = (thread) => {
       try {
         return Number(readFileSync("/proc/self/task/" + thread + "/stat", "utf8").split(") ")[1].split(" ")[16]);
       } catch {
         // The thread has ended since it was listed.
-        return 19;
+        return inherited;
       }
     };
+    const inherited = niceOf(process.pid);
     await (await jobs.holdImage()).digest(() => {
-      for (const thread of readdirSync("/proc/self/task")) least = Math.min(least, niceOf(thread));
+      for (const thread of readdirSync("/proc/self/task")) seen.add(niceOf(thread) - inherited);
     });
     await jobs.close();
-    console.log(least);
+    console.log([...seen].join());
   `;
-  const child = Bun.spawnSync(["nice", "-n", "15", process.execPath, "-e", script]);
-  expect([child.exitCode, child.stderr.toString(), child.stdout.toString().trim()]).toEqual([0, "", "15"]);
+  const child = Bun.spawnSync([process.execPath, "-e", script]);
+  expect([child.exitCode, child.stderr.toString(), child.stdout.toString().trim()]).toEqual([0, "", "0"]);
 });
 
 test("an image that is being read does not block closing", async () => {

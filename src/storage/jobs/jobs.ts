@@ -17,7 +17,7 @@ import type { CheckpointJob, CheckpointOutcome, ErasureProgress, HeldFile } from
 import type { GraftJob } from "./graft-worker";
 import { HeldImage } from "./image";
 import { DatabaseFullError, DatabaseJobError, JobThread } from "./job-thread";
-import type { ExaminedFile, LowPriorityJob } from "./low-priority-worker";
+import type { ExaminedFile, ReadingJob } from "./reading-worker";
 import type { ScrubJob } from "./scrub-worker";
 
 export { DatabaseFullError, DatabaseJobError };
@@ -121,7 +121,7 @@ class WorkerJobs implements DatabaseJobs {
       const id = ++this.#imageId;
       const held = await this.#worker.run<HeldFile>({ kind: "hold", id, after });
       this.#check();
-      const worker = this.#startLowPriorityWorker();
+      const worker = this.#startReadingWorker();
       const image: HeldImage = new HeldImage({
         held,
         worker,
@@ -159,7 +159,7 @@ class WorkerJobs implements DatabaseJobs {
 
   async examineSnapshotFile(path: string): Promise<SnapshotFile> {
     this.#check();
-    const worker = this.#startLowPriorityWorker();
+    const worker = this.#startReadingWorker();
     try {
       return { path, ...(await worker.run<ExaminedFile>({ kind: "examine", file: path })) };
     } finally {
@@ -208,10 +208,8 @@ class WorkerJobs implements DatabaseJobs {
     worker.close(reason);
   }
 
-  #startLowPriorityWorker(): JobThread<LowPriorityJob> {
-    const worker = new JobThread<LowPriorityJob>(
-      new Worker(new URL("./low-priority-worker.ts", import.meta.url)),
-    );
+  #startReadingWorker(): JobThread<ReadingJob> {
+    const worker = new JobThread<ReadingJob>(new Worker(new URL("./reading-worker.ts", import.meta.url)));
     this.#taskWorkers.add(worker);
     return worker;
   }

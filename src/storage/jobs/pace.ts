@@ -1,6 +1,4 @@
 /** Keeps the long jobs of Workers from delaying requests. */
-import { getPriority } from "node:os";
-import { scheduleThread } from "../thread-schedule";
 
 /**
  * The upper limit for a pause. After a slow sync, the Worker pauses for as long as the sync took, up to this limit.
@@ -9,17 +7,6 @@ import { scheduleThread } from "../thread-schedule";
 const restMsMax = 100;
 /** A job works for about this long and then pauses equally long, so that other threads get the CPU soon. */
 const burstMs = 1;
-/**
- * The Worker requests this time slice from the Linux scheduler. It is the longest allowed. Threads with a shorter time
- * slice then preempt the Worker as soon as they wake up. A low priority alone is not enough: they could still wait up
- * to 4 ms. The time slice does not change the Worker's share of the CPU.
- */
-const sliceNs = 100_000_000;
-
-/** Lowers this thread's priority to nice 10, unless its nice value is already higher. */
-export function lowerPriority(): void {
-  scheduleThread(0, { nice: Math.max(10, getPriority()), sliceNs });
-}
 
 /** Throws if the job was cancelled, which the main thread signals by setting `unwanted[0]` to 1. */
 export function endIfUnwanted(unwanted: Int32Array): void {

@@ -13,7 +13,7 @@ import { openStateDatabase } from "../sqlite";
 import { type Bounds, Comparison, type LevelQuery } from "./comparison";
 import { hashFile } from "./hash-file";
 import { answerJobs } from "./job-thread";
-import { endIfUnwanted, lowerPriority } from "./pace";
+import { endIfUnwanted } from "./pace";
 import { refuseWithoutSpace } from "./free-space";
 
 /** The jobs of this Worker. The first is "open" or "create", the last "close". */
@@ -173,7 +173,6 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
   }
 }
 
-lowerPriority();
 answerJobs((job: PreviewJob, tell, until) => {
   unwanted = until;
   return perform(job, tell);

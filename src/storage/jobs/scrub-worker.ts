@@ -2,7 +2,6 @@
 import { Database } from "bun:sqlite";
 import { readRowBatch, readTableTotals } from "../../state/database/row-reader";
 import { answerJobs } from "./job-thread";
-import { lowerPriority } from "./pace";
 
 export type ScrubJob =
   | { readonly kind: "rows"; readonly path: string; readonly after: number; readonly last: number }
@@ -14,7 +13,6 @@ const batchMs = 5;
 
 let database: Database | undefined;
 
-lowerPriority();
 answerJobs((job: ScrubJob) => {
   if (job.kind === "close") return database?.close(true);
   if (database === undefined) {

@@ -6,7 +6,7 @@ import { keysOf, withKeys } from "../../state/database/sealer";
 import { SnapshotWriter } from "../etcd-files/snapshot-writer";
 import { answerJobs } from "./job-thread";
 import { Moved } from "../../base/worker-thread";
-import { lowerPriority, Pace } from "./pace";
+import { Pace } from "./pace";
 
 /** The jobs of this Worker. The first is "open", the last "close". */
 export type SnapshotJob =
@@ -55,7 +55,6 @@ function perform(job: SnapshotJob, tell: ReportProgress): unknown {
   }
 }
 
-lowerPriority();
 answerJobs((job: SnapshotJob, tell, unwanted) => {
   pace = new Pace(unwanted, isBusy);
   return perform(job, tell);

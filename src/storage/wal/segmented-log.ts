@@ -24,6 +24,8 @@ const markerSpaceBytes = 2 * frameHeaderBytes;
 const bytesPerStartMax = 4096;
 /** The restart reserve must last for at least this many restarts. This limit matters only for small segments. */
 const reservedStarts = 8;
+/** If this much waits for the previous sync, the disk is a bottleneck. */
+const congestedBytes = 8 * 1024 ** 2;
 
 /** What the log needs from its owner. */
 interface LogOptions {
@@ -162,7 +164,8 @@ export class SegmentedLog implements DurableLog {
     if (refusal !== undefined) return Promise.reject(refusal);
 
     const done = Promise.withResolvers<void>();
-    this.#enqueue({ batch, runs: this.#encoding?.compressor.runsOf(entries), done });
+    const runs = this.#encoding?.compressor.runsOf(entries, this.queuedBytes >= congestedBytes);
+    this.#enqueue({ batch, runs, done });
     this.#pumping ??= this.#pump();
     return done.promise;
   }

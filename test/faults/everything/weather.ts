@@ -2,6 +2,7 @@
 import type { SeededRng } from "../../../src/base/rng";
 import type { ClusterMember } from "../../tools/cluster";
 import { pick } from "./draw";
+import { overload } from "./overload";
 import type { Journal } from "./journal";
 import type { Members } from "./members";
 import type { Secrets } from "./secrets";
@@ -11,6 +12,7 @@ interface Target {
   readonly others: readonly string[];
   readonly members: Members;
   readonly secrets: Secrets;
+  readonly journal: Journal;
   readonly rng: SeededRng;
   /** Waits for as long as the fault lasts. */
   last(durationMs: number): Promise<void>;
@@ -45,6 +47,9 @@ const faults: Record<string, (target: Target) => Promise<false | void>> = {
     server?.signal("SIGCONT");
   },
   crash: ({ member, members }) => members.crash(member),
+  async overload({ member, secrets, journal, last }) {
+    if (await overload(member, secrets, last(2_000))) journal.count("overloads with deferred compression");
+  },
   async "KMS outage"({ secrets, last }) {
     const kms = secrets.masterKey?.kms;
     if (kms === undefined) return false;
@@ -94,7 +99,7 @@ export class Weather {
     const others = members.all.filter((other) => other !== member).map((other) => other.name);
     const last = (durationMs: number) => journal.linger(durationMs, () => this.#isCalm);
     journal.note(`fault: ${name}, ${member.name}`);
-    if ((await faults[name]!({ member, others, members, secrets, rng, last })) !== false)
+    if ((await faults[name]!({ member, others, members, secrets, journal, rng, last })) !== false)
       journal.count(`fault: ${name}`);
     members.network.heal({ reset: rng.below(2) === 0 });
     await last(1_500);

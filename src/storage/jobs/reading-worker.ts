@@ -1,5 +1,5 @@
 /**
- * The Worker for long, low-priority jobs. It checks received files and reads database images. An image is a
+ * The Worker for long jobs that only read. It checks received files and reads database images. An image is a
  * copy-on-write view of the database file at one SQLite checkpoint.
  */
 import { Database } from "bun:sqlite";
@@ -10,10 +10,10 @@ import { libc } from "../libc";
 import type { HeldFile } from "./checkpoint-worker";
 import { hashFile } from "./hash-file";
 import { answerJobs, NoSpaceError } from "./job-thread";
-import { endIfUnwanted, lowerPriority, Pace } from "./pace";
+import { endIfUnwanted, Pace } from "./pace";
 
 /** The jobs of this Worker. */
-export type LowPriorityJob =
+export type ReadingJob =
   /**
    * Gives the Worker the database image for `read` and `digest`. It is sent only once, because the runtime counts
    * `held.places` as a new allocation in every message. Sending it with each read triggers dozens of GCs per second.
@@ -126,7 +126,7 @@ function examine(path: string): ExaminedFile {
   }
 }
 
-function perform(job: LowPriorityJob, tell: ReportProgress): unknown {
+function perform(job: ReadingJob, tell: ReportProgress): unknown {
   switch (job.kind) {
     case "open-image":
       return openImage(job.held);
@@ -139,8 +139,7 @@ function perform(job: LowPriorityJob, tell: ReportProgress): unknown {
   }
 }
 
-lowerPriority();
-answerJobs((job: LowPriorityJob, tell, until) => {
+answerJobs((job: ReadingJob, tell, until) => {
   unwanted = until;
   return perform(job, tell);
 });

@@ -1,0 +1,44 @@
+/** Saturates a member's event loop with reads, so that it defers the compression of the other clients' writes. */
+import { KV, RangeRequest_SortOrder, RangeRequest_SortTarget } from "../../../src/proto/gen/etcd/rpc_pb";
+import type { ClusterMember } from "../../tools/cluster";
+import { GrpcClient } from "../../tools/grpc-client";
+import { allKeys } from "./epoch";
+import { secureUrl } from "./members";
+import type { Secrets } from "./secrets";
+
+const readers = 3;
+/** Sorting by value reads every row, and the limit keeps the response cheap for the client. */
+const value = {
+  ...allKeys,
+  limit: 1n,
+  serializable: true,
+  sortOrder: RangeRequest_SortOrder.ASCEND,
+  sortTarget: RangeRequest_SortTarget.VALUE,
+};
+const request = {
+  success: Array.from({ length: 32 }, () => ({ request: { case: "requestRange" as const, value } })),
+};
+
+/** Returns whether rows were waiting for compression at the end. The member may stop or restart meanwhile. */
+export async function overload(
+  member: ClusterMember,
+  secrets: Secrets,
+  until: Promise<void>,
+): Promise<boolean> {
+  const client = new GrpcClient(secureUrl(member), secrets.root);
+  const state = { isOver: false };
+  const reading = Array.from({ length: readers }, async () => {
+    while (!state.isOver) await client.call(KV.method.txn, request).catch(() => Bun.sleep(100));
+  });
+  try {
+    await until;
+    const metrics = await fetch(`${member.clientUrl}/metrics`, { signal: AbortSignal.timeout(2_000) })
+      .then((response) => response.text())
+      .catch(() => "");
+    return /^keelson_database_deferred_rows [1-9]/m.test(metrics);
+  } finally {
+    state.isOver = true;
+    client.close();
+    await Promise.all(reading);
+  }
+}
