@@ -429,8 +429,8 @@ const flags = {
     boolean,
     "true",
     "speed up the first election after startup",
-    "a single member elects itself immediately; in a larger cluster, each member waits one election " +
-      "timeout before it starts an election",
+    "a single member elects itself immediately, and a new cluster elects a leader as soon as all members are " +
+      "connected; otherwise a member waits one election timeout",
   ),
   "max-snapshots": memberIgnored(
     count,

@@ -32,6 +32,16 @@ async function refusedLine(member: ClusterMember, options: StartOptions): Promis
 const listed = (...members: ClusterMember[]): string =>
   members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
 
+test.skipIf(calibrating)("a new cluster serves before its first election timeout", async () => {
+  // `startCluster` fails after 20 s.
+  const founded = await startCluster({ size: 3, flags: ["--election-timeout=50000"] });
+  try {
+    expect(founded.members).toContain(await founded.leader());
+  } finally {
+    await founded.kill();
+  }
+});
+
 describe.skipIf(calibrating)("a member that starts next to a running cluster", () => {
   let stranger: ClusterMember;
 

@@ -4,6 +4,7 @@ import { connect, type ConnectedMember } from "../connect";
 import { reserveStartSpace } from "../data-directory";
 import type { LoopHost } from "../loop";
 import type { PeerMessage } from "../requests/peer-message";
+import { startsFirstElection } from "../membership/first-election";
 import type { ClusterParts } from "./cluster";
 import type { Core } from "./core";
 import type { HealthParts } from "./health";
@@ -97,6 +98,7 @@ function startTimers(core: Core, parts: MemberParts): void {
     try {
       parts.router.checkLeader();
       raft.tick();
+      if (startsFirstElection(core)) raft.campaign();
     } catch (error) {
       return fatal(error);
     }
