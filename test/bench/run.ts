@@ -108,7 +108,7 @@ function ourSubject({ ownFlags }: Scenario): Subject {
   const executable = ourExecutable();
   const given = values.flags?.split(" ").filter(Boolean) ?? [];
   return {
-    name: values.against === undefined ? "keelson" : "this build",
+    name: ours,
     kind: "keelson",
     executable,
     flags: (scratch) => [...given, ...(ownFlags?.(scratch, executable) ?? [])],
@@ -145,7 +145,7 @@ async function measure(scenario: Scenario, theirs: Subject): Promise<Record<Side
         process.stderr.write(` ${said.join(" ")} (steal ${stealPercent} %)\n`);
       } catch (error) {
         failed(messageOf(error));
-        process.stderr.write(" failed\n");
+        process.stderr.write(` failed: ${messageOf(error)}\n`);
       }
     }
   }
@@ -185,6 +185,7 @@ const ourExecutable = (): string => (compiled ??= compiledHere());
 const tables = new Map<string, RowResult[]>();
 const failures: string[] = [];
 const stalls: Partial<Record<Side, number>> = {};
+const ours = values.against === undefined ? "keelson" : "this build";
 const usual = await opponent(values.against);
 const addTo = ({ name }: Subject, results: RowResult[]) =>
   tables.set(name, [...(tables.get(name) ?? []), ...results]);
@@ -192,11 +193,12 @@ for (const scenario of chosen) {
   const theirs = scenario.against === undefined ? usual : await opponent(scenario.against);
   const goalsOf = (row: Row): Row => (theirs === usual && theirs.kind !== "etcd" ? againstBuild(row) : row);
   const outcomes = await measure(scenario, theirs);
-  const results = scenario.rows.map((row) => rowResult(goalsOf(row), outcomes));
-  addTo(
-    theirs,
-    results.filter((result) => phases === undefined || (result.ours ?? result.theirs) !== undefined),
-  );
+  const results = scenario.rows
+    .map((row) => rowResult(goalsOf(row), outcomes))
+    .filter((result) => phases === undefined || (result.ours ?? result.theirs) !== undefined);
+  addTo(theirs, results);
+  // A long run may be interrupted before it prints the whole table.
+  if (chosen.length > 1) process.stderr.write(`${tableOf(results, { ours, theirs: theirs.name })}\n`);
 }
 // The longest of all runs says nothing about a median, so it has no goal against another build.
 const stallRow: Row = {
@@ -216,7 +218,6 @@ if (values.json) {
   const { quick, objects } = sampleOptions;
   process.stdout.write(`${JSON.stringify({ ...compare, quick, objects, results, failures })}\n`);
 } else {
-  const ours = values.against === undefined ? "keelson" : "this build";
   for (const [theirs, results] of tables) process.stdout.write(`${tableOf(results, { ours, theirs })}\n`);
   if (values.quick) {
     process.stdout.write(

@@ -83,6 +83,8 @@ export const apiServerWriteScenarios: readonly Scenario[] = [
     lower("size", "  database size when idle", "MB", 0.45),
     lower("load-p99", "  probe p99", "ms"),
   ]),
+  busy(8, 8_000, 1.3),
+  busy(32, 2_000),
   writes("api-server-writes3", { members: 3, objects: 25_000 }, [
     higher("load", "API server's writes, three members: 25,000 objects", "/s", 1.5),
     lower("load-cpu", "  CPU per write", "us"),
@@ -91,6 +93,4 @@ export const apiServerWriteScenarios: readonly Scenario[] = [
   writes("api-server-writes-500", { members: 1, objects: 2_000, perSecond: 500 }, [
     lower("load-written", "API server's writes at 500/s: written per object", "B", 0.7),
   ]),
-  busy(8, 8_000, 1.3),
-  busy(32, 2_000),
 ];

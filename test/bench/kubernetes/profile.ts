@@ -1,4 +1,4 @@
-/** The profile `kubernetes`: what a control plane's writes cost. Its sizes keep three pairs within eleven minutes. */
+/** The profile `kubernetes`: what a control plane's writes cost. The most important rows come first. */
 import { controlPlaneScenarios, lightLoadScenario } from "../control-plane";
 import { largeObjectScenarios } from "../large/large-objects";
 import { smallValueScenario } from "../large/small-values";
@@ -17,10 +17,7 @@ const others = [
 /** A scenario of another profile, with fewer objects and phases, and with this profile's rows. */
 function reduced(
   name: string,
-  {
-    objects,
-    ...changes
-  }: Pick<Scenario, "rows" | "phases" | "isKeelsonOnly"> & { readonly objects?: number },
+  { objects, ...changes }: Partial<Scenario> & Pick<Scenario, "rows"> & { readonly objects?: number },
 ): Scenario {
   const { heavy: _, ...scenario } = others.find((one) => one.name === name)!;
   return {
@@ -49,6 +46,8 @@ export const kubernetesScenarios: readonly Scenario[] = [
       lower("load-cpu-deferred", "    deferred, until idle", "us"),
       lower("size", "  database size when idle", "MB", 0.45),
       lower("snapshot-time", "snapshot of these objects: duration", "ms", 1.2),
+      lower("snapshot-cpu", "  CPU", "ms"),
+      lower("snapshot-p99", "  probe p99", "ms"),
     ],
   }),
   reduced("objects-20k", {
@@ -59,9 +58,10 @@ export const kubernetesScenarios: readonly Scenario[] = [
       lower("load-cpu-deferred", "    deferred, until idle", "us"),
     ],
   }),
+  reduced("start", { rows: [lower("time", "start of a new cluster of three", "ms", 1.5)] }),
+  reduced("small", { phases: ["put"], rows: [lower("put", "CPU per put of 256 B", "us", 1)] }),
   realApiServerScenario,
   lightLoadScenario,
-  reduced("start", { rows: [lower("time", "start of a new cluster of three", "ms", 1.5)] }),
   reduced("noisy-neighbour", {
     phases: ["writes", "off"],
     isKeelsonOnly: true,
@@ -70,5 +70,16 @@ export const kubernetesScenarios: readonly Scenario[] = [
       { ...higher("writes share", "  the flood's rate, of that without scheduling", "x"), ownGoal: 0.3 },
     ],
   }),
-  reduced("small", { phases: ["put"], rows: [lower("put", "CPU per put of 256 B", "us", 1)] }),
+  reduced("objects", {
+    name: "reads-and-maintenance",
+    against: "0.3.0",
+    objects: 40_000,
+    phases: ["list", "watch", "compaction", "start"],
+    rows: [
+      lower("list-cpu", "40,000 objects of 4 KB: CPU of two full lists", "ms", 1.1),
+      lower("watch-cpu", "  CPU of a watch catch-up", "ms", 1.1),
+      lower("compaction-cpu", "  CPU of a compaction", "ms", 1.1),
+      lower("start-cpu", "  CPU of the startup after kill -9", "ms", 1.1),
+    ],
+  }),
 ];

@@ -2,6 +2,7 @@
 import { Maintenance } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Server } from "../../tools/server";
 import { serversOf } from "../control-plane";
+import { processCpuMs } from "../load";
 import { KubernetesObjects } from "../objects/objects";
 import { memoryBytes } from "../process-cost";
 import { type Bench, higher, lower, type Measure, type Scenario } from "../scenario";
@@ -91,6 +92,7 @@ export async function restart({ bench, signal, record }: Sample, client: ObjectC
   await server.kill();
   const restarted = await bench.start(largeQuota);
   record("start", bench.lastStartMs);
+  record("start-cpu", processCpuMs(restarted.pid));
   await client.verify(restarted, signal);
 }
 
@@ -103,10 +105,13 @@ async function allPhases(sample: Sample): Promise<void> {
   await load(sample, client, [server]);
   if (bench.runs("list")) await list(sample, client, server);
   if (bench.runs("watch") || bench.runs("compaction")) {
-    const { result: written } = await measure(() => client.write([server], signal, 1, 3));
+    const written = await client.write([server], signal, 1, 3);
+    // Deferred compression of these writes must not count for the next phase.
+    await deferredCost([server], signal);
     if (bench.runs("watch")) {
       const cost = await measure(() => client.watch(server, signal, written), "response");
       record("watch", (1_000 * written.count) / cost.responseMs, (1_000 * cost.cpuMs) / written.count);
+      record("watch-cpu", cost.cpuMs);
     }
   }
   if (bench.runs("compaction")) {
@@ -132,6 +137,7 @@ async function allPhases(sample: Sample): Promise<void> {
     const cost = await measure(() => client.snapshot(server, signal), "response");
     record("snapshot-time", cost.responseMs);
     record("snapshot-cpu", cost.cpuMs);
+    record("snapshot-p99", cost.probeP99Ms);
   }
   if (bench.runs("start")) await restart(sample, client, server);
 }
