@@ -143,8 +143,10 @@ function searchLeftovers(reader: WindowReader, from: number, segmentPosition: nu
   let synced = 0;
   let end = from;
   let skipTo = from;
+  // A buffer for each window would leave a whole segment of garbage at every start.
+  const buffer = new Uint8Array(windowBytes);
   for (let at = from; at < reader.size; at += windowBytes) {
-    const window = reader.file.read(at, windowBytes);
+    const window = reader.file.read(at, windowBytes, buffer);
     // Most of the searched bytes are preallocated zeros, which are skipped quickly.
     if (Buffer.compare(window, zeros.subarray(0, window.length)) === 0) continue;
     for (let i = 0; i < window.length; i++) {
