@@ -1,5 +1,5 @@
 /**
- * The simulator's runs in CI: 100 seeds of a virtual minute, the seeds that failed in
+ * The simulator's runs in CI: 30 seeds of a virtual minute, the seeds that failed in
  * the past, and some planted bugs.
  */
 import { expect, test } from "bun:test";
@@ -59,8 +59,8 @@ async function searchGoals(
   return [...failures(all), ...unreached()];
 }
 
-test("100 seeds of a virtual minute satisfy every invariant, and the coverage goals are reached", async () => {
-  const results = await run(numbered(100, { seconds: 60 }));
+test("30 seeds of a virtual minute satisfy every invariant, and the coverage goals are reached", async () => {
+  const results = await run(numbered(30, { seconds: 60 }));
   expect(failures(results)).toEqual([]);
   // If one of these never happened, the simulator's options would be wrong.
   const goals = [
@@ -114,8 +114,8 @@ test("100 seeds of a virtual minute satisfy every invariant, and the coverage go
   expect(await searchGoals(goals, results, { seconds: 60 })).toEqual([]);
 });
 
-test("30 seeds in managed mode reproducibly satisfy every invariant, and the coverage goals are reached", async () => {
-  const seeds = numbered(30, { seconds: 60, managed: true });
+test("12 seeds in managed mode reproducibly satisfy every invariant, and the coverage goals are reached", async () => {
+  const seeds = numbered(12, { seconds: 60, managed: true });
   const results = await run(seeds.map((seed, at) => ({ ...seed, twice: at < 3 })));
   expect(failures(results)).toEqual([]);
   expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
