@@ -16,6 +16,12 @@ export interface Caller {
    * need no login.
    */
   readonly hasBadToken?: boolean;
+  /** Who acts as the user, such as "ci:repo:acme/web". Only logins through an identity provider have it, and the next two. */
+  readonly subject?: string;
+  /** True if the login has ended only because of its age, so that a new token will work. */
+  readonly hasExpired?: boolean;
+  /** Calls `listener` once when the login has ended. Returns a function that removes the listener. */
+  onEnd?(listener: () => void): () => void;
 }
 
 /** What a client sends to authenticate. */

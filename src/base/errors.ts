@@ -207,6 +207,16 @@ export const refusals = {
     code: GrpcCode.unavailable,
     text: "keelson: authentication was enabled: log in and watch again",
   },
+  /** Only Keelson has this error. It ends streams; after the status Unavailable, etcd's clients reconnect and resume. */
+  tokenExpired: {
+    code: GrpcCode.unavailable,
+    text: "keelson: the token has expired: reconnect with a new one",
+  },
+  /** Only Keelson has this error. The token may be valid. */
+  issuerUnreachable: {
+    code: GrpcCode.unavailable,
+    text: "keelson: cannot verify the token: this member has not been able to fetch the issuer's keys",
+  },
   /** Only Keelson has this error. Some member may run an older release that cannot apply changes of users and roles. */
   noUsers: {
     code: GrpcCode.unimplemented,

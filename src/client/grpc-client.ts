@@ -34,6 +34,8 @@ export interface ClientOptions extends DialOptions {
   /** URLs (http, https, unix, unixs), tried in this order. */
   readonly endpoints: readonly string[];
   readonly login?: Login | undefined;
+  /** Returns the content of `--token-file`. A JWT takes precedence over `login`; the admin token works only in REST. */
+  readonly token?: (() => string) | undefined;
   /** If set, a call is retried until its timeout, as in etcdctl. Otherwise each endpoint is tried once. */
   readonly waitsForServer?: boolean;
   readonly requestBytesMax?: number;
@@ -93,6 +95,10 @@ const timerLongestMs = 2 ** 31 - 1;
 /** Whether `error` is one of the server errors in `names`. Errors are compared by their message. */
 export function wasRefused(error: unknown, ...names: readonly RefusalName[]): boolean {
   return error instanceof StoreError && names.some((name) => refusals[name].text === error.message);
+}
+
+export function isJwt(token: string): boolean {
+  return /^eyJ[\w-]*\.[\w-]+\.[\w-]*$/.test(token);
 }
 
 /** State shared by all retries of one call. */
@@ -177,6 +183,8 @@ export class GrpcClient {
 
   #tokenFor({ timeoutMs, signal }: CallOptions): Promise<string> | string {
     const { login } = this.options;
+    const given = this.options.token?.();
+    if (given !== undefined && isJwt(given)) return given;
     if (login === undefined) return "";
     return (this.#token ??= this.call("authenticate", login, { timeoutMs, signal }).then(
       ({ token }) => token,

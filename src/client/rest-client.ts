@@ -4,8 +4,8 @@ import { fetchMember, fetchServer } from "./direct-fetch";
 import type { ClientTls } from "./tls";
 
 export interface RestOptions {
-  /** The value of the Authorization header. */
-  readonly authorization: string | undefined;
+  /** The value of the Authorization header. A function is called for each request. */
+  readonly authorization: string | (() => string) | undefined;
   readonly tls: ClientTls | undefined;
   /** Timeout for one {@link RestClient.request}, including its response body. */
   readonly timeoutMs: number;
@@ -129,7 +129,8 @@ export class RestClient {
   }
 
   #fetch(path: string, ownHeaders: Readonly<Record<string, string>>, init: RequestInit): Promise<Response> {
-    const { authorization, tls, bypassesProxy = false, redirect = "follow" } = this.options;
+    const { authorization: given, tls, bypassesProxy = false, redirect = "follow" } = this.options;
+    const authorization = typeof given === "function" ? given() : given;
     const headers = { ...ownHeaders, ...(authorization !== undefined && { authorization }) };
     const send = bypassesProxy ? fetchMember : fetchServer;
     return send(this.endpoint, `/api/v1${path}`, { ...init, headers, redirect }, tls);

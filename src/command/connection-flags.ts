@@ -1,9 +1,11 @@
 /** The flags and environment variables that tell `keelson` commands how to connect. They are the same as etcdctl's. */
 import type { ClientOptions, Login } from "../client/grpc-client";
+import type { RestOptions } from "../client/rest-client";
 import { isSecure } from "../client/server-address";
 import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
 import { parseClientEndpoints, secretFileVariable } from "../config/client-endpoints";
 import { durationHint, parseDurationMs } from "../base/text/duration";
+import { messageOf } from "../base/errors";
 import { boolean } from "../config/flag-types";
 import { directory, file, flag, textAs } from "./framework/flag";
 
@@ -41,7 +43,7 @@ export const connectionFlags = {
 
 export const tokenFileFlag = flag(
   file,
-  "file containing the admin token (see the server's --admin-token-file)",
+  "file containing an identity provider's token, or the admin token (see the server's --admin-token-file)",
 );
 
 export interface ConnectionFlags {
@@ -56,6 +58,7 @@ export interface ConnectionFlags {
   readonly insecureTransport?: boolean | undefined;
   readonly user?: string | undefined;
   readonly password?: string | undefined;
+  readonly tokenFile?: string | undefined;
   readonly dialTimeout?: string | undefined;
 }
 
@@ -95,7 +98,17 @@ export async function readConnection(
   if (timeout !== undefined && dialTimeoutMs === undefined)
     throw new BadUsage(`${timeout.shownAs}: "${timeout.text}" is not ${durationHint}`);
   const login = await readLogin(setting("user", flags.user)?.text, setting("password", flags.password)?.text);
-  return { endpoints, tls, dialTimeoutMs, login };
+  const token = flags.tokenFile ? await readToken(flags.tokenFile) : undefined;
+  return { endpoints, tls, dialTimeoutMs, login, token };
+}
+
+async function readToken(path: string): Promise<() => string> {
+  const { followTokenFile } = await import("./token-file");
+  try {
+    return followTokenFile(path, "--token-file");
+  } catch (error) {
+    throw new BadUsage(messageOf(error));
+  }
 }
 
 async function readLogin(user: string | undefined, password: string | undefined): Promise<Login | undefined> {
@@ -106,7 +119,14 @@ async function readLogin(user: string | undefined, password: string | undefined)
   return { name: user, password: await (await import("./framework/input")).askPassword("Password: ") };
 }
 
-/** The header Authorization for the REST API. */
+/** The header Authorization for the REST API. A token takes precedence over a login. */
+export function authorizationOf({
+  token,
+  login,
+}: Pick<ClientOptions, "token" | "login">): RestOptions["authorization"] {
+  return token === undefined ? basicAuthorization(login) : () => `Bearer ${token()}`;
+}
+
 export function basicAuthorization(login: Login | undefined): string | undefined {
   return login && `Basic ${Buffer.from(`${login.name}:${login.password}`).toString("base64")}`;
 }

@@ -1,4 +1,5 @@
-/** Reads a file with the admin token, by the same rules as the server. */
+/** Reads a file with the admin token or an identity provider's token, by the same rules as the server. */
+import { statSync } from "node:fs";
 import { tokenOf } from "../transport/http/access/admin-access";
 import { messageOf } from "../base/errors";
 import { readSmallFile } from "../base/files/secret-file";
@@ -10,5 +11,32 @@ export function readTokenFile(path: string, shownAs: string): string {
   } catch (error) {
     const reason = messageOf(error);
     throw new Error(`${shownAs}: ${path}: ${reason}`, { cause: error });
+  }
+}
+
+/** Returns a function that gives the file's current token. Throws like {@link readTokenFile} if there is none now. */
+export function followTokenFile(path: string, shownAs: string): () => string {
+  let version = versionOf(path);
+  let token = readTokenFile(path, shownAs);
+  return () => {
+    const current = versionOf(path);
+    if (current === undefined || current === version) return token;
+    try {
+      token = readTokenFile(path, shownAs);
+      version = current;
+    } catch {
+      // The file is being replaced.
+    }
+    return token;
+  };
+}
+
+/** Undefined for a missing file, and for a pipe, which can be read only once. */
+function versionOf(path: string): string | undefined {
+  try {
+    const stats = statSync(path, { bigint: true });
+    return stats.isFile() ? `${stats.ino} ${stats.size} ${stats.ctimeNs}` : undefined;
+  } catch {
+    return undefined;
   }
 }

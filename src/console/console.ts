@@ -22,6 +22,7 @@ import { livePath } from "./live";
 import { LivePages } from "./live-pages";
 import type { Section } from "./page";
 import { Permissions } from "./permissions";
+import { ProviderSignIn } from "./provider-sign-in";
 import { Renderer } from "./renderer";
 import { findPage } from "./routes";
 import { cookiesOf, originOf, Sessions } from "./session";
@@ -61,6 +62,7 @@ export class Console implements PathHandler {
   readonly #permissions: Permissions;
   readonly #renderer: Renderer;
   readonly #signIn: SignIn;
+  readonly #providerSignIn: ProviderSignIn;
   readonly #forwarder: Forwarder;
   readonly #actions: ActionRunner;
   readonly #live: LivePages;
@@ -74,6 +76,7 @@ export class Console implements PathHandler {
     this.#permissions = new Permissions(admission, services.rights);
     this.#renderer = new Renderer(options, this.#sessions, this.#permissions);
     this.#signIn = new SignIn(access, this.#sessions, sharedSessions, services.audit, this.#renderer);
+    this.#providerSignIn = new ProviderSignIn(options, this.#sessions, this.#renderer);
     this.#forwarder = new Forwarder({
       relay: services.relay,
       access,
@@ -173,7 +176,7 @@ export class Console implements PathHandler {
     try {
       // Before authentication: the error page of an authenticated visit shows the cluster's status.
       this.#options.admission.checkData();
-      const redirection = await this.#signIn.authenticate(visit);
+      const redirection = await (this.#providerSignIn.answer(visit) ?? this.#signIn.authenticate(visit));
       if (redirection !== undefined) return redirection;
       if (node.method === "POST") return await this.#actions.answer(visit);
       if (node.method !== "GET" && node.method !== "HEAD") {

@@ -7,6 +7,7 @@ import type { Call } from "../api/call";
 import { admin, type Caller, unauthenticated } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { refuse, StoreError } from "../base/errors";
+import { GrantShape, ProviderLogin } from "../service/auth/oidc/provider-login";
 import { json, type OtherMember, peerMethod, type Relay } from "../service/relay";
 import type { AdminAccess } from "../transport/http/access/admin-access";
 import type { Answer } from "../api/http/answer";
@@ -29,7 +30,11 @@ const headerNames = [
 ];
 
 const Headers = Type.Record(Type.String(), Type.String());
-const CallerShape = Type.Object({ kind: Type.String(), user: Type.String() });
+const CallerShape = Type.Object({
+  kind: Type.String(),
+  user: Type.String(),
+  grant: Type.Optional(GrantShape),
+});
 
 const RequestShape = Type.Object({
   method: Type.String(),
@@ -119,7 +124,7 @@ export class Forwarder {
     { caller }: Call,
     origin: string,
   ): Promise<readonly LiveCell[] | undefined> {
-    const request = { target, origin, caller: { kind: caller.kind, user: caller.user } };
+    const request = { target, origin, caller: described(caller) };
     return (await this.#parts.relay.ask(owner, cellsMethod, request)).cells;
   }
 
@@ -139,7 +144,7 @@ export class Forwarder {
       origin,
       theme,
       zone,
-      caller: { kind: call.caller.kind, user: call.caller.user },
+      caller: described(call.caller),
       sessionId: session.id,
       formToken: session.formToken,
       isSignedIn: this.#parts.isSignedIn(visit),
@@ -183,14 +188,22 @@ export class Forwarder {
     }
   }
 
-  #callerOf({ kind, user }: Static<typeof CallerShape>): Caller {
+  #callerOf({ kind, user, grant }: Static<typeof CallerShape>): Caller {
     const { logins, needsUser } = this.#parts.access;
     if (kind === "admin") return needsUser ? logins!.root : admin;
     if (kind !== "user") return unauthenticated(kind === "certificate" ? user : undefined);
-    const caller = logins?.loginOf(user);
+    const caller = grant === undefined ? logins?.loginOf(user) : logins?.issuers?.loginOf(user, grant);
     if (caller === undefined) throw refuse("invalidAuthToken");
     return caller;
   }
+}
+
+function described(caller: Caller): Static<typeof CallerShape> {
+  return {
+    kind: caller.kind,
+    user: caller.user,
+    ...(caller instanceof ProviderLogin && { grant: caller.grant }),
+  };
 }
 
 function mayForward({ isAuthenticated, forwarded }: Visit): boolean {

@@ -102,9 +102,9 @@ export class LiveRooms {
    */
   async enter(target: string, viewer: Viewer): Promise<(writer: BodyWriter) => Promise<void>> {
     if (this.#stopped) throw new Problem("unavailable", "The server is shutting down.");
-    const name = JSON.stringify([target, viewer.origin, viewer.call.caller.kind, viewer.call.caller.user]);
+    const { kind, user, subject } = viewer.call.caller;
+    const name = JSON.stringify([target, viewer.origin, kind, user, subject]);
     const known = this.#rooms.get(name);
-    const { user } = viewer.call.caller;
     const own = [...this.#rooms.values()].filter((room) => room.user === user);
     const ownWatchers = own.reduce((sum, { watchers }) => sum + watchers.size, 0);
     checkPool(watcherPool, user, { total: this.#watchers, own: ownWatchers });

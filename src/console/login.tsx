@@ -3,21 +3,36 @@
 import { ownCall } from "../api/plain-call";
 import type { Problem } from "../api/http/problem";
 import { NoticeBox } from "./components/boxes";
-import { Button } from "./components/button";
+import { Button, LinkButton } from "./components/button";
 import { ClusterName } from "./components/cluster-name";
 import { Field, Form, TextInput } from "./components/form";
 import type { Page, PageContent, PageRequest } from "./page";
+import { address } from "./query";
+import { plainText } from "./words";
 
 export const loginPath = "/login";
 
-/** Renders the login page. After a failed login, `problem` says what was wrong. */
-export function loginPage(request: PageRequest, to: string, user = "", problem?: Problem): PageContent {
+/** What was wrong with the last attempt. */
+interface Failure {
+  readonly user?: string;
+  readonly problem?: Problem;
+  readonly providerProblem?: Problem;
+}
+
+export function loginPage(
+  request: PageRequest,
+  to: string,
+  { user = "", problem, providerProblem }: Failure = {},
+): PageContent {
   const { needsUser } = request;
+  const issuers = needsUser
+    ? request.services.issuers.list.filter(({ clientId }) => clientId !== undefined)
+    : [];
   const view = request.services.status.view(ownCall);
   const self = view.members.find(({ id }) => id === view.self);
   return {
     title: "Sign in",
-    status: problem?.status ?? 200,
+    status: (problem ?? providerProblem)?.status ?? 200,
     body: (
       <Form request={request} action={loginPath} class="narrow sign-in">
         {request.query.has("pending") && (
@@ -28,6 +43,21 @@ export function loginPage(request: PageRequest, to: string, user = "", problem?:
         <p class="muted">
           Cluster <ClusterName of={view} />, member {self?.name}
         </p>
+        {providerProblem !== undefined && (
+          <NoticeBox tone="bad" title="Not signed in">
+            <p>{plainText(providerProblem.message)}</p>
+          </NoticeBox>
+        )}
+        {/* Links, because the Content Security Policy does not let a form lead to another site. */}
+        {issuers.map(({ name }, at) => (
+          <LinkButton
+            href={address(`/ui${loginPath}/${name}`, { to })}
+            kind={at === 0 ? "primary" : "secondary"}
+          >
+            {`Sign in with ${name}`}
+          </LinkButton>
+        ))}
+        {issuers.length > 0 && <p class="muted sign-in-or">or with a password</p>}
         <input type="hidden" name="to" value={to} />
         {needsUser && (
           <Field
@@ -41,7 +71,7 @@ export function loginPage(request: PageRequest, to: string, user = "", problem?:
               value={user}
               width={36}
               autocomplete="username"
-              autofocus={user === ""}
+              autofocus={user === "" && issuers.length === 0}
             />
           </Field>
         )}
@@ -68,7 +98,7 @@ export function loginPage(request: PageRequest, to: string, user = "", problem?:
             invalid={problem !== undefined}
           />
         </Field>
-        <Button kind="primary">Sign in</Button>
+        <Button kind={issuers.length === 0 ? "primary" : "secondary"}>Sign in</Button>
       </Form>
     ),
   };

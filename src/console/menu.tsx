@@ -8,6 +8,7 @@ import { Html } from "./html";
 import type { PageRequest, Section, Theme } from "./page";
 import { entries, entryOf, permittedTabs, sectionHref, sections, shortcutsOf } from "./navigation";
 import { utc } from "./time-zone";
+import { plainText } from "./words";
 
 interface MenuInput {
   readonly request: PageRequest;
@@ -19,6 +20,7 @@ interface MenuInput {
 
 export function Rail(input: MenuInput): Html {
   const { request, section, mayLogOut } = input;
+  const { subject } = request.call.caller;
   const current = section === undefined ? undefined : entryOf(section);
   const links = entries.flatMap((entry) => {
     const [first] = permittedTabs(entry, request.mayOpen);
@@ -55,6 +57,7 @@ export function Rail(input: MenuInput): Html {
               <Icon name="user" />
               <span>{request.call.caller.kind === "admin" ? "Admin token" : request.call.caller.user}</span>
             </a>
+            {subject !== undefined && <bdi class="account-subject">{plainText(subject)}</bdi>}
           </li>
         )}
         {mayLogOut && (

@@ -12,6 +12,7 @@
 import { createHmac, hash, randomBytes } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { admin, type Caller } from "../api/caller";
+import type { Identity } from "../service/auth/oidc/identity";
 import { remember } from "../service/auth/remember";
 import { loginMs, type SharedSessions } from "../service/auth/shared-sessions";
 import type { AdminAccess } from "../transport/http/access/admin-access";
@@ -33,6 +34,8 @@ const sessionSeconds = 12 * 3_600;
 const idleMs = 30 * 60_000;
 /** A signed login gets a new cookie at most this often. */
 const renewMs = 10_000;
+/** Above this size, a session keeps only the group that has matched a rule, so that its cookie stays small. */
+const groupsBytesMax = 1_024;
 const loginsMax = 10_000;
 /** The limit of sessions per user, so that one user cannot evict those of others. */
 const loginsOfUserMax = 100;
@@ -53,6 +56,7 @@ interface Login {
   readonly origin: string;
   /** Undefined for the holder of the admin token. */
   readonly user: string | undefined;
+  readonly identity?: Identity | undefined;
   /** A fingerprint of the user's password at login. The session ends when the password changes. */
   readonly stamp: string | undefined;
   readonly beganAtMs: number;
@@ -128,7 +132,10 @@ export class Sessions {
     if (!needsUser) return needsToken && provenUntilMs > this.#wallMs() ? admin : undefined;
     const login = signed !== undefined && this.#isValid(signed) ? signed : this.#loginOf(id);
     if (login === undefined) return undefined;
-    return login.user === undefined ? logins!.root : logins!.loginOf(login.user);
+    const { user, identity, beganAtMs } = login;
+    if (user === undefined) return logins!.root;
+    if (identity === undefined) return logins!.loginOf(user);
+    return logins!.issuers?.loginOf(user, { identity, untilMs: beganAtMs + loginMs });
   }
 
   /** Returns a function that tells whether the user has signed out since. Undefined if nobody is signed in. */
@@ -148,7 +155,7 @@ export class Sessions {
     if (login !== undefined) login.usedAtMs = usedAtMs;
     if (signed === undefined || Math.abs(usedAtMs - signed.usedAtMs) < renewMs || !this.#isValid(signed))
       return undefined;
-    return this.#signed({ ...signed, usedAtMs }, this.#stampOf(signed.user))?.cookie;
+    return this.#signed({ ...signed, usedAtMs }, this.#stampOf(signed.user, signed.identity))?.cookie;
   }
 
   /** Starts a session after the admin token was entered. It gets a new id, to prevent session fixation. */
@@ -165,6 +172,13 @@ export class Sessions {
     return this.#begin(origin, user, stamp);
   }
 
+  /** Starts a session for someone whom an identity provider has authenticated. It ends when no rule makes them `user`. */
+  ofIdentity(origin: string, user: string, identity: Identity): Promise<Session> {
+    const isLarge = Buffer.byteLength(JSON.stringify(identity.groups)) > groupsBytesMax;
+    const kept = isLarge ? this.#access.logins!.issuers!.reduced(identity) : identity;
+    return this.#begin(origin, user, this.#stampOf(user, kept), kept);
+  }
+
   /**
    * Ends a session. `cookie` is the Set-Cookie header that deletes its cookie. `isPending` means that the other members
    * do not know yet.
@@ -177,11 +191,16 @@ export class Sessions {
     return { cookie: `${cookieOf(name, "", origin)}; Max-Age=0`, isPending };
   }
 
-  async #begin(origin: string, user: string | undefined, stamp: string | undefined): Promise<Session> {
+  async #begin(
+    origin: string,
+    user: string | undefined,
+    stamp: string | undefined,
+    identity?: Identity,
+  ): Promise<Session> {
     await this.#shared.ensureKey();
     const session = fresh(this.#loginName(origin), origin);
     const nowMs = Math.floor(this.#wallMs());
-    const login = { origin, user, beganAtMs: nowMs, usedAtMs: nowMs };
+    const login = { origin, user, identity, beganAtMs: nowMs, usedAtMs: nowMs };
     const signed = this.#signed({ ...login, id: session.id }, stamp);
     if (signed !== undefined) return signed;
     const own = [...this.#logins].filter(([, other]) => other.user === user);
@@ -194,14 +213,15 @@ export class Sessions {
   #signed(claims: Omit<SignedLogin, "signature">, stamp: string | undefined): Session | undefined {
     const [key] = this.#shared.keys();
     if (key === undefined || stamp === undefined || this.#shared.isSignedOut(claims)) return undefined;
-    if (Buffer.byteLength(claims.user ?? "") > userBytesMax) return undefined;
+    if (Buffer.byteLength((claims.user ?? "") + (JSON.stringify(claims.identity) ?? "")) > userBytesMax)
+      return undefined;
     const signed = signLogin(claims, key, stamp);
     const cookie = cookieOf(this.#loginName(claims.origin), cookieValueOf(signed), claims.origin);
     return { ...sessionOf(claims.id), signed, cookie };
   }
 
   #isValid(login: SignedLogin): boolean {
-    const stamp = this.#stampOf(login.user);
+    const stamp = this.#stampOf(login.user, login.identity);
     if (stamp === undefined || !this.#isCurrent(login)) return false;
     return (
       this.#shared.keys().some((key) => isSignedWith(login, key, stamp)) && !this.#shared.isSignedOut(login)
@@ -215,17 +235,30 @@ export class Sessions {
     return isInTime && this.#access.needsUser;
   }
 
-  /** A fingerprint of the user's password, or of the admin token. Undefined if there is no such user or token. */
-  #stampOf(user: string | undefined): string | undefined {
+  /**
+   * A fingerprint of the user's password and the identity's issuer, or of the admin token. Undefined if there is no such
+   * user, rule or token.
+   */
+  #stampOf(user: string | undefined, identity?: Identity): string | undefined {
     const access = this.#access;
-    if (user !== undefined) return access.logins?.stampOf(user);
+    if (user !== undefined) {
+      const stamp = access.logins?.stampOf(user);
+      if (stamp === undefined || identity === undefined) return stamp;
+      const ofIssuer = access.logins!.issuers?.stampOf(user, identity);
+      return ofIssuer && ofIssuer + stamp;
+    }
     return access.needsToken ? access.signingKey("console login").toHex() : undefined;
   }
 
   #loginOf(id: string): Login | undefined {
     const login = this.#logins.get(id);
     if (login === undefined) return undefined;
-    if (this.#isCurrent(login) && this.#stampOf(login.user) === login.stamp) return login;
+    if (
+      this.#isCurrent(login) &&
+      login.stamp !== undefined &&
+      this.#stampOf(login.user, login.identity) === login.stamp
+    )
+      return login;
     this.#logins.delete(id);
     return undefined;
   }

@@ -51,7 +51,7 @@ export class SignIn {
     const user = form.text("user") ?? "";
     const result = await this.#attempt(user, form.text("token") ?? "", visit);
     if (!(result instanceof Problem)) return redirect(to, result.cookie);
-    return this.renderer.document(visit, request, loginPage(request, to, user, result), {
+    return this.renderer.document(visit, request, loginPage(request, to, { user, problem: result }), {
       showsCluster: false,
     });
   }

@@ -1,16 +1,19 @@
 /** A login that is stored in its cookie and signed, so that every member with the key can verify it. */
 import { createHmac, timingSafeEqual } from "node:crypto";
+import { type Identity, parseIdentity } from "../service/auth/oidc/identity";
 import type { SessionIdentity } from "../service/auth/shared-sessions";
 
 export interface SignedLogin extends SessionIdentity {
   readonly origin: string;
+  /** Present after a sign-in with an identity provider. */
+  readonly identity?: Identity | undefined;
   readonly usedAtMs: number;
   readonly signature: string;
 }
 
 type Claims = Omit<SignedLogin, "signature">;
 
-const cookiePattern = /^([\w-]{24})\.(\d{1,15})\.(\d{1,15})\.([\w-]*)\.([\w-]{43})$/;
+const cookiePattern = /^([\w-]{24})\.(\d{1,15})\.(\d{1,15})\.([\w-]*)\.([\w-]{43})(?:\.([\w-]+))?$/;
 /** Browsers drop cookies above 4 KiB. */
 export const userBytesMax = 2_048;
 
@@ -21,8 +24,16 @@ export function sameText(one: string, other: string): boolean {
 
 /** `stamp` stands for the password or admin token. It is signed but not sent, so a change invalidates the cookie. */
 export function signLogin(claims: Claims, key: string, stamp: string): SignedLogin {
-  const { id, origin, user = null, beganAtMs, usedAtMs } = claims;
-  const text = JSON.stringify([id, origin, user, beganAtMs, usedAtMs, stamp]);
+  const { id, origin, user = null, beganAtMs, usedAtMs, identity } = claims;
+  const text = JSON.stringify([
+    id,
+    origin,
+    user,
+    beganAtMs,
+    usedAtMs,
+    stamp,
+    ...(identity ? [identity] : []),
+  ]);
   return { ...claims, signature: createHmac("sha256", key).update(text).digest("base64url") };
 }
 
@@ -30,14 +41,35 @@ export function isSignedWith(login: SignedLogin, key: string, stamp: string): bo
   return sameText(login.signature, signLogin(login, key, stamp).signature);
 }
 
-export function cookieValueOf({ id, user = "", beganAtMs, usedAtMs, signature }: SignedLogin): string {
-  return [id, beganAtMs, usedAtMs, Buffer.from(user).toString("base64url"), signature].join(".");
+export function cookieValueOf({
+  id,
+  user = "",
+  beganAtMs,
+  usedAtMs,
+  signature,
+  identity,
+}: SignedLogin): string {
+  const encoded = (text: string): string => Buffer.from(text).toString("base64url");
+  return [
+    id,
+    beganAtMs,
+    usedAtMs,
+    encoded(user),
+    signature,
+    ...(identity ? [encoded(JSON.stringify(identity))] : []),
+  ].join(".");
 }
 
 /** Parses a cookie without verifying it. */
 export function parseLogin(value: string | undefined, origin: string): SignedLogin | undefined {
-  const [, id, began, used, name = "", signature = ""] = cookiePattern.exec(value ?? "") ?? [];
+  const [, id, began, used, name = "", signature = "", json] = cookiePattern.exec(value ?? "") ?? [];
   if (id === undefined) return undefined;
   const user = name === "" ? undefined : Buffer.from(name, "base64url").toString();
-  return { id, origin, user, beganAtMs: Number(began), usedAtMs: Number(used), signature };
+  const login = { id, origin, user, beganAtMs: Number(began), usedAtMs: Number(used), signature };
+  if (json === undefined) return login;
+  try {
+    return { ...login, identity: parseIdentity(Buffer.from(json, "base64url").toString()) };
+  } catch {
+    return undefined;
+  }
 }

@@ -95,7 +95,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const snapshots = new StoredSnapshots(member, () => systemClock.wallMs());
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
-  const status = new ClusterStatus(member, systemClock, measures, activity);
+  const status = new ClusterStatus(member, systemClock, withIssuers(measures, services.issuers), activity);
   const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
   const restores = new Restores(member, jobs);
   const restServices = {
@@ -178,9 +178,21 @@ export function createHttpApis(parts: HttpApiParts) {
     keys: new KeyRequestHandler(rest.api, access, rate, waiting),
     waiting,
     console: pages,
+    oversizedToken: () => services.issuers.reportOversized(),
     ...(gateway === undefined ? {} : { gateway }),
   });
   return { http, rest: rest.api, pages, backups: restServices.backups };
+}
+
+/** Adds the state of the identity providers to what `keelson doctor` learns about this member. */
+function withIssuers(measures: Measures, issuers: Services["issuers"]): Measures {
+  return {
+    ...measures,
+    async machine() {
+      const [machine, checked] = await Promise.all([measures.machine(), issuers.check()]);
+      return checked.length === 0 ? machine : { ...machine, issuers: checked };
+    },
+  };
 }
 
 /**

@@ -10,6 +10,7 @@ import { ElectionService } from "../service/locks/election";
 import { HeldCalls } from "../service/auth/held-calls";
 import { HttpLogins } from "../service/auth/http-logins";
 import type { JwtOptions } from "../service/auth/jwt";
+import { Issuers } from "../service/auth/oidc/issuers";
 import { KvService } from "../service/kv/kv";
 import { LeaseService } from "../service/rpc/lease";
 import { LockService } from "../service/locks/lock";
@@ -39,10 +40,12 @@ export function createServices(
     slowRead: (fields) => log.warn("apply request took too long", fields),
   });
   const lease = new LeaseService(member);
+  const issuers = new Issuers(member, log, ownSecretFiles(options));
   const requiresAuth = options.managed?.isSecure === true;
   const access = new Access(member, {
     audit,
     isRequired: requiresAuth,
+    issuers,
     tokenTtlMs: options.tokenTtlMs,
     jwt: options.jwt === undefined ? undefined : jwtOptions(options.jwt),
   });
@@ -58,6 +61,7 @@ export function createServices(
   const auth = new AuthService(member, access, options.bcryptCost);
   const services = {
     audit,
+    issuers,
     kv,
     lease,
     watch: new WatchService(watching),
@@ -82,8 +86,16 @@ export function createServices(
     methods: withAudit(heldCalls.guard(methods), audit),
     health,
     access,
-    logins: new HttpLogins(member, access, options.namesUsers),
+    logins: new HttpLogins(member, access, options.namesUsers, issuers),
   };
+}
+
+/** The files that an issuer's settings must not name, because their content would be sent to the issuer. */
+function ownSecretFiles({ effectiveFlags, jwt }: ServerOptions): string[] {
+  const flags = Object.entries(effectiveFlags).filter(([name]) =>
+    /(?:key|secret|token|identity|password)-file$/.test(name),
+  );
+  return [...flags.map(([, path]) => path), jwt?.privateKeyFile ?? ""].filter((path) => path !== "");
 }
 
 function jwtOptions({ method, publicKeyFile, privateKeyFile, ttlMs }: JwtFiles): JwtOptions {

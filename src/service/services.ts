@@ -4,6 +4,7 @@ import type { Backups } from "./backups/backups";
 import type { ClusterService } from "./rpc/cluster";
 import type { DataKeyRotation } from "./data-key-rotation";
 import type { HistoryService } from "./browse/history";
+import type { Issuers } from "./auth/oidc/issuers";
 import type { Jobs } from "./jobs";
 import type { KeyBrowser } from "./browse/key-browser";
 import type { KvService } from "./kv/kv";
@@ -47,6 +48,7 @@ interface StoreView {
 export interface ApiServices {
   readonly store: StoreView;
   readonly audit: Audit;
+  readonly issuers: Issuers;
   readonly kv: KvService;
   readonly lease: LeaseService;
   readonly lock: LockService;

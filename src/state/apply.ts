@@ -164,7 +164,11 @@ function applyOperation(
     case "record":
       return withQuotas(context, [operation.value], changeRecord(context, operation.value));
     case "setup":
-      return withQuotas(context, operation.value.records, applySetup(context, operation.value));
+      return withQuotas(
+        context,
+        operation.value.records,
+        applySetup(context, operation.value, command.version),
+      );
     case "nameMoment": {
       const refusal = context.moments.name(operation.value, command.user, Number(command.proposedAtMs));
       return orRefused(

@@ -1,5 +1,6 @@
 /** Applies the changes of `keelson apply` and `--apply-file`, all in one log entry. */
 import { Type } from "@sinclair/typebox";
+import { accountingLevel } from "../base/feature-level";
 import type { SetupChange } from "../proto/gen/keelson/command_pb";
 import type { AuthTable } from "./auth/auth-table";
 import { jsonCodec } from "./database/codecs";
@@ -27,8 +28,14 @@ interface SetupContext {
   readonly namedRecords: NamedRecords;
 }
 
-export function applySetup({ store, auth, namedRecords }: SetupContext, setup: SetupChange): ApplyResult {
+export function applySetup(
+  { store, auth, namedRecords }: SetupContext,
+  setup: SetupChange,
+  level: number,
+): ApplyResult {
   const { revision } = store;
+  if (setup.issuers !== undefined && level < accountingLevel)
+    return { kind: "refused", name: "olderMembers", revision };
   const refusal = auth.refusalOfSetup(setup) ?? namedRecords.refusalOfAll(setup.records);
   if (refusal !== undefined) return { kind: "refused", name: refusal, revision };
   for (const record of setup.records) namedRecords.apply(record);

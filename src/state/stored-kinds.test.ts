@@ -4,13 +4,16 @@ import type { Database } from "bun:sqlite";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
+import { IssuersSchema } from "../proto/gen/keelson/command_pb";
 import { BadSnapshot } from "../storage/bad-snapshot";
 import { EtcdDatabase } from "../storage/etcd-files/database";
 import { importEtcdDatabase } from "../storage/etcd-files/import";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
 import { snapshotToDatabase } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
+import { issuersKind } from "./auth/auth-table";
 import { jsonCodec, numberCodec, textCodec } from "./database/codecs";
 import { DamagedStateError } from "./database/damage";
 import { type Generation, LoadingState } from "./database/generation";
@@ -308,6 +311,26 @@ test.each([
   expect(textIn(database)).toBe(text);
   const restored = restoredOnline(emptyDatabase(), databaseWithRow(name, text), true);
   expect(textIn(restored)).toBe(survivesRestore ? text : undefined);
+});
+
+test("issuers are restored with the users, unless a member runs an older release", () => {
+  const issuers = issuersKind.codec.encode(create(IssuersSchema, { list: [{ name: "corp" }], revision: 1n }));
+  const backup = () => imported(exported(databaseWithRow(issuersKind.name, issuers)));
+  const namesIn = (database: Database) => loaded(database).auth.issuers.map(({ name }) => name);
+  const atLevel = (level: number) =>
+    databaseWith(
+      {
+        write({ cluster }) {
+          cluster.change({ type: "add-voter", memberId: 1n, context: new Uint8Array() });
+          cluster.raiseLevel(level);
+        },
+      },
+      "",
+    );
+  expect(namesIn(rebased(backup()))).toEqual(["corp"]);
+  expect(namesIn(restoredOnline(backup(), atLevel(6), true))).toEqual(["corp"]);
+  expect(namesIn(restoredOnline(backup(), atLevel(6), false))).toEqual([]);
+  expect(namesIn(restoredOnline(backup(), atLevel(5), true))).toEqual([]);
 });
 
 /** Members of release 0.2.0 treat these rows in the same way. A changed fate would make a mixed cluster diverge. */

@@ -2,7 +2,7 @@
  * All kinds of data in the `settings` table. Restore, rebase and export follow this list, in every thread. A kind that
  * is missing here cannot be read or written.
  */
-import { authStateKind, passwordRevisionKind, roleKind, userKind } from "./auth/auth-table";
+import { authStateKind, issuersKind, passwordRevisionKind, roleKind, userKind } from "./auth/auth-table";
 import { sessionKeyKind, signOutsKind } from "./auth/session-records";
 import { backupProgressKind, backupScheduleKind } from "./backup-records";
 import { clusterVersionKind, featureLevelKind } from "./cluster-table";
@@ -36,6 +36,7 @@ export const storedKinds = new Catalog([
   clusterVersionKind,
   dictionaryKind,
   featureLevelKind,
+  issuersKind,
   labelKind,
   leaseOwnerKind,
   keyTableKind,

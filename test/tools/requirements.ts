@@ -10,6 +10,7 @@ import { apiServerTool, controllerManagerTool, helmTool } from "./kubernetes";
 import { releaseTools } from "./released";
 import { minioTool } from "./s3";
 import { scratchDir } from "./server";
+import { tokenClientTool } from "./token-client";
 
 /** The shell, and the programs of coreutils that the quick tests may run. */
 const basicPrograms = "sh cat env mkfifo rmdir sleep stty true".split(" ");
@@ -36,6 +37,7 @@ const systemTools: readonly Tool[] = [
   ageTool,
   ageKeygenTool,
   kmsPluginTool,
+  tokenClientTool,
   apiServerTool,
   controllerManagerTool,
   helmTool,

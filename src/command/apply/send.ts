@@ -8,7 +8,6 @@ import { basicAuthorization, type ConnectionFlags, readConnection, variableOf } 
 import { Failure } from "../framework/failure";
 import { timerDuration } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { readTokenFile } from "../token-file";
 
 const timeoutBaseMs = 30_000;
 /** The member compares and hashes the passwords one after another. */
@@ -34,14 +33,13 @@ export async function sendSetup(
   say: (line: string) => void,
 ): Promise<ApplyJson> {
   const { users = [] } = request.setup;
-  const { endpoints, tls, login } = await readConnection(flags, environment, say);
+  const { endpoints, tls, login, token } = await readConnection(flags, environment, say);
   const variable = variableOf("command-timeout", environment);
   const timeoutMs =
     flags.commandTimeout ??
     (variable
       ? inPlace(variable.shownAs, () => timerDuration.parse(variable.text))
       : timeoutBaseMs + timeoutPerUserMs * users.length);
-  const token = flags.tokenFile === undefined ? undefined : readTokenFile(flags.tokenFile, "--token-file");
   const fallback = token === undefined ? loginFromFile(request.setup, login) : undefined;
   const post = (endpoint: string, authorization: string | undefined) =>
     new RestClient(endpoint, { authorization, tls, timeoutMs, redirect: "manual" }).request<ApplyJson>(
@@ -56,7 +54,7 @@ export async function sendSetup(
     try {
       let response = await post(
         endpoint,
-        token === undefined ? basicAuthorization(login) : `Bearer ${token}`,
+        token === undefined ? basicAuthorization(login) : `Bearer ${token()}`,
       );
       if (response.status === 401 && fallback !== undefined) {
         say(safe(`logging in as ${fallback.name} with the password from the file`));

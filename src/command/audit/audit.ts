@@ -1,6 +1,7 @@
 /** The command `keelson audit`, which shows the recent audit log entries of all members. */
 import { plural } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
+import { withSubject } from "../../base/text/subject";
 import { formatTime } from "../../base/text/time";
 import { BadUsage } from "../../config/bad-usage";
 import { oneOf } from "../../config/flag-types";
@@ -57,7 +58,15 @@ function printTable(entries: readonly Entry[]): void {
     [
       { head: "TIME", cell: (entry) => formatTime(Date.parse(entry.time)) },
       { head: "RESULT", cell: ({ result }) => safe(result), style: ({ result }) => styles[result] },
-      { head: "USER", cell: ({ as, user }) => safe(as === "admin token" || user === "" ? `(${as})` : user) },
+      {
+        head: "USER",
+        cell: ({ as, user, subject }) =>
+          safe(
+            as === "admin token" || (user === "" && subject === undefined)
+              ? `(${as})`
+              : withSubject(user, subject),
+          ),
+      },
       { head: "CLIENT", cell: ({ remote }) => safe(remote) },
       { head: "MEMBER", cell: ({ member }) => safe(member) },
       { head: "ACTION", cell: (entry) => safe(actionOf(entry)) },

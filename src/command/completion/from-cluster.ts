@@ -54,7 +54,7 @@ async function keysUpTo(
 /** Other commands have only some of the flags that a session of `ctl` reads. */
 function asCtlLine(line: CommandLine): CommandLine {
   if (line.flags.has("discovery-srv")) return line;
-  const words = ["endpoints", ...Object.keys(connectionFlags)].flatMap((name) =>
+  const words = ["endpoints", "token-file", ...Object.keys(connectionFlags)].flatMap((name) =>
     line.given(name) === undefined ? [] : `--${name}=${line.given(name)}`,
   );
   return new CommandLine(ctlTree, ["get", ...words]);

@@ -1,4 +1,5 @@
 /** The `history` command. It lists the versions of a key that have not been compacted yet. */
+import { withSubject } from "../../base/text/subject";
 import { formatTime } from "../../base/text/time";
 import type { RestClient } from "../../client/rest-client";
 import { cancelReasonOf, eventType, Watcher } from "../../client/watcher";
@@ -6,6 +7,7 @@ import { isKubernetes } from "../../values/kubernetes/object";
 import { bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
 import { isTerminal, paint, printLines } from "../framework/output";
+import { safe } from "../inspect/screen";
 import { bytesIn } from "../json-bytes";
 import { yamlOf } from "./kubernetes";
 import { restClientOf } from "./rest";
@@ -100,7 +102,7 @@ async function replay(session: Session, key: Buffer, bounds: Bounds, startRevisi
 }
 
 const writerOf = (writer: Version["writer"] = {}): string =>
-  writer["user"] || writer["by"] || writer["address"] || "";
+  withSubject(writer["user"] ?? "", writer["subject"]) || writer["by"] || writer["address"] || "";
 
 /** Prints each version as the difference from the one before it. A version without a predecessor is printed whole. */
 async function printObjects(session: Session, versions: readonly Version[]): Promise<void> {
@@ -109,7 +111,7 @@ async function printObjects(session: Session, versions: readonly Version[]): Pro
       `Revision ${revision}`,
       type.toUpperCase(),
       time && formatTime(Date.parse(time)),
-      writerOf(writer),
+      safe(writerOf(writer)),
     ];
     printLines([...(at === 0 ? [] : [""]), paint("bold", facts.filter(Boolean).join(", "))]);
     if (value === undefined) continue;
@@ -141,7 +143,7 @@ export async function history(session: Session): Promise<void> {
     String(revision),
     type.toUpperCase(),
     time !== "" && isTerminal(1) ? formatTime(Date.parse(time)) : time,
-    writerOf(writer),
+    safe(writerOf(writer)),
     value === undefined ? "" : session.isHex ? session.bytes(value) : quote(value),
   ]);
   session.show({

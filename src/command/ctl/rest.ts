@@ -1,27 +1,17 @@
 /** Requests to Keelson's REST API, for what etcd's API does not offer. They go to the session's current endpoint. */
-import { messageOf } from "../../base/errors";
 import type { GrpcClient } from "../../client/grpc-client";
 import { RestClient, RestUnreachable } from "../../client/rest-client";
-import { basicAuthorization } from "../connection-flags";
+import { authorizationOf } from "../connection-flags";
 import type { CommandLine } from "../framework/command-line";
 import { Failure } from "../framework/failure";
 import { safe } from "../inspect/screen";
-import { badArguments, exit } from "./failure";
+import { exit } from "./failure";
 
 /** The part of a `Session` that is needed here. */
 export interface RestSession {
   readonly line: CommandLine;
   client(): Promise<GrpcClient>;
   unconnected(): Promise<GrpcClient>;
-}
-
-async function bearerOf(path: string): Promise<string> {
-  const { readTokenFile } = await import("../token-file");
-  try {
-    return `Bearer ${readTokenFile(path, "--token-file")}`;
-  } catch (error) {
-    throw badArguments(messageOf(error));
-  }
 }
 
 export async function restClientOf(session: RestSession): Promise<RestClient> {
@@ -39,10 +29,9 @@ export async function restOnlyClientOf(session: RestSession): Promise<RestClient
   return endpoints.length === 1 ? restClientAt(session, client, endpoints[0]!) : restClientOf(session);
 }
 
-async function restClientAt({ line }: RestSession, { options }: GrpcClient, endpoint: string) {
-  const tokenFile = line.text("token-file");
+function restClientAt({ line }: RestSession, { options }: GrpcClient, endpoint: string) {
   return new RestClient(endpoint, {
-    authorization: tokenFile === "" ? basicAuthorization(options.login) : await bearerOf(tokenFile),
+    authorization: authorizationOf(options),
     tls: options.tls,
     timeoutMs: line.durationMs("command-timeout"),
     bypassesProxy: true,

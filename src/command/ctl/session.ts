@@ -4,6 +4,7 @@ import {
   type CallOptions,
   type ClientOptions,
   GrpcClient,
+  isJwt,
   type MethodName,
   type RequestOf,
   type ResponseOf,
@@ -124,6 +125,7 @@ export class Session extends Printer {
       insecureTransport: line.isOn(`${prefix}insecure-transport`),
       user: line.given(`${prefix}user`),
       password: line.given(`${prefix}password`),
+      tokenFile: prefix === "" ? line.given("token-file") : undefined,
       dialTimeout: line.text("dial-timeout"),
     };
     const options = await readConnection(flags, {}, this.isLink ? () => {} : warn).catch(
@@ -186,9 +188,12 @@ export class Session extends Printer {
     const hint = this.line.flags.has("confirm") ? confirmationHint(refusal) : undefined;
     if (hint !== undefined) return new Failure(exit.error, `${errorText(error)}\n${hint}`);
     const user = this.#client?.options.login?.name;
+    const hasJwt = isJwt(this.#client?.options.token?.() ?? "");
     let cause: string | undefined;
     if (wasRefused(refusal, "permissionDenied"))
-      cause = `${user ?? "the certificate's user"} has no role that permits this`;
+      cause = `${hasJwt ? "the token's user" : (user ?? "the certificate's user")} has no role that permits this`;
+    else if (wasRefused(refusal, "invalidAuthToken") && hasJwt)
+      cause = "the token in --token-file was rejected; the member's log has the reason";
     else if (wasRefused(refusal, "authFailed")) cause = "check the user name and password";
     else if (wasRefused(refusal, "userEmpty") && user === undefined && this.line.arguments[0] !== "")
       cause = "authentication required; pass --user";

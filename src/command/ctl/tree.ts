@@ -185,7 +185,10 @@ export const ctlTree: Command = {
     hex: flag(boolean, "print keys, values and IDs in hexadecimal"),
     user: flag(text, "name[:password]; prompts for the password if it is omitted"),
     password: flag(text, "password; if set, --user is only the user name"),
-    "token-file": flag(file, "file with the admin token, for features that use the REST API"),
+    "token-file": flag(
+      file,
+      "file with an identity provider's token, or with the admin token for features that use the REST API",
+    ),
     "cluster-secret-file": flag(file, "secret of a cluster that runs with --secure; logs in as root"),
     "certs-dir": flag(directory, "directory with the CA, client certificate and key; also KEELSON_CERTS_DIR"),
     cacert: flag(file, "CA certificate used to verify the server"),

@@ -1,12 +1,12 @@
 /** Asks the REST API of a cluster, at whichever endpoint answers. */
 import type { ClientOptions } from "../../client/grpc-client";
 import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
-import { messageOf, refusals } from "../../base/errors";
+import { refusals } from "../../base/errors";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { canWrite } from "../../service/status/verdict-types";
-import { BadUsage, inPlace } from "../../config/bad-usage";
+import { inPlace } from "../../config/bad-usage";
 import {
-  basicAuthorization,
+  authorizationOf,
   connectionFlags,
   endpointsFlag,
   readConnection,
@@ -43,7 +43,6 @@ export class Remote {
 
   private constructor(
     readonly options: ClientOptions,
-    private readonly authorization: string | undefined,
     private readonly timeoutMs: number,
     private readonly isTimeoutFixed: boolean,
   ) {}
@@ -56,19 +55,7 @@ export class Remote {
     // The variable is often set for all commands, so it does not shorten the slow requests.
     const isFixed = flags.commandTimeout !== undefined;
     const options = await readConnection(flags, process.env, complain);
-    if (flags.tokenFile === undefined)
-      return new Remote(options, basicAuthorization(options.login), timeoutMs, isFixed);
-    const { readTokenFile } = await import("../token-file");
-    try {
-      return new Remote(
-        options,
-        `Bearer ${readTokenFile(flags.tokenFile, "--token-file")}`,
-        timeoutMs,
-        isFixed,
-      );
-    } catch (error) {
-      throw new BadUsage(messageOf(error));
-    }
+    return new Remote(options, timeoutMs, isFixed);
   }
 
   /** Ends the requests that are under way. */
@@ -115,7 +102,7 @@ export class Remote {
 
   clientOf(endpoint: string): RestClient {
     return new RestClient(endpoint, {
-      authorization: this.authorization,
+      authorization: authorizationOf(this.options),
       tls: this.options.tls,
       timeoutMs: this.timeoutMs,
       isTimeoutFixed: this.isTimeoutFixed,

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
-import { RestClient, RestUnreachable } from "../../client/rest-client";
+import { RestClient, type RestOptions, RestUnreachable } from "../../client/rest-client";
 import type { ClientTls } from "../../client/tls";
 import {
   BadSnapshot,
@@ -29,7 +29,7 @@ interface SaveOptions {
   readonly endpoints: readonly string[];
   readonly file: string;
   /** The Authorization header to send with each request. */
-  readonly authorization: string | undefined;
+  readonly authorization: RestOptions["authorization"];
   readonly tls?: ClientTls;
   /** The member that takes the snapshot. If undefined, the member that receives the request takes it. */
   readonly member: string | undefined;

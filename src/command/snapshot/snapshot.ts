@@ -1,4 +1,5 @@
 /** The command `keelson snapshot` and its subcommands. */
+import type { RestOptions } from "../../client/rest-client";
 import { statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { DataKeys } from "../../base/crypto/data-keys";
@@ -19,7 +20,7 @@ import { type Command, command } from "../framework/command-line";
 import { directory, flag, textAs, type ValuesOf } from "../framework/flag";
 import { withProgress } from "../framework/progress";
 import { printFacts, progressOf, reportFlags, writeOutFlag } from "../framework/report";
-import { readTokenFile } from "../token-file";
+import { followTokenFile } from "../token-file";
 import { keyFlags, masterKeysOf } from "../key-flags";
 import { identityFlags, recipientFlags, recipientsOf, withDecrypted } from "./age-files";
 import {
@@ -204,8 +205,9 @@ export const snapshotCommand: Command = {
 };
 
 /** The Authorization header from the flags. --token-file takes precedence over --user. */
-function authorizationOf(flags: SaveFlags): string | undefined {
-  if (flags.tokenFile !== undefined) return `Bearer ${readTokenFile(flags.tokenFile, "--token-file")}`;
+function authorizationOf(flags: SaveFlags): RestOptions["authorization"] {
+  const token = flags.tokenFile === undefined ? undefined : followTokenFile(flags.tokenFile, "--token-file");
+  if (token !== undefined) return () => `Bearer ${token()}`;
   const user = flags.user ?? process.env["ETCDCTL_USER"] ?? "";
   if (user === "") return undefined;
   const password = flags.password ?? process.env["ETCDCTL_PASSWORD"];

@@ -51,6 +51,14 @@ auth:
   # - name: web
   #   roles: [web]
   users: []
+  # Identity providers, as in the file for `keelson apply`. existingSecret names a Secret with the key client-secret.
+  # - name: corp
+  #   url: https://login.example.com
+  #   audience: keelson
+  #   clientId: keelson
+  #   existingSecret: keelson-corp
+  #   rules: [{group: web-team, user: web}]
+  issuers: []
 
 # Prefixes in which a range delete requires confirmation.
 protectedPrefixes: []

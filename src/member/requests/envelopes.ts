@@ -1,6 +1,6 @@
 /** Wraps each operation in a `Command` for the Raft log. The command records who proposed it and when. */
 import { emptyBytes } from "../../base/bytes";
-import { hardeningLevel } from "../../base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import type { Idempotency } from "../../base/domain/idempotency";
 import type { MemberId } from "../../base/ids";
 import type { Identity } from "../../state/auth/auth-table";
@@ -67,6 +67,7 @@ export class Envelopes {
       operation,
     };
     if (author?.isRestore === true && version >= hardeningLevel) command.isRestore = true;
+    if (caller?.subject !== undefined && version >= accountingLevel) command.subject = caller.subject;
     return command;
   }
 }

@@ -382,9 +382,15 @@ function isQueued(proposal: Proposal): proposal is Queued {
 }
 
 /**
- * A command's size without the client's address and the admin token flag, so that the request limit is the same
+ * A command's size without the client's address, its subject and the admin token flag, so that the request limit is the same
  * for all clients.
  */
 function bytesWithoutOrigin(command: Command): number {
-  return encodeCommand({ ...command, clientIpv4: 0, clientAddress: "", byAdminToken: false }).length;
+  return encodeCommand({
+    ...command,
+    clientIpv4: 0,
+    clientAddress: "",
+    byAdminToken: false,
+    subject: undefined,
+  }).length;
 }

@@ -24,6 +24,9 @@ const query = {
 
 const WriterShape = named("Writer", {
   user: Type.String({ description: "Empty if authentication was disabled." }),
+  subject: Type.Optional(
+    Type.String({ description: "Who acted as the user, if an identity provider authenticated the client." }),
+  ),
   address: Type.String({
     description: 'The IP address of the client, or "unix". Empty for internal writes.',
   }),

@@ -88,6 +88,16 @@ export const OverviewMemberShape = named("OverviewMember", {
           fix: Type.String(),
         }),
       ),
+      issuers: Type.Optional(
+        Type.Array(
+          named("IssuerState", {
+            name: Type.String(),
+            problem: Type.Optional(
+              Type.String({ description: "Why the member cannot use the identity provider." }),
+            ),
+          }),
+        ),
+      ),
       encryptionRisks: Type.Optional(
         Type.Array(
           named("EncryptionRisk", {

@@ -349,7 +349,7 @@ async function watch(
         }
       } catch (error) {
         // The login has ended or is now required. As above, the client gets the HTTP error when it reconnects.
-        if (!isRefusal(error, "invalidAuthToken", "authJustEnabled")) throw error;
+        if (!isRefusal(error, "invalidAuthToken", "tokenExpired", "authJustEnabled")) throw error;
       } finally {
         progress.stop();
         call.cancel();

@@ -90,6 +90,7 @@ export class AuditLog implements Audit {
       kind: event.kind ?? (isDenial(error) ? "refusal" : "change"),
       as: callerWords[caller.kind],
       user: short(caller.user),
+      ...(caller.subject !== undefined && { subject: short(caller.subject) }),
       remote,
       action: short(event.action),
       detail: short(event.detail ?? ""),
@@ -113,8 +114,10 @@ export class AuditLog implements Audit {
       if (!isChange) this.#counterOf(counted);
       return this.#write(entry);
     }
+    // Any number of subjects can share a user, so the summary names none.
+    const { subject: _subject, ...ofUser } = entry;
     this.#counterOf({
-      ...entry,
+      ...ofUser,
       ...(!isUser && { as: "anonymous", user: "" }),
       remote: !isUser && allowance.isActive(source) ? source : "",
       action: "Various",

@@ -14,6 +14,7 @@ export const auditEntryShape = () =>
         'The type of identity, such as "user", "certificate", "admin token", "member" or "anonymous".',
     }),
     user: Type.String({ description: "The name of that identity." }),
+    subject: Type.Optional(Type.String({ description: "Who acted as the user, after single sign-on." })),
     remote: Type.String({ description: "The address of the client, or of its proxy." }),
     action: Type.String({ description: "The operation, such as Auth/UserAdd." }),
     detail: Type.String({ description: "The arguments of the operation." }),

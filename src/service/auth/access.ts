@@ -11,6 +11,8 @@ import type { MemberWith } from "../../member/member";
 import type { AuthTable } from "../../state/auth/auth-table";
 import type { AuthResult } from "../../state/results";
 import { Jwt, type JwtOptions } from "./jwt";
+import { isProviderToken } from "./oidc/token-text";
+import type { Issuers } from "./oidc/issuers";
 import { LoginThrottle } from "./login-throttle";
 import { systemClock } from "../../base/system";
 import { SimpleTokens } from "./tokens";
@@ -25,6 +27,8 @@ export interface AccessOptions {
   readonly audit?: Audit;
   /** Set by `--secure`: nothing is served while authentication is disabled. */
   readonly isRequired?: boolean;
+  /** Verifies the tokens of identity providers. */
+  readonly issuers?: Issuers;
 }
 
 const unknownToken: Caller = { ...nobody, hasBadToken: true };
@@ -39,6 +43,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   /** The login for each verified JWT, by the token's claims. */
   readonly #signedLogins = new WeakMap<Caller, Caller>();
   readonly #audit: Audit;
+  readonly #issuers: Issuers | undefined;
   readonly #throttle = new LoginThrottle(systemClock);
   /** The current auth table. When a snapshot installs a new table, `#replaced` compares the two. */
   #auth: AuthTable;
@@ -47,6 +52,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     this.isRequired = options.isRequired ?? false;
     this.#member = member;
     this.#audit = options.audit ?? noAudit;
+    this.#issuers = options.issuers;
     this.#simple = new SimpleTokens(options.tokenTtlMs, () => member.monotonicMs());
     this.#jwt = options.jwt === undefined ? undefined : new Jwt(options.jwt);
     this.#auth = member.state.auth;
@@ -61,7 +67,8 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   identify({ token, commonName }: Credentials): Caller {
     if (token === undefined) return commonName === undefined ? nobody : this.userOf(commonName);
     const caller =
-      this.#jwt === undefined ? this.#simple.holderOf(token) : this.#signedLogin(this.#jwt, token);
+      this.#issuers?.holderOf(token) ??
+      (this.#jwt === undefined ? this.#simple.holderOf(token) : this.#signedLogin(this.#jwt, token));
     return caller === undefined || caller.hasBadToken === true ? unknownToken : caller;
   }
 
@@ -78,14 +85,19 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     return login;
   }
 
-  /** If this member has not yet applied the log entry that issued the token, waits until the member has caught up. */
+  /**
+   * If this member has not yet applied the log entry that issued the token, waits until the member has caught up.
+   * Verifies an identity provider's token when it is first seen.
+   */
   settle({ token }: Credentials): Promise<void> | undefined {
-    if (token === undefined) return undefined;
+    if (token === undefined || this.#issuers?.holderOf(token)?.hasBadToken === false) return undefined;
     const { state } = this.#member;
+    const signed = this.#jwt?.holderOf(token);
+    if (signed === undefined && isProviderToken(token)) return this.#issuers?.verify(token);
     const isAhead =
       this.#jwt === undefined
         ? this.#simple.createdBy(token) > state.appliedIndex
-        : (this.#jwt.holderOf(token)?.authRevision ?? 0n) > state.auth.revision;
+        : (signed?.authRevision ?? 0n) > state.auth.revision;
     return isAhead ? this.#member.linearizable() : undefined;
   }
 

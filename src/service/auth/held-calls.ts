@@ -1,12 +1,12 @@
 /**
  * Ties calls that stay open to the login with which they began: they end when it is revoked, but not when its token
- * merely expires. The Watch service does this itself, because it ends single watches too.
+ * merely expires, unless an identity provider issued it. The Watch service does this itself, because it ends single watches too.
  */
 import type { Call } from "../../api/call";
 import type { Caller } from "../../api/caller";
 import { Cancelable } from "../../api/cancelable";
 import type { BoundMethod, BoundMethods } from "../../api/methods";
-import { type RefusalName, refuse, type StoreError } from "../../base/errors";
+import { isRefusal, type RefusalName, refuse, type StoreError } from "../../base/errors";
 import type { MemberWith } from "../../member/member";
 import type { AuthTable } from "../../state/auth/auth-table";
 import { type KeyRange, keyRange } from "../../state/mvcc/key-range";
@@ -38,7 +38,8 @@ class HeldCall extends Cancelable implements Call {
     return this.#identify();
   }
   get cleanupCaller(): Caller {
-    return this.revocation === undefined ? this.caller : this.authority.root;
+    const { caller } = this;
+    return this.revocation === undefined && caller.hasExpired !== true ? caller : this.authority.root;
   }
   get remote(): Call["remote"] {
     return this.call.remote;
@@ -76,6 +77,7 @@ class HeldCall extends Cancelable implements Call {
     if (!auth.enabled) return undefined;
     const caller = this.#login ?? this.#identify();
     if (caller.kind === "member") return undefined;
+    if (caller.hasExpired === true) return "tokenExpired";
     if (caller.hasBadToken === true) return "invalidAuthToken";
     if (caller.authRevision === undefined) return "authJustEnabled";
     if (this.#userExisted && auth.user(caller.user) === undefined) return "permissionDenied";
@@ -86,7 +88,8 @@ class HeldCall extends Cancelable implements Call {
 
   #identify(): Caller {
     // This also extends the life of a simple token, as each use of it does in etcd.
-    const { caller } = this.call;
+    const caller = this.#login?.subject === undefined ? this.call.caller : this.#login;
+    if (caller.subject !== undefined) return (this.#login ??= caller);
     const { state } = this.authority;
     if (this.#login !== undefined || caller.authRevision !== state.auth.revision)
       return this.#login ?? caller;
@@ -120,11 +123,16 @@ export class HeldCalls {
   async hold<Result>(call: Call, work: (call: HeldCall) => Promise<Result>): Promise<Result> {
     const held = new HeldCall(call, this.#authority);
     this.#open.add(held);
+    const { caller } = held;
+    const stopListening = caller.onEnd?.(() => held.check());
     try {
       return await work(held);
     } catch (error) {
+      // A request may have met the expiry before the listener was called.
+      if (caller.hasExpired === true && isRefusal(error, "invalidAuthToken")) held.check();
       throw held.revocation ?? error;
     } finally {
+      stopListening?.();
       this.#open.delete(held);
     }
   }

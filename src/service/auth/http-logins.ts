@@ -1,10 +1,11 @@
 /**
  * Authenticates HTTP requests. A client sends a user name and password (Basic), a token from the Authenticate RPC
- * (Bearer), or a client certificate.
+ * or an identity provider (Bearer), or a client certificate.
  */
 import type { Caller } from "../../api/caller";
 import type { MemberWith } from "../../member/member";
 import type { Access } from "./access";
+import type { Issuers } from "./oidc/issuers";
 
 type Host = MemberWith<"state">;
 
@@ -22,6 +23,7 @@ export class HttpLogins {
     access: Access,
     /** Whether the common name of a client certificate is used as the user name. */
     readonly namesUsers = false,
+    readonly issuers?: Issuers,
   ) {
     this.#member = member;
     this.#access = access;

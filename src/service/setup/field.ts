@@ -93,6 +93,21 @@ export class Field {
     });
   }
 
+  /** The fields of a mapping that have a single value, whatever their names. */
+  texts(): Map<string, string> {
+    const entries = this.source.entries(this.node) ?? this.refuse("expected a mapping");
+    return new Map(
+      entries.flatMap(({ name, value }) => {
+        const text = this.source.text(value);
+        return text === undefined ? [] : [[name, text]];
+      }),
+    );
+  }
+
+  get isText(): boolean {
+    return this.source.text(this.node) !== undefined;
+  }
+
   get isList(): boolean {
     return this.source.items(this.node) !== undefined;
   }

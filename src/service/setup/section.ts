@@ -19,7 +19,8 @@ const DetailShape = closedObject("SetupDetail", {
 });
 export const ObjectShape = closedObject("SetupObject", {
   kind: Type.String({
-    description: "One of authentication, role, user, protectedPrefix, prefixQuota, userQuota or backup.",
+    description:
+      "One of authentication, role, user, issuer, protectedPrefix, prefixQuota, userQuota or backup.",
   }),
   name: Type.Optional(Type.String()),
 });

@@ -3,7 +3,7 @@ import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
 import type { BackupSchedule } from "../../destination/options";
 import { isRefusal, refuse } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { checkRoot } from "../auth/permissions";
 import { changeText } from "./diff";
@@ -79,7 +79,8 @@ export class SetupService {
   /** Returns false after a conflict. */
   async #write({ command, changes }: Plan, call: Call): Promise<boolean> {
     const { member, audit } = this.parts;
-    if (!(await member.reachesLevel(hardeningLevel))) throw refuse("olderMembers");
+    const level = command.issuers === undefined ? hardeningLevel : accountingLevel;
+    if (!(await member.reachesLevel(level))) throw refuse("olderMembers");
     if (call.canceled) throw refuse("canceled");
     const who = { caller: call.caller, remote: call.remote };
     const report = (error?: unknown): void => {

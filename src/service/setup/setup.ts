@@ -5,13 +5,14 @@ import type { Field } from "./field";
 import { closedObject, type PasswordSources, type Plan, type Section } from "./section";
 import { authentication } from "./sections/authentication";
 import { backup } from "./sections/backup";
+import { issuers } from "./sections/issuers";
 import { protectedPrefixes } from "./sections/protected-prefixes";
 import { quotas } from "./sections/quotas";
 import { roles } from "./sections/roles";
 import { users } from "./sections/users";
 
 /** In the order in which they are read and shown. A section may refer to those before it. */
-const sections = { roles, users, protectedPrefixes, quotas, backup, authentication };
+const sections = { roles, users, issuers, protectedPrefixes, quotas, backup, authentication };
 type Name = keyof typeof sections;
 const rows = Object.entries(sections) as [Name, Section<TSchema>][];
 

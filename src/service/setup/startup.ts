@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { ownCall } from "../../api/plain-call";
 import { isRefusal, messageOf, refuse } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
 import type { MemberWith } from "../../member/member";
@@ -58,9 +58,15 @@ export class StartupApply {
     const { member, setup } = this.#parts;
     if (setup.authentication !== true || member.state.auth.enabled) return true;
     // Members of an older release serve without authentication anyway, and waiting for them would stop their upgrade.
-    return member.state.cluster
-      .members()
-      .some(({ ID }) => (member.newestLevelOf(ID) ?? hardeningLevel) < hardeningLevel);
+    const { level } = this.#needed;
+    return member.state.cluster.members().some(({ ID }) => (member.newestLevelOf(ID) ?? level) < level);
+  }
+
+  /** What all members must support. */
+  get #needed(): { readonly level: number; readonly release: string } {
+    return this.#parts.setup.issuers?.length
+      ? { level: accountingLevel, release: "0.4.0" }
+      : { level: hardeningLevel, release: "0.3.0" };
   }
 
   async #run(): Promise<void> {
@@ -84,7 +90,7 @@ export class StartupApply {
         return;
       } catch (error) {
         const problem = isRefusal(error, "olderMembers")
-          ? "all members must have connected at least once and run Keelson 0.3.0 or later"
+          ? `all members must have connected at least once and run Keelson ${this.#needed.release} or later`
           : messageOf(error);
         if (problem !== this.#problem && !member.stopping)
           log.warn("cannot apply the setup file yet", { file: path, reason: problem });

@@ -143,6 +143,10 @@ export const MachineShape = Type.Object({
   /** Present if a client's certificate can also pass on the peer port. */
   sharedCa: Type.Optional(Type.Object({ risk: Type.String(), fix: Type.String() })),
   encryptionRisks: Type.Optional(Type.Array(Type.Object({ risk: Type.String(), fix: Type.String() }))),
+  /** The identity providers, each with what keeps this member from using it. Absent if there are none. */
+  issuers: Type.Optional(
+    Type.Array(Type.Object({ name: Type.String(), problem: Type.Optional(Type.String()) })),
+  ),
   /** The settings that should be the same on all members. Releases before 0.3.0 do not send them. */
   settings: Type.Optional(Type.Record(Type.String(), Type.String())),
 });

@@ -12,6 +12,8 @@ type ClientStream = ServerStream<typeof WatchRequestSchema, typeof WatchResponse
 
 interface OpenStream {
   readonly call: Call;
+  /** Who opened the stream. */
+  readonly opener: Caller;
   /** Who most recently created a watch on the stream. */
   caller: Caller;
   /** Ends the stream with this error. */
@@ -35,7 +37,7 @@ export class WatchService {
 
   /**
    * Ends streams that have no valid login, and cancels watches whose callers have lost the read permission. As in etcd,
-   * an expired token does not end a watch.
+   * the expiry of a token from the Authenticate RPC does not end a watch.
    */
   #endForbidden(): void {
     if (this.#backend.requiresLogin !== true) return;
@@ -45,9 +47,7 @@ export class WatchService {
       const { caller } = open;
       if (caller.kind === "member") continue;
       if (caller.authRevision === undefined || caller.hasBadToken === true) {
-        // etcd's clients treat a canceled watch as final. After the status Unavailable, they log in and resume.
-        open.fail(refuse(caller.authRevision === undefined ? "authJustEnabled" : "invalidAuthToken"));
-        watching.close();
+        endStream(watching, open, caller);
         continue;
       }
       watching.cancelWhere((range) => {
@@ -86,14 +86,20 @@ export class WatchService {
     );
     this.streams.set(watching, call);
     let removeStop = () => {};
+    let stopListening: (() => void) | undefined;
     try {
       await new Promise<void>((_resolve, reject) => {
         call.onCancel(() => reject(refuse(backend.stopping ? "stopped" : "watchCanceled")));
         removeStop = backend.onStop(() => reject(refuse("stopped")));
-        this.#read(stream, watching, { call, caller: nobody, fail: reject, overQuota }).catch(reject);
+        const open = { call, opener: call.caller, caller: nobody, fail: reject, overQuota };
+        stopListening = open.opener.onEnd?.(() => {
+          if (backend.requiresLogin === true) endStream(watching, open, open.opener);
+        });
+        this.#read(stream, watching, open).catch(reject);
       });
     } finally {
       removeStop();
+      stopListening?.();
       this.streams.delete(watching);
       this.#open.delete(watching);
       watching.close();
@@ -123,6 +129,8 @@ export class WatchService {
     const { call } = open;
     switch (requestUnion.case) {
       case "createRequest": {
+        if (open.opener.hasExpired === true && this.#backend.requiresLogin === true)
+          return endStream(watching, open, open.opener);
         const request = requestUnion.value;
         const refusal = request.startRevision < 0n ? undefined : this.#backend.refusal?.(request, call);
         if (refusal !== undefined) return watching.reject(reasonOf(refusal));
@@ -149,6 +157,13 @@ export class WatchService {
         return;
     }
   }
+}
+
+/** etcd's clients treat a canceled watch as final. After the status Unavailable, they log in and resume. */
+function endStream(watching: WatchStream, open: OpenStream, { authRevision, hasExpired }: Caller): void {
+  const ended = hasExpired === true ? "tokenExpired" : "invalidAuthToken";
+  open.fail(refuse(authRevision === undefined ? "authJustEnabled" : ended));
+  watching.close();
 }
 
 /**

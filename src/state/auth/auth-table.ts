@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { compareBytes } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
-import { firstLevel, hardeningLevel } from "../../base/feature-level";
+import { accountingLevel, firstLevel, hardeningLevel } from "../../base/feature-level";
 import {
   type Permission,
   Permission_Type as Type,
@@ -13,7 +13,13 @@ import {
   UserSchema,
 } from "../../proto/gen/etcd/auth_pb";
 import type { AuthRoleGrantPermissionRequest } from "../../proto/gen/etcd/rpc_pb";
-import type { AuthChange, SetupChange } from "../../proto/gen/keelson/command_pb";
+import {
+  type AuthChange,
+  type Issuer,
+  type Issuers,
+  IssuersSchema,
+  type SetupChange,
+} from "../../proto/gen/keelson/command_pb";
 import { type KeyRange, keyRange } from "../mvcc/key-range";
 import { bigintCodec, type Codec, fieldsOf, protobufCodec } from "../database/codecs";
 import { declareMap, declareValue } from "../database/kinds";
@@ -75,12 +81,23 @@ export const passwordRevisionKind = declareMap({
   export: "keep",
 });
 
+/** The identity providers. Their rules name users, so both are restored together. Written from feature level 6 on. */
+export const issuersKind = declareValue({
+  name: "auth issuers",
+  codec: protobufCodec(IssuersSchema),
+  restore: "with-users",
+  rebase: "keep",
+  export: "keep",
+});
+
 /** The user who makes a request, as recorded in the request's log entry. */
 export interface Identity {
   /** Empty for a client that has not logged in. */
   readonly user: string;
   /** The auth revision at which the user logged in. Absent or 0 without a login. */
   readonly authRevision?: bigint;
+  /** Who acts as the user, if an identity provider has authenticated the client. */
+  readonly subject?: string | undefined;
   /** True if the client's token is invalid. Only set before a request is proposed, never in a log entry. */
   readonly hasBadToken?: boolean;
 }
@@ -109,6 +126,11 @@ export class AuthTable {
   enabled = false;
   /** The auth revision, which rises with each change. Tokens issued at an earlier revision are refused. */
   revision = 1n;
+  /** The identity providers whose tokens are accepted. A change replaces the array. */
+  issuers: readonly Issuer[] = [];
+  /** The auth revision at which `issuers` last changed; 0 if there never were any. */
+  issuersRevision = 0n;
+  readonly #storedIssuers: StoredValue<Issuers>;
   readonly #storedState: StoredValue<AuthState>;
   readonly #storedUsers: StoredMap<string, User>;
   readonly #storedRoles: StoredMap<string, Role>;
@@ -120,6 +142,7 @@ export class AuthTable {
 
   constructor(settings: SettingsTable) {
     this.#storedState = settings.value(authStateKind);
+    this.#storedIssuers = settings.value(issuersKind);
     this.#storedUsers = settings.map(userKind);
     this.#storedRoles = settings.map(roleKind);
     this.#passwordRevisions = settings.map(passwordRevisionKind);
@@ -130,6 +153,9 @@ export class AuthTable {
     const { enabled, revision } = this.#storedState.get() ?? initialAuthState;
     this.enabled = enabled;
     this.revision = revision;
+    const issuers = this.#storedIssuers.get();
+    this.issuers = issuers?.list ?? [];
+    this.issuersRevision = issuers?.revision ?? 0n;
     for (const user of this.#storedUsers.values()) this.#users.set(textOf(user.name), user);
     for (const role of this.#storedRoles.values()) this.#roles.set(textOf(role.name), role);
   }
@@ -156,6 +182,18 @@ export class AuthTable {
     this.#changed();
     if (level >= hardeningLevel)
       this.#inheritPasswordRevisions(previous, [...this.#users.values()], this.revision);
+    if (this.issuersRevision + previous.issuersRevision === 0n) return;
+    if (level >= accountingLevel) return this.#saveIssuers(this.issuers);
+    // Members of an older release do not take this row from the snapshot.
+    this.#storedIssuers.remove();
+    this.issuers = [];
+    this.issuersRevision = 0n;
+  }
+
+  #saveIssuers(issuers: readonly Issuer[]): void {
+    this.issuers = issuers;
+    this.issuersRevision = this.revision;
+    this.#storedIssuers.set(create(IssuersSchema, { list: [...issuers], revision: this.revision }));
   }
 
   #inheritPasswordRevisions(previous: AuthTable, users: readonly User[], revision: bigint): void {
@@ -279,8 +317,15 @@ export class AuthTable {
     return root.roles.includes(rootName) ? undefined : "rootRoleNotExist";
   }
 
-  /** Replaces and deletes users and roles in one auth revision. If there are none, the revision stays. */
-  applySetup({ users, roles, deletedUsers, deletedRoles, authEnabled = this.enabled }: SetupChange): void {
+  /** Replaces and deletes users, roles and issuers in one auth revision. If there are none, the revision stays. */
+  applySetup({
+    users,
+    roles,
+    deletedUsers,
+    deletedRoles,
+    issuers,
+    authEnabled = this.enabled,
+  }: SetupChange): void {
     for (const role of roles) this.#storeRole(role);
     for (const user of users) {
       const name = textOf(user.name);
@@ -298,8 +343,9 @@ export class AuthTable {
     if (authEnabled && !this.enabled) this.#enable();
     const isDisabling = this.enabled && !authEnabled;
     this.enabled = authEnabled;
-    if (isDisabling || users.length + roles.length + deletedUsers.length + deletedRoles.length > 0)
-      this.#changed();
+    const changes = users.length + roles.length + deletedUsers.length + deletedRoles.length;
+    if (isDisabling || changes > 0 || issuers !== undefined) this.#changed();
+    if (issuers !== undefined) this.#saveIssuers(issuers.list);
   }
 
   #change(change: AuthChange["change"]): RefusalName | undefined {

@@ -38,6 +38,9 @@ export function refusalOfOperation(
   const isStrict = (caller.version ?? hardeningLevel) >= hardeningLevel;
   if (isStrict && caller.hasBadToken === true) return "invalidAuthToken";
   if (isStrict && predatesPassword(auth, caller)) return "authOldRevision";
+  // A member that lags may have admitted the caller by a rule that has since been removed.
+  if (caller.subject !== undefined && (caller.authRevision ?? 0n) < auth.issuersRevision)
+    return "authOldRevision";
   // Below feature level 5, the operations that `isExempt` guards were checked only before they were proposed.
   const isExempt = !isStrict || caller.byMember === true || caller.kind === "member";
   // A client certificate names its holder even while authentication is off, but that is not a login.

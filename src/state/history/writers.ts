@@ -16,6 +16,8 @@ import type { MvccStore } from "../mvcc/store";
 export interface Writer {
   /** Empty while authentication is off. */
   readonly user: string;
+  /** Who acted as the user, if an identity provider authenticated the client. */
+  readonly subject?: string;
   /** The client's IP address, or "unix". Empty for writes of the cluster itself. */
   readonly address: string;
   readonly by: JsonOf<typeof CauseShape>;
@@ -36,8 +38,11 @@ const CauseShape = Type.Union([
   Type.Literal("lease-expiry"),
   Type.Literal("rollback"),
 ]);
-/** User, address and cause. */
-const WriterShape = Type.Tuple([Type.String(), Type.String(), CauseShape]);
+/** User, address and cause. From feature level 6 on, a subject may follow. */
+const WriterShape = Type.Union([
+  Type.Tuple([Type.String(), Type.String(), CauseShape]),
+  Type.Tuple([Type.String(), Type.String(), CauseShape, Type.String()]),
+]);
 type StoredWriter = JsonOf<typeof WriterShape>;
 /**
  * Writers and runs. The runs are a flat list of pairs: a 1-based index into the writers (0 if unknown), then a count of
@@ -73,7 +78,9 @@ class Block {
 
   writerOf(revision: Revision): Writer | undefined {
     const writer = this.writers[this.slots[revision % blockRevisions]! - 1];
-    return writer && { user: writer[0], address: writer[1], by: writer[2] };
+    if (writer === undefined) return undefined;
+    const [user, address, by, subject] = writer;
+    return { user, address, by, ...(subject !== undefined && { subject }) };
   }
 
   /** Omits the writers that no revision refers to any more. */
@@ -127,19 +134,25 @@ export class Writers {
       this.#open = block = this.#read(blockOf(revision));
       this.#numbers.clear();
     }
-    block.slots[revision % blockRevisions] = this.#numberOf(block, command.user, address, by);
+    block.slots[revision % blockRevisions] = this.#numberOf(block, command, address, by);
     this.#unsaved = true;
   }
 
-  #numberOf({ writers }: Block, fullUser: string, address: number | string, by: Writer["by"]): number {
+  #numberOf(
+    { writers }: Block,
+    { user: fullUser, subject }: Command,
+    address: number | string,
+    by: Writer["by"],
+  ): number {
     const user = fullUser.length > userCharactersMax ? `${fullUser.slice(0, userCharactersMax)}…` : fullUser;
     let numbers = this.#numbers.get(address);
     if (numbers === undefined) this.#numbers.set(address, (numbers = []));
     for (const number of numbers) {
       const writer = writers[number - 1]!;
-      if (writer[0] === user && writer[2] === by) return number;
+      if (writer[0] === user && writer[2] === by && writer[3] === subject) return number;
     }
-    numbers.push(writers.push([user, typeof address === "string" ? address : dotted(address), by]));
+    const host = typeof address === "string" ? address : dotted(address);
+    numbers.push(writers.push(subject === undefined ? [user, host, by] : [user, host, by, subject]));
     return writers.length;
   }
 

@@ -20,6 +20,8 @@ import { splitTarget } from "./target";
 import { WaitingAnswers } from "./connection/waiting-answers";
 
 export interface ClientHttpServerOptions {
+  /** Called when a request is refused because its bearer token exceeds the limit for headers. */
+  readonly oversizedToken?: () => void;
   readonly health: HealthSource;
   readonly metrics: Metrics;
   readonly log: Logger;
@@ -78,6 +80,7 @@ export function createClientHttpServer(options: ClientHttpServerOptions): Client
   const server = createHttpServer(
     {
       headerBytesMax,
+      oversizedToken: options.oversizedToken,
       deadlines,
       waiting,
       bodyIsStream: (request) => {

@@ -52,6 +52,27 @@ test("quotas are passed to the apply file, with large numbers in full", async ()
   );
 });
 
+test("issuers are passed to the apply file, and only members that need it get a service account token", async () => {
+  const corp = {
+    name: "corp",
+    url: "https://login.example.com",
+    audience: "keelson",
+    clientId: "keelson",
+    rules: [],
+  };
+  const bearerTokenFile = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+  const objects = await render({ auth: { issuers: [{ ...corp, existingSecret: "sso", bearerTokenFile }] } });
+  expect(parse(find<DataObject>(objects, "ConfigMap").data!["apply.yaml"]!)).toHaveProperty("issuers", [
+    { ...corp, bearerTokenFile, clientSecretFile: "/etc/keelson/secrets/issuers/corp" },
+  ]);
+  const pod = JSON.stringify(podOf(objects, "StatefulSet"));
+  expect(pod).toContain('{"name":"sso","items":[{"key":"client-secret","path":"issuers/corp"}]}');
+  const mounted = '"automountServiceAccountToken":true';
+  expect(pod).toContain(mounted);
+  expect(JSON.stringify(objects).split(mounted)).toHaveLength(2);
+  expect(JSON.stringify(await render({ auth: { issuers: [corp] } }))).not.toContain(mounted);
+});
+
 test("peers and clients have separate CAs, and the certificates cover any number of pods", async () => {
   const objects = await render({});
   const certificate = (suffix: string, key: string) =>

@@ -1,4 +1,5 @@
 /** Views with readable keys and values, over a private copy of a state database. */
+import { withSubject } from "../../../base/text/subject";
 import type { Database } from "bun:sqlite";
 import { fromBinary } from "@bufbuild/protobuf";
 import { utf8Text } from "../../../base/bytes";
@@ -73,7 +74,7 @@ export function addViews(database: Database, progress: Progress): number {
   for (const row of rowsOf(rows)) {
     const { record } = row;
     const { keyStart, keyEnd, valueStart, valueEnd, create, version, lease } = parseRecord(record);
-    const { user, address, by = "client" } = writerOf(row.main) ?? {};
+    const { user = "", subject, address, by = "client" } = writerOf(row.main) ?? {};
     insert.run(
       row.sequence,
       readable(record.subarray(keyStart, keyEnd)),
@@ -82,7 +83,7 @@ export function addViews(database: Database, progress: Progress): number {
       row.main,
       version,
       lease === 0n ? null : hex16(lease),
-      by === "client" ? user || null : writerTexts[by],
+      by === "client" ? withSubject(user, subject) || null : writerTexts[by],
       address || null,
     );
     if (++done % 10_000 === 0) progress(done, journal.position.rows.count);

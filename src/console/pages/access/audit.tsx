@@ -11,6 +11,7 @@ import { Commands, ExactTime } from "../../components/values";
 import type { Page } from "../../page";
 import { address } from "../../query";
 import { plural } from "../../../base/text/format";
+import { withSubject } from "../../../base/text/subject";
 import { plainText } from "../../words";
 import { argumentOf, keelson } from "../keys/commands";
 
@@ -35,7 +36,12 @@ const columnsAt = (nowMs: number): readonly Column<AuditEntry>[] => [
   },
   {
     head: "User",
-    cell: ({ as, user }) => (as === "admin token" || user === "" ? <Tag>{as}</Tag> : plainText(user)),
+    cell: ({ as, user, subject }) =>
+      as === "admin token" || (user === "" && subject === undefined) ? (
+        <Tag>{as}</Tag>
+      ) : (
+        plainText(withSubject(user, subject))
+      ),
   },
   {
     head: "Action",

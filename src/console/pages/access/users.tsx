@@ -2,6 +2,7 @@
 /** The list of users, and the pages of one user. */
 import { create } from "@bufbuild/protobuf";
 import { afterEffect } from "../../../base/errors";
+import { withSubject } from "../../../base/text/subject";
 import {
   AuthUserAddRequestSchema,
   AuthUserChangePasswordRequestSchema,
@@ -45,6 +46,7 @@ import {
   typedName,
   userHref,
 } from "./parts";
+import { IssuersSection } from "./issuers";
 import { GrantsTable } from "./permissions";
 import { rolesOf } from "./roles";
 
@@ -88,7 +90,7 @@ export function UsersTable({
         },
         {
           head: "Authentication",
-          cell: ({ hasPassword }) => (hasPassword ? "Password" : "Certificate only"),
+          cell: ({ hasPassword }) => (hasPassword ? "Password" : "No password"),
         },
       ]}
     />
@@ -132,6 +134,7 @@ function listContent(request: PageRequest): PageContent {
         {filter}
         <UsersTable users={rows} empty={filter === false ? "No users yet." : "No matching users."} />
         <Commands of={asCommands(ctl(request, "auth status"), ctl(request, "user list"))} />
+        <IssuersSection request={request} />
       </div>
     ),
   };
@@ -293,7 +296,7 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
             lead={
               user.hasPassword
                 ? "Changing the password invalidates this user's sessions and tokens on all members."
-                : "This user has no password and authenticates with a client certificate."
+                : "This user has no password and authenticates with a client certificate or single sign-on."
             }
           >
             {user.hasPassword && (
@@ -322,7 +325,7 @@ function accountContent(request: PageRequest): PageContent {
   const title = accountTitle;
   if (!request.needsUser)
     return { title, body: <p>You have full access because authentication is disabled.</p> };
-  const { kind, user } = request.call.caller;
+  const { kind, user, subject } = request.call.caller;
   return {
     title,
     actions: <LinkButton href={address("/ui/users/test", { user })}>Test a permission</LinkButton>,
@@ -331,7 +334,7 @@ function accountContent(request: PageRequest): PageContent {
         <p class="muted">
           {kind === "admin"
             ? "You are signed in with the admin token, which has the permissions of root."
-            : `You are signed in as ${plainText(user)}. Only users with the root role can change roles and passwords.`}
+            : `You are signed in as ${plainText(withSubject(user, subject))}. Only users with the root role can change roles and passwords.`}
         </p>
         <UserPermissions request={request} user={userOf(request, user)} />
       </div>
@@ -483,7 +486,8 @@ export const userActions: readonly Action[] = [
         create(AuthUserChangePasswordRequestSchema, { name, password }),
         call,
       );
-      const isOwn = call.caller.kind === "user" && call.caller.user === name;
+      const isOwn =
+        call.caller.kind === "user" && call.caller.user === name && call.caller.subject === undefined;
       return {
         ...done(userHref(name), `Password changed for ${name}`, ctl(request, "user passwd", name)),
         signIn: isOwn ? name : undefined,

@@ -58,7 +58,8 @@ labels:
 
 {{/* Settings shared by the member pods and the hook's pod. */}}
 {{- define "keelson.podSpec" -}}
-automountServiceAccountToken: false
+{{- /* Members need their own token only to fetch the keys of the Kubernetes API server. */ -}}
+automountServiceAccountToken: {{ and (hasSuffix "statefulset.yaml" .Template.Name) (contains "/var/run/secrets/kubernetes.io/serviceaccount/" (include "keelson.applyFile" .)) }}
 {{- /* A Service named keelson would add variables such as KEELSON_PORT, which look like settings. */}}
 enableServiceLinks: false
 securityContext:
@@ -102,6 +103,13 @@ securityContext:
     {{- $users = append $users (merge (dict "name" .name "roles" (.roles | default list)) $password) -}}
   {{- end -}}
   {{- $file = dict "authentication" true "roles" .Values.auth.roles "users" $users -}}
+  {{- range .Values.auth.issuers -}}
+    {{- $issuer := omit . "existingSecret" "existingSecretKey" -}}
+    {{- if .existingSecret -}}
+      {{- $_ := set $issuer "clientSecretFile" (print "/etc/keelson/secrets/issuers/" .name) -}}
+    {{- end -}}
+    {{- $_ := set $file "issuers" (append ($file.issuers | default list) $issuer) -}}
+  {{- end -}}
 {{- end -}}
 {{- with .Values.protectedPrefixes -}}
   {{- $_ := set $file "protectedPrefixes" . -}}

@@ -10,6 +10,9 @@
 {{- if and (not $v.auth.enabled) (or $v.auth.users $v.auth.roles) }}
 {{- fail "auth.users and auth.roles require auth.enabled=true" }}
 {{- end }}
+{{- if and (not $v.auth.enabled) $v.auth.issuers }}
+{{- fail "auth.issuers requires auth.enabled=true" }}
+{{- end }}
 {{- if not (dig "enabled" true (pick $v "enabled")) }}
 {{- fail "enabled is false, but the chart is being installed; name this value as the condition of the dependency in the parent chart" }}
 {{- end }}

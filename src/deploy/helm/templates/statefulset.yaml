@@ -181,6 +181,15 @@ spec:
                       path: {{ quote $path }}
               {{- end }}
               {{- end }}
+              {{- range $v.auth.issuers }}
+              {{- if .existingSecret }}
+              - secret:
+                  name: {{ quote .existingSecret }}
+                  items:
+                    - key: {{ .existingSecretKey | default "client-secret" | quote }}
+                      path: {{ print "issuers/" .name | quote }}
+              {{- end }}
+              {{- end }}
         {{- if $v.tls.enabled }}
         - name: tls
           projected:

@@ -41,7 +41,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_command: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24ikQoKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKAcSFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRIRCglieV9tZW1iZXIYDCABKAgSFwoKaXNfcmVzdG9yZRgNIAEoCEgBiAEBEiEKFG1lYXN1cmVkX2F0X3JldmlzaW9uGA4gASgESAKIAQESJwoDcHV0GBAgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3RIABI4CgxkZWxldGVfcmFuZ2UYESABKAsyIC5ldGNkc2VydmVycGIuRGVsZXRlUmFuZ2VSZXF1ZXN0SAASJwoDdHhuGBIgASgLMhguZXRjZHNlcnZlcnBiLlR4blJlcXVlc3RIABI1Cgpjb21wYWN0aW9uGBMgASgLMh8uZXRjZHNlcnZlcnBiLkNvbXBhY3Rpb25SZXF1ZXN0SAASNgoLbGVhc2VfZ3JhbnQYFCABKAsyHy5ldGNkc2VydmVycGIuTGVhc2VHcmFudFJlcXVlc3RIABIsCgxsZWFzZV9yZXZva2UYFSABKAsyFC5rZWVsc29uLkxlYXNlUmV2b2tlSAASQAoQbGVhc2VfY2hlY2twb2ludBgWIAEoCzIkLmV0Y2RzZXJ2ZXJwYi5MZWFzZUNoZWNrcG9pbnRSZXF1ZXN0SAASKwoFYWxhcm0YFyABKAsyGi5ldGNkc2VydmVycGIuQWxhcm1SZXF1ZXN0SAASMAoOcHVibGlzaF9tZW1iZXIYGCABKAsyFi5rZWVsc29uLlB1Ymxpc2hNZW1iZXJIABIyCg9jbHVzdGVyX3ZlcnNpb24YGSABKAsyFy5rZWVsc29uLkNsdXN0ZXJWZXJzaW9uSAASLgoNdXBkYXRlX21lbWJlchgaIAEoCzIVLmtlZWxzb24uVXBkYXRlTWVtYmVySAASIwoEYXV0aBgbIAEoCzITLmtlZWxzb24uQXV0aENoYW5nZUgAEicKBnJlY29yZBgcIAEoCzIVLmtlZWxzb24uUmVjb3JkQ2hhbmdlSAASKgoLbmFtZV9tb21lbnQYHSABKAsyEy5rZWVsc29uLk5hbWVNb21lbnRIABI1ChFwdXRfd2l0aF9yb2xsYmFjaxgeIAEoCzIYLmtlZWxzb24uUHV0V2l0aFJvbGxiYWNrSAASLAoMZW5kX3JvbGxiYWNrGB8gASgLMhQua2VlbHNvbi5FbmRSb2xsYmFja0gAEigKB3Jlc3RvcmUYIiABKAsyFS5rZWVsc29uLlJlc3RvcmVTdG9yZUgAEiUKBXNldHVwGCMgASgLMhQua2VlbHNvbi5TZXR1cENoYW5nZUgAEikKB21vdmVfaW4YKiABKAsyFi5rZWVsc29uLk1vdmVJblJlcXVlc3RIAEILCglvcGVyYXRpb25CDQoLX2lzX3Jlc3RvcmVCFwoVX21lYXN1cmVkX2F0X3JldmlzaW9uIhoKDFJlc3RvcmVTdG9yZRIKCgJpZBgBIAEoCSJFCglSZXF1ZXN0SWQSEQoJbWVtYmVyX2lkGAEgASgGEhMKC2luY2FybmF0aW9uGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEIkUKC0xlYXNlUmV2b2tlEgoKAmlkGAEgASgDEhcKD2V4cGlyZWRfaW5fdGVybRgCIAEoBBIRCglpZl91bnVzZWQYAyABKAgiRQoNUHVibGlzaE1lbWJlchIRCgltZW1iZXJfaWQYASABKAYSDAoEbmFtZRgCIAEoCRITCgtjbGllbnRfdXJscxgDIAMoCSI0CgxVcGRhdGVNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEhEKCXBlZXJfdXJscxgCIAMoCSL4BQoKQXV0aENoYW5nZRIxCgZlbmFibGUYASABKAsyHy5ldGNkc2VydmVycGIuQXV0aEVuYWJsZVJlcXVlc3RIABIzCgdkaXNhYmxlGAIgASgLMiAuZXRjZHNlcnZlcnBiLkF1dGhEaXNhYmxlUmVxdWVzdEgAEjQKCHVzZXJfYWRkGAMgASgLMiAuZXRjZHNlcnZlcnBiLkF1dGhVc2VyQWRkUmVxdWVzdEgAEjoKC3VzZXJfZGVsZXRlGAQgASgLMiMuZXRjZHNlcnZlcnBiLkF1dGhVc2VyRGVsZXRlUmVxdWVzdEgAEksKFHVzZXJfY2hhbmdlX3Bhc3N3b3JkGAUgASgLMisuZXRjZHNlcnZlcnBiLkF1dGhVc2VyQ2hhbmdlUGFzc3dvcmRSZXF1ZXN0SAASQQoPdXNlcl9ncmFudF9yb2xlGAYgASgLMiYuZXRjZHNlcnZlcnBiLkF1dGhVc2VyR3JhbnRSb2xlUmVxdWVzdEgAEkMKEHVzZXJfcmV2b2tlX3JvbGUYByABKAsyJy5ldGNkc2VydmVycGIuQXV0aFVzZXJSZXZva2VSb2xlUmVxdWVzdEgAEjQKCHJvbGVfYWRkGAggASgLMiAuZXRjZHNlcnZlcnBiLkF1dGhSb2xlQWRkUmVxdWVzdEgAEjoKC3JvbGVfZGVsZXRlGAkgASgLMiMuZXRjZHNlcnZlcnBiLkF1dGhSb2xlRGVsZXRlUmVxdWVzdEgAEk0KFXJvbGVfZ3JhbnRfcGVybWlzc2lvbhgKIAEoCzIsLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUdyYW50UGVybWlzc2lvblJlcXVlc3RIABJPChZyb2xlX3Jldm9rZV9wZXJtaXNzaW9uGAsgASgLMi0uZXRjZHNlcnZlcnBiLkF1dGhSb2xlUmV2b2tlUGVybWlzc2lvblJlcXVlc3RIABIfCgVsb2dpbhgMIAEoCzIOLmtlZWxzb24uTG9naW5IAEIICgZjaGFuZ2UiKwoFTG9naW4SDAoEbmFtZRgBIAEoCRIUCgx0b2tlbl9wcmVmaXgYAiABKAkigwEKDFJlY29yZENoYW5nZRIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSEgoFdmFsdWUYAyABKAlIAIgBARIXCgppZl92ZXJzaW9uGAQgASgESAGIAQESEQoJYnlfbWVtYmVyGAUgASgIQggKBl92YWx1ZUINCgtfaWZfdmVyc2lvbiLjAQoLU2V0dXBDaGFuZ2USGAoQaWZfYXV0aF9yZXZpc2lvbhgBIAEoBBIbCgV1c2VycxgCIAMoCzIMLmF1dGhwYi5Vc2VyEhsKBXJvbGVzGAMgAygLMgwuYXV0aHBiLlJvbGUSFQoNZGVsZXRlZF91c2VycxgEIAMoCRIVCg1kZWxldGVkX3JvbGVzGAUgAygJEhkKDGF1dGhfZW5hYmxlZBgGIAEoCEgAiAEBEiYKB3JlY29yZHMYByADKAsyFS5rZWVsc29uLlJlY29yZENoYW5nZUIPCg1fYXV0aF9lbmFibGVkIk4KCk5hbWVNb21lbnQSDAoEbmFtZRgBIAEoCRIQCghyZXZpc2lvbhgCIAEoAxIOCgZwcmVmaXgYAyABKAwSEAoIdW50aWxfbXMYBCABKAMiewoPUHV0V2l0aFJvbGxiYWNrEiUKA3B1dBgBIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5QdXRSZXF1ZXN0EhwKD2lmX21vZF9yZXZpc2lvbhgCIAEoA0gAiAEBEg8KB3NlY29uZHMYAyABKA1CEgoQX2lmX21vZF9yZXZpc2lvbiJACgtFbmRSb2xsYmFjaxIQCghyZXZpc2lvbhgBIAEoAxIMCgRrZWVwGAIgASgIEhEKCWJ5X21lbWJlchgDIAEoCCI4Cg5DbHVzdGVyVmVyc2lvbhIPCgd2ZXJzaW9uGAEgASgJEhUKDWZlYXR1cmVfbGV2ZWwYAiABKA0izQUKCktlcHRSZXN1bHQSJgoDcHV0GAEgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlB1dEgAEjcKDGRlbGV0ZV9yYW5nZRgCIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5EZWxldGVSYW5nZUgAEiYKA3R4bhgDIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5UeG5IABI1CgtsZWFzZV9ncmFudBgEIAEoCzIeLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZUdyYW50SAASNwoMbGVhc2VfcmV2b2tlGAUgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlUmV2b2tlSAASMgoJb3ZlcnNpemVkGAYgASgLMh0ua2VlbHNvbi5LZXB0UmVzdWx0Lk92ZXJzaXplZEgAGkwKA1B1dBIQCghyZXZpc2lvbhgBIAEoAxIPCgd2ZXJzaW9uGAIgASgDEhUKCHByZXZpb3VzGAMgASgMSACIAQFCCwoJX3ByZXZpb3VzGkIKC0RlbGV0ZVJhbmdlEhAKCHJldmlzaW9uGAEgASgDEg8KB2RlbGV0ZWQYAiABKAMSEAoIcHJldmlvdXMYAyADKAwaRAoDVHhuEhAKCHJldmlzaW9uGAEgASgDEisKCHJlc3BvbnNlGAIgASgLMhkuZXRjZHNlcnZlcnBiLlR4blJlc3BvbnNlGj8KCkxlYXNlR3JhbnQSEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSEwoLdHRsX3NlY29uZHMYAyABKAMaPAoLTGVhc2VSZXZva2USEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSDwoHZGVsZXRlZBgDIAEoAxoxCglPdmVyc2l6ZWQSEAoIcmV2aXNpb24YASABKAMSEgoKa2VwdF9ieXRlcxgCIAEoA0IICgZyZXN1bHRiBnByb3RvMw",
+    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24iswoKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKAcSFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRIRCglieV9tZW1iZXIYDCABKAgSFwoKaXNfcmVzdG9yZRgNIAEoCEgBiAEBEiEKFG1lYXN1cmVkX2F0X3JldmlzaW9uGA4gASgESAKIAQESFAoHc3ViamVjdBgPIAEoCUgDiAEBEicKA3B1dBgQIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5QdXRSZXF1ZXN0SAASOAoMZGVsZXRlX3JhbmdlGBEgASgLMiAuZXRjZHNlcnZlcnBiLkRlbGV0ZVJhbmdlUmVxdWVzdEgAEicKA3R4bhgSIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5UeG5SZXF1ZXN0SAASNQoKY29tcGFjdGlvbhgTIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5Db21wYWN0aW9uUmVxdWVzdEgAEjYKC2xlYXNlX2dyYW50GBQgASgLMh8uZXRjZHNlcnZlcnBiLkxlYXNlR3JhbnRSZXF1ZXN0SAASLAoMbGVhc2VfcmV2b2tlGBUgASgLMhQua2VlbHNvbi5MZWFzZVJldm9rZUgAEkAKEGxlYXNlX2NoZWNrcG9pbnQYFiABKAsyJC5ldGNkc2VydmVycGIuTGVhc2VDaGVja3BvaW50UmVxdWVzdEgAEisKBWFsYXJtGBcgASgLMhouZXRjZHNlcnZlcnBiLkFsYXJtUmVxdWVzdEgAEjAKDnB1Ymxpc2hfbWVtYmVyGBggASgLMhYua2VlbHNvbi5QdWJsaXNoTWVtYmVySAASMgoPY2x1c3Rlcl92ZXJzaW9uGBkgASgLMhcua2VlbHNvbi5DbHVzdGVyVmVyc2lvbkgAEi4KDXVwZGF0ZV9tZW1iZXIYGiABKAsyFS5rZWVsc29uLlVwZGF0ZU1lbWJlckgAEiMKBGF1dGgYGyABKAsyEy5rZWVsc29uLkF1dGhDaGFuZ2VIABInCgZyZWNvcmQYHCABKAsyFS5rZWVsc29uLlJlY29yZENoYW5nZUgAEioKC25hbWVfbW9tZW50GB0gASgLMhMua2VlbHNvbi5OYW1lTW9tZW50SAASNQoRcHV0X3dpdGhfcm9sbGJhY2sYHiABKAsyGC5rZWVsc29uLlB1dFdpdGhSb2xsYmFja0gAEiwKDGVuZF9yb2xsYmFjaxgfIAEoCzIULmtlZWxzb24uRW5kUm9sbGJhY2tIABIoCgdyZXN0b3JlGCIgASgLMhUua2VlbHNvbi5SZXN0b3JlU3RvcmVIABIlCgVzZXR1cBgjIAEoCzIULmtlZWxzb24uU2V0dXBDaGFuZ2VIABIpCgdtb3ZlX2luGCogASgLMhYua2VlbHNvbi5Nb3ZlSW5SZXF1ZXN0SABCCwoJb3BlcmF0aW9uQg0KC19pc19yZXN0b3JlQhcKFV9tZWFzdXJlZF9hdF9yZXZpc2lvbkIKCghfc3ViamVjdCIaCgxSZXN0b3JlU3RvcmUSCgoCaWQYASABKAkiRQoJUmVxdWVzdElkEhEKCW1lbWJlcl9pZBgBIAEoBhITCgtpbmNhcm5hdGlvbhgCIAEoBBIQCghzZXF1ZW5jZRgDIAEoBCJFCgtMZWFzZVJldm9rZRIKCgJpZBgBIAEoAxIXCg9leHBpcmVkX2luX3Rlcm0YAiABKAQSEQoJaWZfdW51c2VkGAMgASgIIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAki+AUKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSABCCAoGY2hhbmdlIisKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24ihgIKC1NldHVwQ2hhbmdlEhgKEGlmX2F1dGhfcmV2aXNpb24YASABKAQSGwoFdXNlcnMYAiADKAsyDC5hdXRocGIuVXNlchIbCgVyb2xlcxgDIAMoCzIMLmF1dGhwYi5Sb2xlEhUKDWRlbGV0ZWRfdXNlcnMYBCADKAkSFQoNZGVsZXRlZF9yb2xlcxgFIAMoCRIZCgxhdXRoX2VuYWJsZWQYBiABKAhIAIgBARImCgdyZWNvcmRzGAcgAygLMhUua2VlbHNvbi5SZWNvcmRDaGFuZ2USIQoHaXNzdWVycxgIIAEoCzIQLmtlZWxzb24uSXNzdWVyc0IPCg1fYXV0aF9lbmFibGVkIjoKB0lzc3VlcnMSHQoEbGlzdBgBIAMoCzIPLmtlZWxzb24uSXNzdWVyEhAKCHJldmlzaW9uGAIgASgEIsIDCgZJc3N1ZXISDAoEbmFtZRgBIAEoCRILCgN1cmwYAiABKAkSEAoIYXVkaWVuY2UYAyABKAkSIwoFcnVsZXMYBCADKAsyFC5rZWVsc29uLklzc3Vlci5SdWxlEhkKDGdyb3Vwc19jbGFpbRgFIAEoCUgAiAEBEhYKCWNsaWVudF9pZBgGIAEoCUgBiAEBEh8KEmNsaWVudF9zZWNyZXRfZmlsZRgHIAEoCUgCiAEBEh4KEWNsaWVudF9zZWNyZXRfZW52GAggASgJSAOIAQESFAoHY2FfZmlsZRgJIAEoCUgEiAEBEh4KEWJlYXJlcl90b2tlbl9maWxlGAogASgJSAWIAQESEQoEa2V5cxgLIAEoCUgGiAEBGjIKBFJ1bGUSDQoFY2xhaW0YASABKAkSDQoFdmFsdWUYAiABKAkSDAoEdXNlchgDIAEoCUIPCg1fZ3JvdXBzX2NsYWltQgwKCl9jbGllbnRfaWRCFQoTX2NsaWVudF9zZWNyZXRfZmlsZUIUChJfY2xpZW50X3NlY3JldF9lbnZCCgoIX2NhX2ZpbGVCFAoSX2JlYXJlcl90b2tlbl9maWxlQgcKBV9rZXlzIk4KCk5hbWVNb21lbnQSDAoEbmFtZRgBIAEoCRIQCghyZXZpc2lvbhgCIAEoAxIOCgZwcmVmaXgYAyABKAwSEAoIdW50aWxfbXMYBCABKAMiewoPUHV0V2l0aFJvbGxiYWNrEiUKA3B1dBgBIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5QdXRSZXF1ZXN0EhwKD2lmX21vZF9yZXZpc2lvbhgCIAEoA0gAiAEBEg8KB3NlY29uZHMYAyABKA1CEgoQX2lmX21vZF9yZXZpc2lvbiJACgtFbmRSb2xsYmFjaxIQCghyZXZpc2lvbhgBIAEoAxIMCgRrZWVwGAIgASgIEhEKCWJ5X21lbWJlchgDIAEoCCI4Cg5DbHVzdGVyVmVyc2lvbhIPCgd2ZXJzaW9uGAEgASgJEhUKDWZlYXR1cmVfbGV2ZWwYAiABKA0izQUKCktlcHRSZXN1bHQSJgoDcHV0GAEgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlB1dEgAEjcKDGRlbGV0ZV9yYW5nZRgCIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5EZWxldGVSYW5nZUgAEiYKA3R4bhgDIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5UeG5IABI1CgtsZWFzZV9ncmFudBgEIAEoCzIeLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZUdyYW50SAASNwoMbGVhc2VfcmV2b2tlGAUgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlUmV2b2tlSAASMgoJb3ZlcnNpemVkGAYgASgLMh0ua2VlbHNvbi5LZXB0UmVzdWx0Lk92ZXJzaXplZEgAGkwKA1B1dBIQCghyZXZpc2lvbhgBIAEoAxIPCgd2ZXJzaW9uGAIgASgDEhUKCHByZXZpb3VzGAMgASgMSACIAQFCCwoJX3ByZXZpb3VzGkIKC0RlbGV0ZVJhbmdlEhAKCHJldmlzaW9uGAEgASgDEg8KB2RlbGV0ZWQYAiABKAMSEAoIcHJldmlvdXMYAyADKAwaRAoDVHhuEhAKCHJldmlzaW9uGAEgASgDEisKCHJlc3BvbnNlGAIgASgLMhkuZXRjZHNlcnZlcnBiLlR4blJlc3BvbnNlGj8KCkxlYXNlR3JhbnQSEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSEwoLdHRsX3NlY29uZHMYAyABKAMaPAoLTGVhc2VSZXZva2USEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSDwoHZGVsZXRlZBgDIAEoAxoxCglPdmVyc2l6ZWQSEAoIcmV2aXNpb24YASABKAMSEgoKa2VwdF9ieXRlcxgCIAEoA0IICgZyZXN1bHRiBnByb3RvMw",
     [file_etcd_auth, file_etcd_rpc, file_keelson_move],
   );
 
@@ -142,6 +142,13 @@ export type Command = Message<"keelson.Command"> & {
    * @generated from field: optional uint64 measured_at_revision = 14;
    */
   measuredAtRevision?: bigint | undefined;
+
+  /**
+   * Set from feature level 6 on if an identity provider has authenticated the client: who acted as the user.
+   *
+   * @generated from field: optional string subject = 15;
+   */
+  subject?: string | undefined;
 
   /**
    * @generated from oneof keelson.Command.operation
@@ -639,6 +646,13 @@ export type SetupChange = Message<"keelson.SetupChange"> & {
    * @generated from field: repeated keelson.RecordChange records = 7;
    */
   records: RecordChange[];
+
+  /**
+   * From feature level 6 on: replaces all issuers. Absent to leave them as they are.
+   *
+   * @generated from field: keelson.Issuers issuers = 8;
+   */
+  issuers?: Issuers | undefined;
 };
 
 /**
@@ -646,6 +660,133 @@ export type SetupChange = Message<"keelson.SetupChange"> & {
  * Use `create(SetupChangeSchema)` to create a new message.
  */
 export const SetupChangeSchema: GenMessage<SetupChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
+
+/**
+ * @generated from message keelson.Issuers
+ */
+export type Issuers = Message<"keelson.Issuers"> & {
+  /**
+   * @generated from field: repeated keelson.Issuer list = 1;
+   */
+  list: Issuer[];
+
+  /**
+   * In the stored state: the auth revision at which the list last changed.
+   *
+   * @generated from field: uint64 revision = 2;
+   */
+  revision: bigint;
+};
+
+/**
+ * Describes the message keelson.Issuers.
+ * Use `create(IssuersSchema)` to create a new message.
+ */
+export const IssuersSchema: GenMessage<Issuers> = /*@__PURE__*/ messageDesc(file_keelson_command, 10);
+
+/**
+ * An OpenID Connect provider whose tokens are accepted. Files and variables are read on each member.
+ *
+ * @generated from message keelson.Issuer
+ */
+export type Issuer = Message<"keelson.Issuer"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string url = 2;
+   */
+  url: string;
+
+  /**
+   * @generated from field: string audience = 3;
+   */
+  audience: string;
+
+  /**
+   * The first rule that matches decides.
+   *
+   * @generated from field: repeated keelson.Issuer.Rule rules = 4;
+   */
+  rules: Issuer_Rule[];
+
+  /**
+   * @generated from field: optional string groups_claim = 5;
+   */
+  groupsClaim?: string | undefined;
+
+  /**
+   * Present if the console offers this issuer.
+   *
+   * @generated from field: optional string client_id = 6;
+   */
+  clientId?: string | undefined;
+
+  /**
+   * @generated from field: optional string client_secret_file = 7;
+   */
+  clientSecretFile?: string | undefined;
+
+  /**
+   * @generated from field: optional string client_secret_env = 8;
+   */
+  clientSecretEnv?: string | undefined;
+
+  /**
+   * @generated from field: optional string ca_file = 9;
+   */
+  caFile?: string | undefined;
+
+  /**
+   * @generated from field: optional string bearer_token_file = 10;
+   */
+  bearerTokenFile?: string | undefined;
+
+  /**
+   * A JSON Web Key Set, which is used instead of the one that the issuer publishes.
+   *
+   * @generated from field: optional string keys = 11;
+   */
+  keys?: string | undefined;
+};
+
+/**
+ * Describes the message keelson.Issuer.
+ * Use `create(IssuerSchema)` to create a new message.
+ */
+export const IssuerSchema: GenMessage<Issuer> = /*@__PURE__*/ messageDesc(file_keelson_command, 11);
+
+/**
+ * @generated from message keelson.Issuer.Rule
+ */
+export type Issuer_Rule = Message<"keelson.Issuer.Rule"> & {
+  /**
+   * "subject", "email" or "group".
+   *
+   * @generated from field: string claim = 1;
+   */
+  claim: string;
+
+  /**
+   * @generated from field: string value = 2;
+   */
+  value: string;
+
+  /**
+   * @generated from field: string user = 3;
+   */
+  user: string;
+};
+
+/**
+ * Describes the message keelson.Issuer.Rule.
+ * Use `create(Issuer_RuleSchema)` to create a new message.
+ */
+export const Issuer_RuleSchema: GenMessage<Issuer_Rule> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_command, 11, 0);
 
 /**
  * Names a revision, and keeps its keys under prefix readable until until_ms, even after compaction.
@@ -680,7 +821,7 @@ export type NameMoment = Message<"keelson.NameMoment"> & {
  * Describes the message keelson.NameMoment.
  * Use `create(NameMomentSchema)` to create a new message.
  */
-export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 10);
+export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 12);
 
 /**
  * A put that is rolled back after some time, unless it is confirmed.
@@ -712,7 +853,7 @@ export type PutWithRollback = Message<"keelson.PutWithRollback"> & {
  */
 export const PutWithRollbackSchema: GenMessage<PutWithRollback> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 11);
+  messageDesc(file_keelson_command, 13);
 
 /**
  * Confirms the PutWithRollback of this revision, or rolls it back.
@@ -742,7 +883,7 @@ export type EndRollback = Message<"keelson.EndRollback"> & {
  * Describes the message keelson.EndRollback.
  * Use `create(EndRollbackSchema)` to create a new message.
  */
-export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 12);
+export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 14);
 
 /**
  * @generated from message keelson.ClusterVersion
@@ -767,7 +908,7 @@ export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
  */
 export const ClusterVersionSchema: GenMessage<ClusterVersion> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13);
+  messageDesc(file_keelson_command, 15);
 
 /**
  * The result of a write with an idempotency key, stored to answer the same request again. Records are encoded
@@ -831,7 +972,7 @@ export type KeptResult = Message<"keelson.KeptResult"> & {
  * Describes the message keelson.KeptResult.
  * Use `create(KeptResultSchema)` to create a new message.
  */
-export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 14);
+export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 16);
 
 /**
  * @generated from message keelson.KeptResult.Put
@@ -859,7 +1000,7 @@ export type KeptResult_Put = Message<"keelson.KeptResult.Put"> & {
  */
 export const KeptResult_PutSchema: GenMessage<KeptResult_Put> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 14, 0);
+  messageDesc(file_keelson_command, 16, 0);
 
 /**
  * @generated from message keelson.KeptResult.DeleteRange
@@ -887,7 +1028,7 @@ export type KeptResult_DeleteRange = Message<"keelson.KeptResult.DeleteRange"> &
  */
 export const KeptResult_DeleteRangeSchema: GenMessage<KeptResult_DeleteRange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 14, 1);
+  messageDesc(file_keelson_command, 16, 1);
 
 /**
  * @generated from message keelson.KeptResult.Txn
@@ -910,7 +1051,7 @@ export type KeptResult_Txn = Message<"keelson.KeptResult.Txn"> & {
  */
 export const KeptResult_TxnSchema: GenMessage<KeptResult_Txn> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 14, 2);
+  messageDesc(file_keelson_command, 16, 2);
 
 /**
  * @generated from message keelson.KeptResult.LeaseGrant
@@ -938,7 +1079,7 @@ export type KeptResult_LeaseGrant = Message<"keelson.KeptResult.LeaseGrant"> & {
  */
 export const KeptResult_LeaseGrantSchema: GenMessage<KeptResult_LeaseGrant> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 14, 3);
+  messageDesc(file_keelson_command, 16, 3);
 
 /**
  * @generated from message keelson.KeptResult.LeaseRevoke
@@ -966,7 +1107,7 @@ export type KeptResult_LeaseRevoke = Message<"keelson.KeptResult.LeaseRevoke"> &
  */
 export const KeptResult_LeaseRevokeSchema: GenMessage<KeptResult_LeaseRevoke> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 14, 4);
+  messageDesc(file_keelson_command, 16, 4);
 
 /**
  * A command below feature level 5 was applied, but its response was too large to store.
@@ -993,4 +1134,4 @@ export type KeptResult_Oversized = Message<"keelson.KeptResult.Oversized"> & {
  */
 export const KeptResult_OversizedSchema: GenMessage<KeptResult_Oversized> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 14, 5);
+  messageDesc(file_keelson_command, 16, 5);

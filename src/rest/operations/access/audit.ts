@@ -18,6 +18,9 @@ const AuditPage = named("AuditPage", {
       kind: oneOf(auditKinds),
       as: text("The type of caller: `user`, `certificate`, `admin token`, `member` or `anonymous`."),
       user: Type.String(),
+      subject: Type.Optional(
+        text("Who acted as the user, if an identity provider authenticated the caller."),
+      ),
       remote: text("The client address."),
       action: Type.String(),
       detail: text("The target of the action. Never contains passwords, tokens or values."),

@@ -28,6 +28,9 @@ const getAuth = operation({
             enabled: Type.Boolean(),
             authRevision: { ...Decimal, description: "Increases with every change to users and roles." },
             user: Type.Optional(Type.String({ description: "The authenticated user of this request." })),
+            subject: Type.Optional(
+              Type.String({ description: "Who acts as the user, if an identity provider issued the token." }),
+            ),
           }),
         },
       ],
@@ -38,7 +41,11 @@ const getAuth = operation({
   async handle(request, { auth }) {
     const call = request.call();
     const { enabled, authRevision } = await auth.authStatus(undefined, call);
-    return json(200, { enabled, authRevision, ...(enabled && { user: call.caller.user }) });
+    return json(200, {
+      enabled,
+      authRevision,
+      ...(enabled && { user: call.caller.user, subject: call.caller.subject }),
+    });
   },
 });
 

@@ -17,7 +17,9 @@ const UserShape = closedObject("SetupUser", {
   name: Type.String(),
   password: Type.Optional(Type.String()),
   noPassword: Type.Optional(
-    Type.Boolean({ description: "The user is identified only by a client certificate." }),
+    Type.Boolean({
+      description: "The user is identified only by a client certificate or an identity provider.",
+    }),
   ),
   roles: Type.Optional(
     Type.Array(Type.String(), {

@@ -181,6 +181,24 @@ function settings(members: readonly Answering[]): Finding[] {
   });
 }
 
+function issuers(members: readonly Answering[]): Finding[] {
+  const all = members.flatMap((member) =>
+    (member.machine?.issuers ?? []).map((issuer) => ({ ...issuer, member })),
+  );
+  if (all.length === 0) return [];
+  const failing = all.filter(({ problem }) => problem !== undefined);
+  return problemsOr(
+    [...Map.groupBy(failing, ({ name, problem }) => `${name} ${problem}`).values()].map((group) =>
+      warn(
+        "issuers",
+        `Issuer ${group[0]!.name} on ${names(group.map(({ member }) => member))}: ${group[0]!.problem}.`,
+        "Check the identity provider, and its settings in the setup file. Cached keys and passwords keep working.",
+      ),
+    ),
+    ok("issuers", `No problems were found with ${[...new Set(all.map(({ name }) => name))].join(", ")}.`),
+  );
+}
+
 function sharedCas(members: readonly Answering[]): Finding[] {
   const affected = members.filter(({ machine }) => machine?.sharedCa !== undefined);
   return [...Map.groupBy(affected, ({ machine }) => machine!.sharedCa!.risk)].map(([risk, group]) =>
@@ -308,5 +326,6 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
       backupSchedule ?? undefined,
     ),
     ...examineEncryption(overview),
+    ...issuers(members),
   ];
 }

@@ -9,6 +9,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { onlySecretOf } from "../../../base/files/secret-file";
 import { admin, type Caller, unauthenticated } from "../../../api/caller";
 import { bearerOf, type HttpLogins } from "../../../service/auth/http-logins";
+import { isProviderToken } from "../../../service/auth/oidc/token-text";
 import { Problem } from "../../../api/http/problem";
 import type { Duplex } from "node:stream";
 import { isRefusal, type StoreError } from "../../../base/errors";
@@ -157,6 +158,8 @@ export class AdminAccess {
     if (token !== undefined && this.#isAdminToken(token)) return logins.root;
     const caller = logins.callerOf(authorization, visitor.remote);
     if (caller !== undefined) return caller;
+    if (token !== undefined && isProviderToken(token))
+      throw noUser("The identity provider's token was rejected. The member's log has the reason.");
     this.#countWrong();
     throw noUser("The Authorization header does not contain a valid token or a user name and password.");
   }

@@ -6,7 +6,8 @@ import { createServer, type IncomingMessage, type Server, ServerResponse } from 
 import type { Duplex } from "node:stream";
 import { type ConnectionDeadlines, watchConnections } from "./connection-deadlines";
 import { PipelinedRequests } from "./pipelining";
-import { lingerOnClose } from "./lingering";
+import { destroyLater, lingerOnClose } from "./lingering";
+import { watchForOversizedToken } from "./oversized-token";
 import { paceBodies, paceReading } from "./paced-reading";
 import type { WaitingAnswers } from "./waiting-answers";
 
@@ -28,6 +29,8 @@ interface HttpServerOptions {
   readonly bodyIsStream?: (request: IncomingMessage) => boolean;
   /** Default: connections never switch to another protocol. */
   readonly upgrades?: Upgrades | undefined;
+  /** Called when a request is refused because its bearer token exceeds `headerBytesMax`. */
+  readonly oversizedToken?: (() => void) | undefined;
 }
 
 /**
@@ -71,6 +74,8 @@ export function createHttpServer(
   const { headerBytesMax, deadlines, bodyIsStream = () => false, upgrades } = options;
   const pipeline = new PipelinedRequests();
   const latestRequests = new WeakMap<Duplex, IncomingMessage>();
+  const tokenChecks = new WeakMap<Duplex, ReturnType<typeof watchForOversizedToken>>();
+  const draining = new WeakSet<Duplex>();
   const server = createServer(
     {
       ServerResponse: wholeResponses(options),
@@ -99,6 +104,7 @@ export function createHttpServer(
     paceBodies(socket, latest);
     pipeline.watch(socket);
     lingerOnClose(socket, latest);
+    tokenChecks.set(socket, watchForOversizedToken(socket));
   });
   const begun = watchConnections(server, deadlines, bodyIsStream);
   if (upgrades !== undefined) {
@@ -109,20 +115,34 @@ export function createHttpServer(
       });
     });
   }
-  server.on("clientError", (error: Error & { code?: string }, socket: Duplex) => {
-    pipeline.takeConnection(socket, () => refuse(socket, error.code));
-  });
+  server.on(
+    "clientError",
+    ({ code, rawPacket }: Error & { code?: string; rawPacket?: Buffer }, socket: Duplex) => {
+      if (draining.has(socket)) return;
+      const isOverflow = code === "HPE_HEADER_OVERFLOW";
+      if (!isOverflow || tokenChecks.get(socket)?.(rawPacket) !== true) {
+        const status = isOverflow ? "431 Request Header Fields Too Large" : "400 Bad Request";
+        return pipeline.takeConnection(socket, () => refuse(socket, status));
+      }
+      options.oversizedToken?.();
+      // The client reads the response only after it has sent the rest of its token.
+      draining.add(socket);
+      destroyLater(socket);
+      pipeline.takeConnection(socket, () =>
+        refuse(socket, "401 Unauthorized", 'WWW-Authenticate: Bearer realm="keelson"\r\n'),
+      );
+    },
+  );
   return server;
 }
 
 /** Sends an error response and closes the connection when a request cannot be parsed. */
-function refuse(socket: Duplex, code: string | undefined): void {
+function refuse(socket: Duplex, status: string, headers = ""): void {
   if (!socket.writable) {
     socket.destroy();
     return;
   }
-  const status = code === "HPE_HEADER_OVERFLOW" ? "431 Request Header Fields Too Large" : "400 Bad Request";
   socket.end(
-    `HTTP/1.1 ${status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n${status}`,
+    `HTTP/1.1 ${status}\r\n${headers}Content-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n${status}`,
   );
 }

@@ -21,8 +21,13 @@ export function lingerOnClose(
       return;
     }
     socket.end();
-    const timer = setTimeout(() => socket.destroy(), lingerMs);
-    timer.unref();
-    socket.on("close", () => clearTimeout(timer));
+    destroyLater(socket);
   };
+}
+
+/** Gives the client some time to finish sending and to close the connection. */
+export function destroyLater(socket: Duplex): void {
+  const timer = setTimeout(() => socket.destroy(), lingerMs);
+  timer.unref();
+  socket.on("close", () => clearTimeout(timer));
 }

@@ -1,0 +1,143 @@
+/** Sends requests to an identity provider, and reads the files that they need. */
+import { messageOf } from "../../../base/errors";
+import { CachedFile, readTail } from "../../../base/files/outside-files";
+import { onlySecretOf } from "../../../base/files/secret-file";
+import { isLoopbackHost } from "../../../base/net/loopback";
+import { connectionProblem } from "../../../client/connection-problem";
+import { fetchServer } from "../../../client/direct-fetch";
+import type { Issuer } from "../../../proto/gen/keelson/command_pb";
+import type { Claims } from "./token-text";
+
+const timeoutMs = 5_000;
+const responseBytesMax = 256 * 1024;
+const fileBytesMax = 1024 ** 2;
+const secretCharactersMax = 16 * 1024;
+const fileAgeMsMax = 1_000;
+const fileTimeoutMs = 500;
+
+/** The provider cannot be used. The message contains no secret. */
+export class ProviderError extends Error {
+  override readonly name = "ProviderError";
+}
+
+interface Request {
+  readonly authorization?: string | undefined;
+  /** Makes it a POST request. */
+  readonly form?: Readonly<Record<string, string>>;
+}
+
+export class ProviderClient {
+  readonly #files = new Map<string, CachedFile>();
+
+  constructor(
+    private readonly issuer: Issuer,
+    private readonly ownSecretFiles: readonly string[],
+  ) {}
+
+  /** Returns a URL from the discovery document, if it may be used. */
+  endpoint(document: Claims, name: string): URL {
+    const url = URL.parse(String(document[name]));
+    if (url === null) throw new ProviderError(`the discovery document has no valid ${name}`);
+    const isLocal = isLoopbackHost(new URL(this.issuer.url).hostname) && isLoopbackHost(url.hostname);
+    if (url.protocol === "https:" || (url.protocol === "http:" && isLocal)) return url;
+    throw new ProviderError(`the ${name} in the discovery document does not use https`);
+  }
+
+  /** Fetches the discovery document or the keys. */
+  async metadata(url: URL): Promise<Claims> {
+    const { bearerTokenFile: path } = this.issuer;
+    return this.json(url, { authorization: path && `Bearer ${await this.#secretIn(path)}` });
+  }
+
+  /** Redirects are not followed, because they could lead anywhere. */
+  async json(url: URL, { authorization, form }: Request): Promise<Claims> {
+    const { caFile } = this.issuer;
+    const tls = caFile === undefined ? {} : { caFile, caText: (await this.#read(caFile)).toString() };
+    const headers = {
+      accept: "application/json, application/jwk-set+json",
+      ...(authorization && { authorization }),
+      ...(form && { "content-type": "application/x-www-form-urlencoded" }),
+    };
+    const signal = AbortSignal.timeout(timeoutMs);
+    const post = form && { method: "POST", body: new URLSearchParams(form).toString() };
+    const where = url.origin + url.pathname;
+    try {
+      const init = { headers, signal, redirect: "manual" as const, ...post };
+      const response = await fetchServer(url.origin, url.pathname + url.search, init, tls);
+      const json = await objectIn(response);
+      if (response.ok && json !== undefined) return json;
+      const code = /^\w{1,60}$/.exec(String(json?.["error"] ?? ""))?.[0];
+      const status = `status ${response.status}${code === undefined ? "" : ` (${code})`}`;
+      throw new ProviderError(
+        `${where} returned ${response.ok ? "no JSON object of at most 256 KiB" : status}`,
+      );
+    } catch (error) {
+      if (error instanceof ProviderError) throw error;
+      const reason = signal.aborted
+        ? `no response within ${timeoutMs / 1_000} s`
+        : connectionProblem(error, url.origin).replace("--cacert", "caFile");
+      throw new ProviderError(`cannot reach ${where}: ${reason}`);
+    }
+  }
+
+  /** Undefined for a public client. */
+  async clientSecret(): Promise<string | undefined> {
+    const { clientSecretFile: path, clientSecretEnv: name } = this.issuer;
+    if (name === undefined) return path && this.#secretIn(path);
+    const secret = process.env[name]?.trim();
+    if (!secret) throw new ProviderError(`environment variable ${name} is not set`);
+    return secret;
+  }
+
+  /** The path is replicated and the content leaves this machine, so anything but a plain token is refused. */
+  async #secretIn(path: string): Promise<string> {
+    const content = await this.#read(path);
+    let secret: string;
+    try {
+      secret = onlySecretOf(content, "secret").trim();
+    } catch (error) {
+      throw new ProviderError(`${path} ${messageOf(error)}`);
+    }
+    if (secret.length > secretCharactersMax || !/^[ -~]+$/.test(secret))
+      throw new ProviderError(`${path} must contain one line of printable characters`);
+    for (const own of this.ownSecretFiles) {
+      const lines = (await this.#content(own)).toString().split("\n");
+      if (lines.some((line) => line.trim() === secret))
+        throw new ProviderError(`${path} contains one of the member's own secrets`);
+    }
+    return secret;
+  }
+
+  async #read(path: string): Promise<Buffer> {
+    const content = await this.#content(path);
+    if (content.length === 0) throw new ProviderError(`${path} is missing, empty or unreadable`);
+    return content;
+  }
+
+  async #content(path: string): Promise<Buffer> {
+    const file = this.#files.getOrInsertComputed(
+      path,
+      () => new CachedFile(() => readTail(path, fileBytesMax), fileAgeMsMax, fileTimeoutMs),
+    );
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const late = new Promise<never>((_resolve, reject) => {
+      timer = setTimeout(() => reject(new ProviderError(`reading ${path} timed out`)), timeoutMs).unref();
+    });
+    return Buffer.from(await Promise.race([file.read(), late]).finally(() => clearTimeout(timer)));
+  }
+}
+
+async function objectIn({ body }: Response): Promise<Claims | undefined> {
+  const pieces: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const piece of body ?? []) {
+    if ((bytes += piece.length) > responseBytesMax) return undefined;
+    pieces.push(piece);
+  }
+  try {
+    const json: unknown = JSON.parse(Buffer.concat(pieces).toString());
+    return typeof json === "object" && json !== null ? (json as Claims) : undefined;
+  } catch {
+    return undefined;
+  }
+}
