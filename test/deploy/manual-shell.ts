@@ -11,7 +11,8 @@ export interface ShellOptions {
 
 /** Resolves to standard output. Rejects if a command fails or warns. */
 export function runShell(script: string, { cwd, path, wrapper = [] }: ShellOptions): Promise<string> {
-  const [program, ...args] = [...wrapper, "bash", "-ec", `PATH=${path}\n${script}`];
+  // bash reads ~/.bashrc if its input is a socket, as it is here.
+  const [program, ...args] = [...wrapper, "bash", "--norc", "-ec", `PATH=${path}\n${script}`];
   return new Promise((resolve, reject) => {
     execFile(program!, args, { cwd, timeout: 120_000 }, (error, stdout, stderr) => {
       if (error === null && !/warning/i.test(stderr)) resolve(stdout);

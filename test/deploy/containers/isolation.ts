@@ -34,7 +34,7 @@ export async function runIsolated(command: readonly string[]): Promise<number> {
     root,
     ["env", "-i", ...Object.entries(env).map(([name, value]) => `${name}=${value}`)],
     ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"],
-    ["bash", "-c", init, "init", ...command],
+    ["bash", "--norc", "-c", init, "init", ...command],
   ].flat();
   const child = spawn(program!, args, { cwd: repositoryDir, stdio: ["pipe", "inherit", "inherit"] });
   killAtExit(child);
