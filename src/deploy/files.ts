@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { keelsonVersion } from "../base/version";
+import { tlsLines, type TlsSetup } from "./tls-lines";
 
 /** Each is a folder here, which `build.ts` embeds. */
 export const deploymentKinds = ["helm", "compose", "systemd", "local", "monitoring"] as const;
@@ -30,6 +31,7 @@ export function deploymentFiles(
   kind: DeploymentKind,
   consoleUrl = defaultConsoleUrl,
   directory = ".",
+  setup: TlsSetup = "secure",
 ): Map<string, string> {
   const monitoring = filesOf("monitoring").map(([path, text]): File => [
     path,
@@ -37,14 +39,16 @@ export function deploymentFiles(
   ]);
   const under = (folder: string, files: readonly File[]): File[] =>
     files.map(([path, text]) => [`${folder}/${path}`, text]);
+  const withTls = (own: keyof typeof tlsLines): File[] =>
+    filesOf(own).map(([path, text]) => [path, text.replace("# @TLS@", tlsLines[own][setup])]);
   const withoutScrapeConfig = monitoring.filter(([path]) => path !== "prometheus.yml");
   const files = {
     helm: () => [...filesOf("helm"), ...under("files", withoutScrapeConfig)],
     compose: () => [...filesOf("compose"), ...under("monitoring", monitoring)],
-    systemd: () => filesOf("systemd"),
+    systemd: () => withTls("systemd"),
     // The placeholder is inside double quotes, where YAML has JSON's escapes.
     local: () =>
-      filesOf("local").map(([path, text]): File => [
+      withTls("local").map(([path, text]): File => [
         path,
         text.replaceAll("@DIRECTORY@", () => JSON.stringify(directory).slice(1, -1)),
       ]),

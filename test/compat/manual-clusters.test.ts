@@ -244,12 +244,11 @@ test.skipIf(calibrating)("the secure cluster serves its console, and m3 is repla
       ${manualBlock("secure cluster variables")}
       await 'keelson ctl user list'
     )
-    # The reader types the password at the prompt.
-    export ETCDCTL_PASSWORD=$(cat cluster/secrets/root-password)
-    root() { keelson "$@" --certs-dir cluster/secrets/certs --user root; }
+    password=$(cat cluster/secrets/root-password)
+    root() { keelson "$@" --cacert cluster/secrets/certs/ca.crt --user "root:$password"; }
     await 'root backup status'
     hidden=$(${curl} ${origin}/ui/ | grep -o '<input type="hidden"[^>]*' | cut -d'"' -f4,6 | sed 's/"/=/; s/^/-d /')
-    ${curl} -H "Origin: ${origin}" $hidden -d user=root -d token=$ETCDCTL_PASSWORD ${origin}/ui/login | grep -o 'Sign out'
+    ${curl} -H "Origin: ${origin}" $hidden -d user=root -d token=$password ${origin}/ui/login | grep -o 'Sign out'
     await 'before=$(root ctl member list | grep m3)'
     ${replace.join("\n")}
     await 'root ctl member list | grep "m3.*false$" | grep -vF "$before"'

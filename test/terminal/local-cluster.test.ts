@@ -4,7 +4,7 @@ import { freePorts, scratchDir } from "../tools/server";
 import { Terminal } from "../tools/terminal";
 import { shell, waitingFunctions } from "./programs";
 
-test("the local cluster has TLS, users and backups, and a wiped member is replaced", async () => {
+test("the local cluster has TLS, users and backups, a wiped member is replaced, and a fourth joins", async () => {
   const cwd = scratchDir("local");
   const directory = String.raw`./a\ \"b\"\ \$c`;
   const steps = (await shell(`keelson init local ${directory}`, {}, cwd)).out;
@@ -14,7 +14,7 @@ test("the local cluster has TLS, users and backups, and a wiped member is replac
   const script = `${waitingFunctions}
     trap 'kill -KILL $(jobs -p); wait' EXIT
     sed -i '${edits.join("; ")}; s/:_/:/g' ${directory}/m?.yaml
-    export KEELSON_ENDPOINTS=127.0.0.1:${ports[0]} KEELSON_CERTS_DIR=${directory}/secrets/certs
+    export KEELSON_ENDPOINTS=127.0.0.1:${ports[0]} ETCDCTL_CACERT=${directory}/secrets/certs/ca.crt
     root() { ETCDCTL_USER=root ETCDCTL_PASSWORD=$(${/Password: (.*)/.exec(steps)![1]}) keelson "$@"; }
     ${starts.join("\n")}
     third=$!
@@ -28,7 +28,9 @@ test("the local cluster has TLS, users and backups, and a wiped member is replac
     await 'root ctl member list | grep "m3.*false$" | grep -vF "$before"'
     # A learner refuses reads, and m3 may hear of its promotion later than m1.
     await 'root ctl --endpoints 127.0.0.1:${ports[2]} get greeting'
-    root ctl --endpoints 127.0.0.1:${ports[2]} get greeting`;
+    root ctl --endpoints 127.0.0.1:${ports[2]} get greeting
+    eval "exec $(root scale 4 2>/dev/null | grep '^  keelson ')" >m4.log 2>&1 &
+    await 'root ctl member list | grep "m4.*false$"'`;
   expect((await shell(script, {}, cwd)).out).toBe("user name is empty\ngreeting\nhello\n");
 });
 

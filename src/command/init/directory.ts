@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { BadUsage } from "../../config/bad-usage";
+import type { TlsSetup } from "../../deploy/tls-lines";
 
 const recordName = ".keelson-init.json";
 
@@ -27,6 +28,8 @@ export interface FileResult {
 interface InitRecord {
   readonly kind: string;
   readonly consoleUrl?: string | undefined;
+  /** Present if the files use `--secure`. */
+  readonly secure?: true | undefined;
   /** The SHA-256 of each file as it was written, by path. */
   readonly files: Readonly<Record<string, string>>;
 }
@@ -65,10 +68,19 @@ function readRecord(path: string): InitRecord | undefined {
   } catch (error) {
     throw error instanceof SyntaxError ? invalid : error;
   }
-  const { kind, files, consoleUrl } = record ?? {};
+  const { kind, files, consoleUrl, secure } = record ?? {};
   if (typeof kind !== "string" || !(files instanceof Object)) throw invalid;
   if (consoleUrl !== undefined && typeof consoleUrl !== "string") throw invalid;
-  return { kind, files, consoleUrl };
+  return { kind, files, consoleUrl, secure: secure === true || undefined };
+}
+
+/** For a directory without a record. It is new unless it has a configuration or a CA of its own. */
+function isSecureOrNew(path: string, kind: string): boolean {
+  if (kind !== "systemd" && kind !== "local") return false;
+  const configuration = join(path, kind === "local" ? "m1.yaml" : "keelson.env");
+  return existsSync(configuration)
+    ? /^(?:secure: |KEELSON_SECURE=)true/m.test(readFileSync(configuration, "utf8"))
+    : !existsSync(join(path, "secrets/certs/ca.key"));
 }
 
 export class DeploymentDirectory {
@@ -80,7 +92,11 @@ export class DeploymentDirectory {
     kind: string,
   ) {
     if (existsSync(path) && !statSync(path).isDirectory()) throw new BadUsage(`${path} is not a directory`);
-    this.#record = readRecord(join(path, recordName)) ?? { kind, files: {} };
+    this.#record = readRecord(join(path, recordName)) ?? {
+      kind,
+      files: {},
+      secure: isSecureOrNew(path, kind) || undefined,
+    };
     if (this.#record.kind !== kind)
       throw new BadUsage(`${path} was created by "keelson init ${this.#record.kind}"; use another directory`);
   }
@@ -88,6 +104,10 @@ export class DeploymentDirectory {
   /** The `--console-url` of the previous run. */
   get consoleUrl(): string | undefined {
     return this.#record.consoleUrl;
+  }
+
+  get setup(): TlsSetup {
+    return this.#record.secure === true ? "secure" : "certificates";
   }
 
   write(files: ReadonlyMap<string, string>, consoleUrl: string | undefined): FileResult[] {
@@ -101,7 +121,7 @@ export class DeploymentDirectory {
       if (status === "created" || status === "updated") writeWholeFile(join(this.path, path), text, 0o644);
       if (status !== "kept") checksums[path] = checksumOf(text);
     }
-    const record: InitRecord = { kind: this.#record.kind, consoleUrl, files: checksums };
+    const record: InitRecord = { ...this.#record, consoleUrl, files: checksums };
     if (!Bun.deepEquals(record, this.#record))
       writeWholeFile(join(this.path, recordName), `${JSON.stringify(record, undefined, 2)}\n`, 0o644);
     const obsolete = Object.keys(checksums).filter(

@@ -1,4 +1,5 @@
 import { afterAll, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -125,6 +126,36 @@ test("compose: a second run replaces only missing secrets, and fixes the modes",
     "644",
   ]);
 });
+
+test.each([
+  ["systemd", "keelson.env", "secrets/ca.crt"],
+  ["local", "m1.yaml", "secrets/certs/ca.crt"],
+] as const)(
+  "%s: a new directory uses --secure, and an existing one keeps its certificates",
+  async (kind, file, ca) => {
+    const usesSecure = (directory: string) =>
+      /^(?:secure: |KEELSON_SECURE=)true$/m.test(textOf(directory, file));
+    const fresh = newPath();
+    await init(kind, fresh);
+    expect(usesSecure(fresh)).toBe(true);
+    expect(textOf(fresh, file)).not.toMatch(/certs.dir/i);
+    fs.rmSync(join(fresh, ".keelson-init.json"));
+    expect(await init(kind, fresh)).toEqual({});
+    fs.appendFileSync(join(fresh, "secrets/cluster-secret"), `${randomBytes(32).toHex()}\n`);
+    expect(await init(kind, fresh)).toEqual({ [ca]: "updated" });
+
+    const existing = newPath();
+    fs.mkdirSync(existing);
+    fs.writeFileSync(join(existing, file), "old");
+    const files = { [file]: Bun.SHA256.hash("old", "hex") };
+    fs.writeFileSync(join(existing, ".keelson-init.json"), JSON.stringify({ kind, files }));
+    expect(await init(kind, existing)).toMatchObject({ [file]: "updated" });
+    expect(usesSecure(existing)).toBe(false);
+    expect(textOf(existing, file)).toMatch(/certs.dir/i);
+    fs.rmSync(join(existing, ".keelson-init.json"));
+    expect(await init(kind, existing)).toEqual({});
+  },
+);
 
 test("the next steps quote the directory for a shell", async () => {
   const parent = newPath();

@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, custom } from "../../config/flag-types";
 import { type DeploymentKind, deploymentFiles, deploymentKinds } from "../../deploy/files";
+import type { TlsSetup } from "../../deploy/tls-lines";
 import { command } from "../framework/command-line";
 import { flag } from "../framework/flag";
 import { printLines } from "../framework/output";
@@ -11,7 +12,7 @@ import { DeploymentDirectory, type FileResult } from "./directory";
 import { nextSteps } from "./next-steps";
 import { makeComposeSecrets, makeLocalSecrets, makeSystemdSecrets } from "./secrets";
 
-const secretMakers: Partial<Record<DeploymentKind, (directory: string) => FileResult[]>> = {
+const secretMakers: Partial<Record<DeploymentKind, (directory: string, setup: TlsSetup) => FileResult[]>> = {
   compose: makeComposeSecrets,
   systemd: makeSystemdSecrets,
   local: makeLocalSecrets,
@@ -56,16 +57,17 @@ export const initCommand = command({
       );
     const directory = new DeploymentDirectory(path, kind);
     const consoleUrl = flags.consoleUrl ?? directory.consoleUrl;
+    const { setup } = directory;
     const files = [
-      ...directory.write(deploymentFiles(kind, consoleUrl, resolve(path)), consoleUrl),
-      ...(secretMakers[kind]?.(path) ?? []),
+      ...directory.write(deploymentFiles(kind, consoleUrl, resolve(path), setup), consoleUrl),
+      ...(secretMakers[kind]?.(path, setup) ?? []),
     ];
     if (flags.writeOut === "json") return printLines([JSON.stringify({ directory: path, files })]);
     printLines([
       ...files.map(({ path: file, status }) => `${status.padEnd(10)}${file}${remarks[status] ?? ""}`),
       "",
       "Next steps:",
-      ...nextSteps(kind, path),
+      ...nextSteps(kind, path, setup),
     ]);
   },
 });

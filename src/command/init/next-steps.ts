@@ -1,6 +1,7 @@
 /** What to do after `keelson init`. The manual's "Production setup" has the same commands. */
 import { keelsonVersion } from "../../base/version";
 import type { DeploymentKind } from "../../deploy/files";
+import type { TlsSetup } from "../../deploy/tls-lines";
 import { localMembers } from "./secrets";
 
 const buildImage = `Build the image in a clone of the repository:
@@ -11,7 +12,7 @@ function shellWord(path: string): string {
   return /^[\w./+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
-const steps: Readonly<Record<DeploymentKind, (directory: string) => readonly string[]>> = {
+const steps: Readonly<Record<DeploymentKind, (directory: string, setup: TlsSetup) => readonly string[]>> = {
   helm: (directory) => [
     buildImage,
     "Load the image into your cluster, or push it and set image.repository.",
@@ -27,21 +28,27 @@ const steps: Readonly<Record<DeploymentKind, (directory: string) => readonly str
      CA:       secrets/certs/ca.crt`,
     "View the alerts at http://127.0.0.1:9090/alerts.",
   ],
-  systemd: () => [
+  systemd: (_, setup) => [
     "Set the host names in keelson.env, and the backup destination in both keelson.env and apply.yaml.",
-    `Create certificates for those names. Do not copy the CA keys to the members:
+    ...(setup === "secure"
+      ? []
+      : [
+          `Create certificates for those names. Do not copy the CA keys to the members:
      keelson certs keelson-1 keelson-2 keelson-3`,
-    `Copy these files to each machine, with its certs/NAME directory as certs. Then run as root:
-     install -D -m 644 keelson.sysusers /etc/sysusers.d/keelson.conf
-     systemd-sysusers keelson.conf
-     install -D -m 640 -g keelson -t /etc/keelson keelson.env apply.yaml
-     install -D -m 640 -g keelson -t /etc/keelson/secrets secrets/*
-     install -D -m 640 -g keelson -t /etc/keelson/certs certs/*
-     install -D -m 644 -t /etc/systemd/system keelson.service
-     systemctl enable --now --no-block keelson`,
-    "Log in as root with the password in secrets/root-password.",
+        ]),
+    [
+      `Copy these files to each machine${setup === "secure" ? "" : ", with its certs/NAME directory as certs"}. Then run as root:`,
+      "install -D -m 644 keelson.sysusers /etc/sysusers.d/keelson.conf",
+      "systemd-sysusers keelson.conf",
+      "install -D -m 640 -g keelson -t /etc/keelson keelson.env apply.yaml",
+      "install -D -m 640 -g keelson -t /etc/keelson/secrets secrets/*",
+      ...(setup === "secure" ? [] : ["install -D -m 640 -g keelson -t /etc/keelson/certs certs/*"]),
+      "install -D -m 644 -t /etc/systemd/system keelson.service",
+      "systemctl enable --now --no-block keelson",
+    ].join("\n     "),
+    `Log in as root with the password in secrets/root-password.${setup === "secure" ? " Clients need the CA in secrets/ca.crt." : ""}`,
   ],
-  local: (directory) => [
+  local: (directory, setup) => [
     [
       "Start the members. Each writes its log next to its configuration file:",
       ...localMembers.map((name) => `keelson --config-file ${directory}/${name}.yaml &`),
@@ -50,7 +57,7 @@ const steps: Readonly<Record<DeploymentKind, (directory: string) => readonly str
      Password: cat ${directory}/secrets/root-password
      CA:       ${directory}/secrets/certs/ca.crt (import it into the browser)`,
     `Check the cluster:
-     keelson status --certs-dir ${directory}/secrets/certs --user root`,
+     keelson status ${setup === "secure" ? `--cluster-secret-file ${directory}/secrets/cluster-secret` : `--certs-dir ${directory}/secrets/certs --user root`}`,
   ],
   monitoring: () => [
     "Set the addresses of the members and of Alertmanager in prometheus.yml.",
@@ -59,6 +66,6 @@ const steps: Readonly<Record<DeploymentKind, (directory: string) => readonly str
   ],
 };
 
-export function nextSteps(kind: DeploymentKind, directory: string): string[] {
-  return steps[kind](shellWord(directory)).map((step, index) => `${index + 1}. ${step}`);
+export function nextSteps(kind: DeploymentKind, directory: string, setup: TlsSetup = "secure"): string[] {
+  return steps[kind](shellWord(directory), setup).map((step, index) => `${index + 1}. ${step}`);
 }

@@ -1,12 +1,16 @@
 /** Generates the passwords and certificates of a deployment. Existing ones are never replaced. */
-import { randomBytes } from "node:crypto";
-import { chmodSync, existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
+import { randomBytes, X509Certificate } from "node:crypto";
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { clientCaBundle, readRandomSecrets } from "../../base/crypto/secret-ca";
+import { certificateBlocks } from "../../client/x509/pem";
+import type { TlsSetup } from "../../deploy/tls-lines";
 import { CertificateFolder } from "../certs/folder";
 import { type FileResult, writeWholeFile } from "./directory";
 
 const composeMembers = ["keelson-1", "keelson-2", "keelson-3"];
 export const localMembers = ["m1", "m2", "m3"];
+const clusterSecret = "secrets/cluster-secret";
 const certificateDays = 365;
 
 /** Creates `secrets/`, which only its owner can enter, and which git ignores. */
@@ -24,7 +28,7 @@ function makePrivateDirectory(directory: string): void {
 function makeRandomSecrets(directory: string, paths: readonly string[]): FileResult[] {
   return paths.map((path) => {
     if (existsSync(join(directory, path))) return { path, status: "unchanged" };
-    writeWholeFile(join(directory, path), `${randomBytes(24).toString("hex")}\n`, 0o600);
+    writeWholeFile(join(directory, path), `${randomBytes(32).toString("hex")}\n`, 0o600);
     return { path, status: "created" };
   });
 }
@@ -72,18 +76,36 @@ export function makeComposeSecrets(directory: string): FileResult[] {
   return [...certificates, ...passwords];
 }
 
-/** Also creates the backup directory, because members do not form a cluster while they cannot list it. */
-export function makeLocalSecrets(directory: string): FileResult[] {
-  makePrivateDirectory(directory);
-  mkdirSync(join(directory, "backups"), { recursive: true, mode: 0o700 });
-  return [
-    ...makeCertificates(directory, localMembers),
-    ...makeRandomSecrets(directory, ["secrets/root-password"]),
-  ];
+const subjectsOf = (pem: string): string =>
+  certificateBlocks(pem)
+    .map((block) => new X509Certificate(block).subject)
+    .join();
+
+/** Writes the CA certificate for clients. It follows the secret, so it is updated after a rotation. */
+function deriveCa(directory: string, path: string): FileResult {
+  const file = join(directory, path);
+  const text = clientCaBundle(readRandomSecrets(join(directory, clusterSecret)));
+  const present = existsSync(file) ? readFileSync(file, "utf8") : undefined;
+  // Each derivation has a new serial number, but the subject depends only on the secret.
+  if (present !== undefined && subjectsOf(present) === subjectsOf(text)) return { path, status: "unchanged" };
+  writeWholeFile(file, text, 0o644);
+  return { path, status: present === undefined ? "created" : "updated" };
 }
 
-/** No certificates, because the host names are not known yet. */
-export function makeSystemdSecrets(directory: string): FileResult[] {
+/** Also creates the backup directory, because members do not form a cluster while they cannot list it. */
+export function makeLocalSecrets(directory: string, setup: TlsSetup): FileResult[] {
   makePrivateDirectory(directory);
-  return makeRandomSecrets(directory, ["secrets/cluster-secret", "secrets/root-password"]);
+  mkdirSync(join(directory, "backups"), { recursive: true, mode: 0o700 });
+  const tls =
+    setup === "secure"
+      ? [...makeRandomSecrets(directory, [clusterSecret]), deriveCa(directory, "secrets/certs/ca.crt")]
+      : makeCertificates(directory, localMembers);
+  return [...tls, ...makeRandomSecrets(directory, ["secrets/root-password"])];
+}
+
+/** No certificate files, because the host names are not known yet. */
+export function makeSystemdSecrets(directory: string, setup: TlsSetup): FileResult[] {
+  makePrivateDirectory(directory);
+  const secrets = makeRandomSecrets(directory, [clusterSecret, "secrets/root-password"]);
+  return setup === "secure" ? [...secrets, deriveCa(directory, "secrets/ca.crt")] : secrets;
 }

@@ -6,9 +6,7 @@ listen-peer-urls: https://127.0.0.1:2380
 
 # Managed mode: the members form the cluster, and a member with an empty data directory is replaced automatically.
 peers: 127.0.0.1:2380,127.0.0.1:22380,127.0.0.1:32380
-certs-dir: "@DIRECTORY@/secrets/certs"
-# Clients log in with a password. Remove this line to require client certificates.
-client-cert-auth: false
+# @TLS@
 apply-file: "@DIRECTORY@/apply.yaml"
 # If all data directories are lost, the members wait instead of starting empty. Then set restore-from to this path.
 prevent-empty-start: "@DIRECTORY@/backups"

@@ -38,7 +38,7 @@ test("keelson init prints the manual's commands", () => {
 
 isolatedTest(
   import.meta.path,
-  "three machines, one with late certificates, form a cluster and take a backup within the unit's restrictions",
+  "three machines, one with late secrets, form a cluster and take a backup within the unit's restrictions",
   async () => {
     const shell = { cwd: scratchDir("admin"), path: manualPath() };
     await runShell(manualBlock("production systemd"), shell);
@@ -63,7 +63,6 @@ isolatedTest(
       const machine = new Machine(host, shared);
       const cwd = scratchDir("copy");
       cpSync(join(shell.cwd, "keelson"), cwd, { recursive: true });
-      cpSync(join(shell.cwd, "certs", hostname), join(cwd, "certs"), { recursive: true });
       const script = `systemctl() { :; }\n${manualBlock("production systemd install")}`;
       await runShell(script, { cwd, path: "/usr/bin:/bin", wrapper: machine.enter() });
       const move = (from: string, to: string) =>
@@ -73,12 +72,12 @@ isolatedTest(
           wrapper: machine.enter(),
         });
       const isLate = machines.length === 0;
-      if (isLate) await move("certs", "late");
+      if (isLate) await move("secrets", "late");
       machine.start(allowedCalls);
       if (isLate) {
         await until("the member exits", () => machine.exitCodes.length > 0);
         expect(machine.exitCodes[0]).toBe(2);
-        await move("late", "certs");
+        await move("late", "secrets");
       }
       machines.push(machine);
     }
@@ -106,7 +105,9 @@ isolatedTest(
       const sockets = new Set(families.map((family) => `socket(${family}`));
       expect(calls).toContain("socket(AF_INET");
       expect([...calls].filter((call) => !sockets.has(call))).toEqual([]);
-      expect(machine.log()).not.toMatch(/"level":"error"|EROFS|EACCES|EPERM/);
+      const missingSecret = /^.*cluster-secret: ENOENT.*$/gm;
+      expect(machine.log().search(missingSecret) >= 0).toBe(machine === machines[0]);
+      expect(machine.log().replaceAll(missingSecret, "")).not.toMatch(/"level":"error"|EROFS|EACCES|EPERM/);
     }
     network.stop();
   },
