@@ -10,6 +10,8 @@ import { Glob } from "bun";
 import { CertificateFolder } from "../src/command/certs/folder";
 import { parseTopLevel } from "../src/command/top-level";
 import { readImport } from "../src/bulk/files/import-file";
+import { keelsonVersion } from "../src/base/version";
+import { executableName, releaseTargets } from "../src/release/plan";
 import { scenarios } from "./bench/profiles";
 import { repositoryDir } from "./tools/install";
 import { anchorsOf, manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
@@ -159,6 +161,12 @@ test("every command in the manual parses", () => {
     return problem === "" ? [] : [`${page}: ${words.join(" ")}: ${problem}`];
   });
   expect(refused).toEqual([]);
+});
+
+test("the installation page names the executables that a release publishes", () => {
+  const files = new Set(manualBlock("download").match(/keelson-\S+/g));
+  expect([...files]).toEqual([executableName(keelsonVersion, "linux-x64")]);
+  expect(pageText("web/docs/install.md").match(/(?<=^\| `)[\w-]+/gm)).toEqual([...releaseTargets]);
 });
 
 test("benchmark rows cited in the manual exist", () => {

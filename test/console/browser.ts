@@ -33,9 +33,11 @@ export class TestBrowser {
 
   private constructor(readonly browser: Browser) {}
 
-  static async launch(): Promise<TestBrowser> {
+  /** Chromium trusts the CAs in the certificate database of `home`. */
+  static async launch(home?: string): Promise<TestBrowser> {
     const args = ["--no-sandbox", "--disable-dev-shm-usage", "--font-render-hinting=none"];
-    return new TestBrowser(await chromium.launch({ executablePath: ensureChromium(), args }));
+    const env = home === undefined ? {} : { env: { HOME: home } };
+    return new TestBrowser(await chromium.launch({ executablePath: ensureChromium(), args, ...env }));
   }
 
   context({ theme = "light", width = 1440, scripts = true }: Look = {}): Promise<BrowserContext> {

@@ -84,9 +84,15 @@ test.each(manualPages.filter((page) => runnable(page).length > 0))("the commands
 
 test("the commands of managed mode work for a cluster of one, and those of its restore are accepted", async () => {
   const problem = await problemOf([
-    manualBlock("managed start").replace("db-1,db-2,db-3", "localhost"),
+    ...manualBlock("managed start")
+      .match(/^keelson (?:keygen|--peers) .*/gm)!
+      .map((line) => line.replace("db-1,db-2,db-3", "localhost")),
+    // `keelson status` exits with 1 for a cluster without redundancy.
+    manualBlock("production connect")
+      .replace(/db-1\S+/, "localhost:2379")
+      .replace("keelson status", ""),
     manualBlock("managed scale").replaceAll(/scale \d/g, "scale 1"),
-    "cat /etc/keelson/secret > secret",
+    "unset KEELSON_SECURE KEELSON_CLUSTER_SECRET_FILE KEELSON_ENDPOINTS; cp cluster.secret secret",
     `${manualBlock("managed restore").trimEnd()} --name m1 --check`,
   ]);
   expect(problem).toBe("");

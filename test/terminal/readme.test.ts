@@ -69,23 +69,22 @@ test("the README's commands work in a fresh clone", async () => {
   await runIsolated(clone, `${dirname(which("npm")!)}:/usr/bin:/bin`, [
     `serve ${quoted(start!)} "ready to serve client requests"`,
     ...checksOf(manualBlock("readme: first key")),
-    "interrupt",
-    "test -d default.keelson",
-    `serve ${quoted(manualBlock("readme: demo"))} KEELSON_ENDPOINTS`,
     `answers "curl -sL -H 'Accept: text/html' http://127.0.0.1:2379" Overview`,
     "interrupt",
+    "test -d default.keelson",
   ]);
 });
 
-test("the README's other commands are the test scripts, and none calls keelson as if it were installed", () => {
+test("the README's other commands are the build and test scripts", () => {
   const lines = [...pageText("README.md").matchAll(/```sh\n([^`]*)```/g)].flatMap(([, block]) =>
     block!.trim().split("\n"),
   );
-  expect(lines.filter((line) => !/^(?:npm|npx|curl) /.test(line))).toEqual([]);
   const run = new Set(markedBlocks("README.md").flatMap(({ text }) => text.split("\n")));
-  const others = lines.filter((line) => !run.has(line)).map((line) => /^npm (?:run )?(\S+)/.exec(line)?.[1]);
-  expect(others).toEqual(["test", "test:system"]);
-  expect(scripts).toContainKeys(["test", "test:system"]);
+  const others = lines
+    .filter((line) => !run.has(line))
+    .map((line) => /npm (?!ci)(?:run )?(\S+)/.exec(line)?.[1]);
+  expect(others).toEqual(["build", "test", "test:system"]);
+  expect(scripts).toContainKeys(["build", "test", "test:system"]);
 });
 
 test("the quick start's commands work with the demo", async () => {

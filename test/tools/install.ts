@@ -170,6 +170,7 @@ export function condaTool(program: string, packageName: string, version: string)
 
 /** Debian's package for each program. They are not pinned: Debian's mirrors drop a version when it gets an update. */
 const debianPackages = {
+  certutil: "libnss3-tools",
   "chromium-headless-shell": "chromium-headless-shell",
   curl: "curl",
   fish: "fish",

@@ -60,6 +60,7 @@ export const slowPaths: readonly string[] = [
   "test/sim/",
   "test/deploy/chart/scenario",
   "test/deploy/compose/",
+  "test/deploy/machines/",
   "test/differential/",
   "test/terminal/etcdctl",
   "test/fuzz/",

@@ -94,7 +94,7 @@ export function StartCommands({ start }: { readonly start: NewMembers }): Html {
           <Prose text={text} />
         </p>
       ))}
-      <Commands title="" of={start.commands.map((text) => ({ tool: "new member", text }))} />
+      <Commands title="" of={start.commands.map((text) => ({ tool: "start", text }))} />
     </>
   );
 }

@@ -59,7 +59,12 @@ export function newMembers(growth: Growth): NewMembers {
 
 /** DNS names stay as they are. A fixed list may be out of date, so it is replaced by the current members. */
 function peersOf({ settings, usesDns, members }: Growth): string {
-  return usesDns ? valueOf(settings, "peers")! : members.map(({ peerURLs }) => peerURLs[0]).join();
+  return usesDns
+    ? valueOf(settings, "peers")!
+    : members
+        .map(({ peerURLs }) => peerURLs[0])
+        .sort()
+        .join();
 }
 
 /** `newName` is already quoted. It replaces this member's name in the paths of its own files. */
