@@ -79,7 +79,7 @@ export const commands = {
   },
   scale: {
     group: "cluster",
-    summary: "set the number of members of a managed cluster",
+    summary: "add or remove members by setting the size of a managed cluster",
     load: async () => (await import("./managed/scale")).scaleCommand,
   },
   managed: {
@@ -99,7 +99,7 @@ export const commands = {
   },
   apply: {
     group: "cluster",
-    summary: "apply users, roles and backup settings from a YAML file",
+    summary: "apply a setup file: users, roles, quotas and the backup schedule",
     load: async () => (await import("./apply/apply")).applyCommand,
   },
   protect: {
@@ -129,7 +129,7 @@ export const commands = {
   },
   snapshot: {
     group: "backups",
-    summary: "save, verify and restore snapshots",
+    summary: "save the data to one file, and verify or restore such files",
     load: async () => (await import("./snapshot/snapshot")).snapshotCommand,
   },
   moment: {
@@ -162,7 +162,7 @@ export const commands = {
   },
   init: {
     group: "setup",
-    summary: "generate files for Helm, Compose, systemd or monitoring",
+    summary: "generate a local, systemd, Helm, Compose or monitoring setup",
     load: async () => (await import("./init/init")).initCommand,
   },
   credentials: {

@@ -1,6 +1,6 @@
 /** The help of the executable and the server, and the compatibility list. They are made from the tables of commands and flags. */
 import { boolean, oneOf } from "../config/flag-types";
-import { flagGroups, flagNames, flagOf } from "../config/flags";
+import { flagGroups, type FlagName, flagNames, flagOf } from "../config/flags";
 import { goneNames, oldNames } from "../config/old-names";
 import { commandGroups, commands } from "./commands";
 import { file, type Flag, flag, type Flags } from "./framework/flag";
@@ -72,7 +72,7 @@ Examples:
 More help:
   keelson help commands             describe all commands
   keelson help <command>            show the flags and examples of a command
-  keelson help server               list the server flags
+  keelson help server               list the common server flags
 `;
 }
 
@@ -87,26 +87,59 @@ export function commandListing(): string {
   return `${sections.join("\n\n")}\n\nRun "keelson help <command>" for the flags and examples of a command.\n`;
 }
 
-/** The output of `keelson server --help`: all flags that have an effect, in groups. */
-export function serverHelp(): string {
-  const parts = [
-    `Usage: keelson [server] [flags]
+const serverUsage = `Usage: keelson [server] [flags]
 
-Start a member. Each flag can also be set in a configuration file or as an environment variable:
---listen-client-urls is KEELSON_LISTEN_CLIENT_URLS or ETCD_LISTEN_CLIENT_URLS. Flags take precedence
-over variables, and KEELSON_ over ETCD_. Durations have a unit, such as 100ms, 5s or 1h30m.
+Start a member. Each flag can also be set as an environment variable: --data-dir is KEELSON_DATA_DIR.
 
 Examples:
-  keelson --data-dir /var/lib/keelson
-  keelson --name m2 --data-dir /var/lib/keelson --join http://10.0.0.1:2379 \\
-    --listen-client-urls http://10.0.0.2:2379 --listen-peer-urls http://10.0.0.2:2380`,
+  keelson --data-dir data
+  keelson --peers host1,host2,host3 --cluster-secret-file secret --secure`;
+
+/** The flags of the recommended way to do each job. */
+const commonFlags = {
+  Member: ["name", "data-dir", "listen-client-urls", "advertise-client-urls", "listen-peer-urls", "check"],
+  Cluster: ["peers", "cluster-size", "cluster-secret-file"],
+  Security: ["secure", "tls-san", "certs-dir", "apply-file", "encryption-key-file"],
+  Space: ["auto-compaction-retention", "quota-backend-bytes"],
+  "Backups (schedule them in the setup file)": ["s3-endpoint", "s3-credentials-file", "backup-recipient"],
+  "Disaster recovery": [
+    "force-new-cluster-on",
+    "restore-from",
+    "restore-identity-file",
+    "prevent-empty-start",
+  ],
+  Monitoring: ["listen-metrics-urls", "log-level"],
+} satisfies Record<string, (FlagName | "check")[]>;
+
+function flagSection(title: string, flags: readonly (readonly [string, Flag])[]): string {
+  const entries = flags
+    .map(flagRow)
+    .map(([head, text]) => [`  ${head}`, ...wrap(text, lineWidth - indent.length)].join(`\n${indent}`));
+  return `${title}:\n\n${entries.join("\n")}`;
+}
+
+/** The output of `keelson help server`. */
+export function commonServerHelp(): string {
+  const all = serverFlags();
+  const sections = Object.entries(commonFlags).map(([title, names]) =>
+    flagSection(
+      title,
+      names.map((name) => [name, all[name]!]),
+    ),
+  );
+  const more = `These are the most common flags. Run "keelson server --help" to list all ${Object.keys(all).length}.`;
+  return `${[serverUsage, ...sections, more].join("\n\n")}\n`;
+}
+
+/** The output of `keelson server --help` and `etcd --help`, which scripts search: all flags that have an effect. */
+export function serverHelp(): string {
+  const parts = [
+    serverUsage,
+    `Flags take precedence over variables, and KEELSON_ variables over etcd's ETCD_ variables. Durations
+have a unit, such as 100ms, 5s or 1h30m. Run "keelson help server" to list only the common flags.`,
   ];
-  for (const [title, flags] of flagGroupsOf(Object.entries(serverFlags()))) {
-    const entries = flags
-      .map(flagRow)
-      .map(([head, text]) => [`  ${head}`, ...wrap(text, lineWidth - indent.length)].join(`\n${indent}`));
-    parts.push(`${title}:\n\n${entries.join("\n")}`);
-  }
+  for (const [title, flags] of flagGroupsOf(Object.entries(serverFlags())))
+    parts.push(flagSection(title, flags));
   parts.push(`Other etcd flags are ignored with a warning if they do not apply to Keelson, and rejected if they
 enable an unsupported feature. Run "keelson help compatibility" to list them.`);
   return `${parts.join("\n\n")}\n`;
@@ -143,7 +176,7 @@ export function compatibilityListing(): string {
       ...(reason === "" ? [] : wrap(reason, 80 - indent.length).map((line) => indent + line)),
     ]);
   return [
-    'Supported flags (see "keelson help server"):',
+    'Supported flags (see "keelson server --help"):',
     ...group("implemented"),
     "\nIgnored flags (accepted, but without effect):",
     ...group("ignored"),

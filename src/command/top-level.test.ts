@@ -44,14 +44,24 @@ test("`help commands` lists each command with a one-line summary", () => {
 });
 
 test("every command has help, and server flags are listed where etcd scripts expect them", () => {
-  for (const help of [printed("help server"), printed("--help", "etcd"), printed("etcd --help")])
-    expect(help).toContain("--listen-client-urls");
-  expect(printed("--name m1 --help")).toBe(printed("help server"));
+  for (const line of ["server --help", "etcd --help", "--name m1 --help"])
+    expect(printed(line)).toBe(serverHelp());
+  expect(printed("--help", "etcd")).toBe(serverHelp());
   expect(printed("help version")).toBe(printed("version --help"));
   expect(printed("server --help")).toStartWith("Usage: keelson [server] [flags]");
   expect(printed("version --help")).toStartWith("Usage: keelson version");
   for (const name of ["bench", "snapshot", "health", "certs"] as const)
     expect(parseTopLevel(["help", name], {})).toEqual({ kind: "command", name, words: ["--help"] });
+});
+
+test("`help server` lists only the common flags, and names the command that lists all", () => {
+  const flagsIn = (help: string) => help.match(/(?<=^ {2}(?:-\w, )?)--[\w-]+/gm)!;
+  const help = printed("help server");
+  expect(flagsIn(help).length).toBeWithin(20, 29);
+  expect(flagsIn(help)).toContainValues(["--peers", "--secure"]);
+  expect(help).not.toMatch(/--initial-cluster|--join|--cert-file/);
+  const [, command, count] = /"keelson (.*)" to list all (\d+)/.exec(help)!;
+  expect(flagsIn(printed(command!))).toHaveLength(Number(count));
 });
 
 test("the version output has etcd's line, which comes first when invoked as etcd", () => {

@@ -13,7 +13,7 @@ import {
   refusal,
 } from "../config/parse";
 import { type CommandName, isCommandName } from "./commands";
-import { commandListing, compatibilityListing, generalHelp, serverHelp } from "./help";
+import { commandListing, commonServerHelp, compatibilityListing, generalHelp, serverHelp } from "./help";
 import type { UnknownCommand } from "./unknown-command";
 
 export type TopLevel =
@@ -113,7 +113,7 @@ function parseHelp([topic, ...more]: readonly string[]): TopLevel {
     case "version":
       return parseVersion(["--help"], "keelson");
     case "server":
-      return { kind: "print", text: serverHelp() };
+      return { kind: "print", text: commonServerHelp() };
     case "compatibility":
       return { kind: "print", text: compatibilityListing() };
     default:

@@ -71,7 +71,9 @@ export function readArguments(argv: readonly string[]): ReadArguments {
     ) {
       const nearest = nearestName(name, namesBehindDashes());
       const hint =
-        nearest === undefined ? `run "keelson help server" to list all flags` : `did you mean --${nearest}?`;
+        nearest === undefined
+          ? `run "keelson server --help" to list all flags`
+          : `did you mean --${nearest}?`;
       throw new BadUsage(`unknown flag ${shownAs}; ${hint}`);
     }
     if (value === undefined) {

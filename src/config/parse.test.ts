@@ -442,7 +442,7 @@ describe("invalid input produces a one-line error that names the field and the p
       "--listen_client_urls x",
       "keelson: unknown flag --listen_client_urls; did you mean --listen-client-urls?",
     ],
-    ["--qqqqqqqqqqqq", `keelson: unknown flag --qqqqqqqqqqqq; run "keelson help server" to list all flags`],
+    ["--qqqqqqqqqqqq", `keelson: unknown flag --qqqqqqqqqqqq; run "keelson server --help" to list all flags`],
     ["server now", `keelson: unexpected argument "now"`],
     ["--pre-vote false", `keelson: unexpected argument "false"; use --pre-vote=false`],
     ["--name", "keelson: --name requires a value"],

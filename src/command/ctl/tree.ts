@@ -347,7 +347,7 @@ export const ctlTree: Command = {
           summary: "download a snapshot from one endpoint",
           usage: "<file>",
           offers: ["file"],
-          examples: ["% backup.db"],
+          examples: ["% snapshot.db"],
           run: lazy(() => import("./snapshot"))("save"),
         },
       },

@@ -93,7 +93,7 @@ export const fetchCommand = command({
   summary: "create a snapshot file from a backup, a revision or a point in time (default: the latest state)",
   usage: "<destination> <file>",
   offers: ["file", "file"],
-  examples: ["% s3://backups/prod backup.db --to-revision 1200"],
+  examples: ["% s3://backups/prod snapshot.db --to-revision 1200"],
   flags: { ...reportFlags, ...pointFlags, ...seriesFlags, ...identityFlags, ...recipientFlags },
   run: (call) => fetchBackup(call.arguments[0], call.arguments[1], call),
 });

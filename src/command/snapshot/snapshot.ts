@@ -61,7 +61,7 @@ const saveCommand = command({
   details: "The first endpoint that responds is used.",
   usage: "<file>",
   offers: ["file"],
-  examples: ["% backup.db --endpoints 10.0.0.1:2379"],
+  examples: ["% snapshot.db --endpoints 10.0.0.1:2379"],
   flags: saveFlags,
   async run({ arguments: [file], flags, say }) {
     const { member, keep = false } = flags;
@@ -91,7 +91,7 @@ const statusCommand = command({
   summary: "check the integrity of a snapshot file and summarize its contents",
   usage: "<file>",
   offers: ["file"],
-  examples: ["% backup.db -w table"],
+  examples: ["% snapshot.db -w table"],
   flags: {
     ...reportFlags,
     "write-out": { ...writeOutFlag, type: oneOf("text", "json", "simple", "table", "fields") },
@@ -124,7 +124,7 @@ const verifyCommand = command({
   summary: "test-restore a snapshot file or the latest state in a backup destination, and print its hash",
   usage: "<file>",
   offers: ["file"],
-  examples: ["% backup.db", "% /var/backups/keelson"],
+  examples: ["% snapshot.db", "% /var/backups/keelson"],
   flags: {
     stored: flag(boolean, "verify the checksum of this stored snapshot, on the member that stores it"),
     ...clusterFlags,
@@ -156,7 +156,7 @@ const restoreCommand = command({
   summary: "create the data directory for a member of a new cluster; run once per member",
   usage: "<file>",
   offers: ["file"],
-  examples: ["% backup.db --data-dir restored"],
+  examples: ["% snapshot.db --data-dir restored"],
   flags: {
     ...reportFlags,
     "data-dir": flag(directory, "the new data directory; must be empty or not exist yet", {
@@ -189,7 +189,9 @@ const restoreCommand = command({
 
 export const snapshotCommand: Command = {
   details:
-    "Snapshots from etcd 3.4 to 3.7 are also supported. To restore a running cluster, use keelson restore.",
+    "A snapshot is one file with all data; for regular copies, use keelson backup. Snapshots from etcd 3.4 to 3.7 are " +
+    "also supported. To restore a running cluster, use keelson restore. To restore a lost cluster from its " +
+    "backups, start its members with --restore-from.",
   commands: {
     save: saveCommand,
     status: statusCommand,

@@ -134,7 +134,7 @@ const snapshots: Page = {
           </Live>
           <div class="section">
             <Commands
-              of={["snapshot list", "snapshot take", "snapshot save backup.db"].map((command) =>
+              of={["snapshot list", "snapshot take", "snapshot save snapshot.db"].map((command) =>
                 keelson(request, command),
               )}
             />

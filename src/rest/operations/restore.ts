@@ -242,14 +242,14 @@ export const restoreOperations: readonly Operation[] = [
     write: "local",
     worksWithoutQuorum: true,
     headers: identityHeader,
-    query: { name: textParameter("A display name for the file.", { example: "backup.db" }) },
+    query: { name: textParameter("A display name for the file.", { example: "snapshot.db" }) },
     body: { kind: "raw", description: "The file.", mayBeEmpty: false, streamed: true },
     answers: { 202: openingAnswer },
     problems: ["bad-parameter", "bad-request", "conflict"],
     examples: [
       {
         summary: "Upload a file",
-        target: "/preview-uploads?name=backup.db",
+        target: "/preview-uploads?name=snapshot.db",
         body: "the bytes of the file",
         status: 202,
       },

@@ -112,10 +112,10 @@ export const sqlCommand = command({
     "Without a query argument, queries are read from standard input or an interactive prompt.",
   notes: viewHelp,
   examples: [
-    '% backup.db "SELECT prefix(key, 2), sum(size) FROM keys GROUP BY 1"',
+    '% saved.db "SELECT prefix(key, 2), sum(size) FROM keys GROUP BY 1"',
     `% default.keelson "SELECT time, value FROM history WHERE key = 'a'"`,
-    '% backup.db -w csv "SELECT key, value FROM keys" > keys.csv',
-    "% backup.db",
+    '% saved.db -w csv "SELECT key, value FROM keys" > keys.csv',
+    "% saved.db",
   ],
   flags: {
     "write-out": formFlag("csv"),
