@@ -164,6 +164,7 @@ test("a protected prefix stops only a restore that would delete in it, and skipp
   await ask("DELETE", "/kv/p/added");
   expect(await keelson(`restore --to-revision ${revision} --yes`)).toMatchObject({
     code: 3,
+    out: expect.stringMatching(/^Partially restored: .*, 1 key skipped\.$/m),
     error: "keelson restore: skipped 1 key whose lease has expired\n",
   });
   expect(await values("p/")).toEqual({ "p/a": "old" });

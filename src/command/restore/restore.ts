@@ -77,13 +77,13 @@ export const restoreCommand = command({
     "history if possible, in which case no backup is required; otherwise it is read from the archived " +
     "log. When you restore from retained history, or restore a prefix or key, only the keys that " +
     "differ are written. All other restores replace the whole store atomically, and can be undone " +
-    "until you confirm them. To restore a lost cluster, use keelson snapshot restore. Exit code: 0 " +
+    "until you confirm them. To restore a lost cluster, start its members with --restore-from. Exit code: 0 " +
     "success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
   examples: [
     '% --to-time "5 min ago"',
     "% --to before-deploy --prefix /config/ --dry-run",
     "% --latest --from s3://backups/prod --identity key.txt",
-    "% --file backup.db --yes",
+    "% --file snapshot.db --yes",
   ],
   flags: restoreFlags,
   async run(call) {
@@ -224,8 +224,9 @@ class Session {
       checkWith: "--dry-run",
     });
     const { written, deleted, expired, conflicts, firstConflicts } = copied;
+    const skipped = expired + conflicts;
     this.#report(plan, copied, [
-      `Restored ${scopeText(scope)}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted.`,
+      `${skipped === 0 ? `Restored ${scopeText(scope)}` : "Partially restored"}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted${skipped === 0 ? "" : `, ${plural(skipped, "key")} skipped`}.`,
       "To undo this:",
       `  ${undoCommand(plan)}`,
     ]);
@@ -238,7 +239,7 @@ class Session {
           `skipped ${plural(conflicts, "key")} modified after the comparison, such as ${firstConflicts[0]}`,
         ),
       );
-    return expired + conflicts > 0 ? skippedExitCode : 0;
+    return skipped > 0 ? skippedExitCode : 0;
   }
 
   async #replace(plan: Plan): Promise<void> {
