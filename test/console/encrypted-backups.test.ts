@@ -45,10 +45,10 @@ test("the console encrypts, verifies and opens backups, and never shows a privat
     await expectShown("no identity was provided");
     identity = page.locator("#backup-identity");
     await identity.fill(secretOf(other));
-    await clickThrough(button("Preview backup"));
+    await clickThrough(button("Preview restore"));
     await expectShown(`but the provided identity is for ${other.recipient}`);
     await identity.fill(secretOf(own));
-    await clickThrough(button("Preview backup"));
+    await clickThrough(button("Preview restore"));
     await expectShown("Preview of revision 2");
 
     const { name } = await new RestoreClient(url).run("/snapshots");
@@ -60,13 +60,13 @@ test("the console encrypts, verifies and opens backups, and never shows a privat
     ]);
     const file = join(scratchDir("download"), download.suggestedFilename());
     await download.saveAs(file);
-    await visit(page, `${url}/ui/restore`);
+    await visit(page, `${url}/ui/restore?source=file`);
     identity = page.locator("#identity");
     await page.getByLabel("Snapshot file").setInputFiles(file);
-    await button("Upload and preview").click();
+    await button("Preview restore").click();
     await expectShown("is encrypted, and no identity was specified");
     await identity.fill(secretOf(own));
-    await clickThrough(button("Upload and preview"));
+    await clickThrough(button("Preview restore"));
     await expectShown("Preview of revision 2");
     expect(readFileSync(server.logFile, "utf8")).not.toContain(secretOf(own));
   } finally {

@@ -143,7 +143,7 @@ test("jobs and previews do not depend on the member, and a snapshot does not con
   const [key] = members[0]!.server.member.state.namedRecords.list(sessionKeyKind);
   expect([key!.value, "sign-outs"].map((text) => Buffer.from(bytes).includes(text))).toEqual([false, true]);
 
-  const upload = (await root.get("/ui/restore")).form("/ui/restore/upload");
+  const upload = (await root.get("/ui/restore?source=file")).form("/ui/restore/upload");
   const opening = await root.submit(upload, { file: { name: "backup.db", bytes } });
   const owner = posted;
   const preview = /^\/ui\/restore\/\w+/.exec(opening.url)![0];

@@ -43,18 +43,20 @@ async function newPage(scripts: boolean) {
   return { page, follow: click("link"), press: click("button") };
 }
 
+const stepOn = (page: Page) => page.locator("[aria-current=step]").textContent();
 const countsOn = (page: Page) => page.locator(".key-facts dd").allTextContents();
 
 test("an uploaded snapshot replaces the store on all members; the previous state is readable until confirmed", async () => {
   await api.put({ "app/b": "new", "app/added": "new" });
   const { page, follow, press } = await newPage(true);
+  await follow("Snapshot file");
   // Larger than a form may be.
   await page.getByLabel("Snapshot file").setInputFiles(large);
-  await press("Upload and preview");
+  await press("Preview restore");
   await page.getByText("large.db is not a Keelson or etcd snapshot").waitFor();
   await follow("Choose another source");
   await page.getByLabel("Snapshot file").setInputFiles(small);
-  await press("Upload and preview");
+  await press("Preview restore");
   await page.getByRole("heading", { name: "Contents" }).waitFor();
   expect(await countsOn(page)).toEqual(["1", "0", "1", "2"]);
   expect(await accessFindings(page)).toEqual([]);
@@ -80,7 +82,7 @@ test("an uploaded snapshot replaces the store on all members; the previous state
   await follow("Restore");
   await follow("Confirm the restore");
   await press("Confirm and delete previous state");
-  await page.getByRole("heading", { name: "Point in time" }).waitFor();
+  await page.getByLabel("Restore to").waitFor();
   expect(await api.restores()).toMatchObject([{ confirmed: true, source: "small.db" }]);
   expect(browser.incidents.found).toEqual([]);
   await page.context().close();
@@ -94,8 +96,9 @@ test.each(["kept", "uploaded"])(
     const { page, follow, press } = await newPage(false);
     const jobEnds = () => reloadUntil(page.locator('.job:not([data-state="running"])'));
     await visit(page, `${api.url}/ui/restore?prefix=app/`);
+    await follow(source === "kept" ? "Stored snapshot" : "Snapshot file");
     if (source === "uploaded") await page.getByLabel("Snapshot file").setInputFiles(small);
-    await press(source === "kept" ? "Preview snapshot" : "Upload and preview");
+    await press("Preview restore");
     await jobEnds();
     await follow("Show preview");
     await follow("Restore this prefix");
@@ -112,7 +115,8 @@ test.each(["kept", "uploaded"])(
 test("the commands shown for copying back a key or a prefix work", async () => {
   await api.put({ "app/<b>a": "new", "app/b": "new", "app/added": "new", other: "new" });
   const { page, follow, press } = await newPage(true);
-  await press("Preview snapshot");
+  await follow("Stored snapshot");
+  await press("Preview restore");
   await follow("app/");
   const level = page.url();
   for (const [link, left] of [
@@ -135,6 +139,8 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   const { revision } = await api.ok<{ revision: string }>("GET", "/revision?at=now");
   await api.put({ "past/a": "new", "past/added": "new", other: "later" });
   const { page, follow, press } = await newPage(true);
+  expect(await stepOn(page)).toBe("Choose a source");
+  expect(await page.locator("main").getByRole("button", { name: "Preview" }).count()).toBe(1);
   await page.getByLabel("Restore to").fill("1 d ago");
   await page.getByLabel("Prefix").fill("past/");
   await press("Preview restore");
@@ -142,8 +148,10 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   await page.getByLabel("Restore to").fill(revision);
   await press("Preview restore");
   await page.getByText("No backup is required.").waitFor();
+  expect(await stepOn(page)).toBe("Preview");
   expect(await page.getByRole("link", { name: "Replace the whole store" }).count()).toBe(0);
   await follow("Restore this prefix");
+  expect(await stepOn(page)).toBe("Confirm");
   await press("Restore keys");
   await page.getByText("1 key written, 1 key deleted").waitFor();
   expect({ ...(await api.values("past/")), ...(await api.values("other")) }).toEqual({

@@ -142,7 +142,8 @@ async function fill(): Promise<string[]> {
 
 /** Follows one link of each kind. Returns the links. */
 async function crawl(visitor: Visitor, start: readonly string[]): Promise<string[]> {
-  const kindOf = (link: string) => link.replace(/(?<!prefix)=[^&]*/g, "=").replace(/help\/.*/, "help/");
+  const kindOf = (link: string) =>
+    link.replace(/(?<!prefix|source)=[^&]*/g, "=").replace(/help\/.*/, "help/");
   const queue = new Map(start.map((path) => [kindOf(`/ui${path}`), `/ui${path}`]));
   for (const link of queue.values()) {
     for (const next of kept(await visitor.get(link)).links.map((one) => one.split("#")[0]!))
@@ -271,8 +272,8 @@ test("read-only commands work as pasted", async () => {
   const faults: string[] = [];
   const ran = new Set<string>();
   for (const [text, [name, ...words]] of lines) {
-    // The history of this member is too short for the example of the Restore page.
-    if (!readsOnly.test(text) || text.includes("min ago")) continue;
+    // The history of this member is too short for the example of the Restore page, and its file is a placeholder.
+    if (!readsOnly.test(text) || /min ago|--file snapshot\.db/.test(text)) continue;
     const { code, error } = await runCaptured(
       `keelson ${name}`,
       await loadCommand(name as CommandName),

@@ -33,9 +33,12 @@ async function send(url: string, method: string, body: unknown): Promise<void> {
 /** Returns the path of the preview. */
 async function openSnapshot(base: string, snapshot: string): Promise<string> {
   const visitor = new Visitor(base);
-  const { url } = await visitor.submit((await visitor.get("/ui/restore")).form("/ui/restore/open"), {
-    snapshot,
-  });
+  const { url } = await visitor.submit(
+    (await visitor.get("/ui/restore?source=snapshot")).form("/ui/restore/open"),
+    {
+      snapshot,
+    },
+  );
   await until(
     "the snapshot is open",
     async () => {

@@ -37,6 +37,7 @@ export async function backups(camera: Camera): Promise<void> {
       "backups-schedule": "/ui/backups/schedule",
       "backups-list": "/ui/backups/list",
       "backups-restore": "/ui/restore",
+      "backups-restore-backup": "/ui/restore?source=backup",
       "backups-stop": "/ui/backups/stop",
     });
     const [from, recipients] = [join(folder, "local"), [generateIdentity().recipient]];
@@ -51,7 +52,7 @@ export async function backups(camera: Camera): Promise<void> {
       "backups-encrypted-list": "/ui/backups/list",
       "backups-encrypted-verification": `/ui/backups/verification?job=${job.id}&from=${from}`,
       "backups-encrypted-download": `/ui/snapshots/${String((await api.run("/snapshots"))["name"])}`,
-      "backups-encrypted-upload": "/ui/restore",
+      "backups-encrypted-upload": "/ui/restore?source=file",
     });
   } finally {
     await page.context().close();

@@ -37,6 +37,7 @@ export async function restore(camera: Camera): Promise<void> {
     await camera.visit(page, server.url, {
       "restore-copied": `${opened}/progress?job=${id}`,
       "restore-choose": "/ui/restore",
+      "restore-choose-snapshot": "/ui/restore?source=snapshot",
     });
     await page.goto(`${server.url}/ui/restore`);
     await follow(page, "Confirm the restore");

@@ -9,7 +9,6 @@ import type { Html } from "../../html";
 import type { Page, PageRequest } from "../../page";
 import { IdentityField } from "../identity-field";
 import { keelson } from "../keys/commands";
-import { identityFlag } from "../restore/commands";
 import {
   BackupTable,
   DestinationField,
@@ -58,7 +57,7 @@ function Contents({
   readonly listing: Listing;
 }): Html {
   const series = seriesOf(listing);
-  const offline = `keelson snapshot restore ${shellQuoted(from)} --data-dir restored --bump-revision 1000000000 --mark-compacted`;
+  const offline = `keelson --data-dir restored --restore-from ${shellQuoted(from)}${isEncrypted(listing) ? " --restore-identity-file key.txt" : ""}`;
   return (
     <>
       <Section title="Backups">
@@ -88,10 +87,7 @@ function Contents({
       )}
       <div class="section stack">
         <Commands of={[keelson(request, "backup list", from)]} />
-        <Commands
-          title="Restore without a running cluster"
-          of={[{ tool: "keelson", text: isEncrypted(listing) ? `${offline} ${identityFlag}` : offline }]}
-        />
+        <Commands title="Restore without a running cluster" of={[{ tool: "keelson", text: offline }]} />
       </div>
     </>
   );

@@ -188,7 +188,7 @@ async function keysOf(request: PageRequest, moment: MomentInfo, prefix: Uint8Arr
         <Commands
           of={commands(
             keelsonWith(request, "moment show", { prefix }, moment.name),
-            may.root ? keelsonWith(request, "moment restore --dry-run", { prefix }, moment.name) : undefined,
+            may.root ? keelsonWith(request, "restore --dry-run", { to: moment.name, prefix }) : undefined,
           )}
         />
       </div>

@@ -28,6 +28,7 @@ import {
   titleOf,
   trailOf,
 } from "./common";
+import { RestoreSteps } from "./flow";
 
 const rowsMax = 100;
 
@@ -76,6 +77,7 @@ export const browsePage: Page = {
       ),
       body: (
         <div class="restore">
+          <RestoreSteps current="preview" />
           {preview.warnings?.map((warning) => (
             <NoticeBox tone="warn" title="A damaged backup was skipped">
               <p>{warning}</p>

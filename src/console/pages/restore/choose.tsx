@@ -3,26 +3,38 @@
 import type { Preview } from "../../../service/restore/preview";
 import { decryptedUpload } from "../../../service/restore/identities";
 import { Problem } from "../../../api/http/problem";
-import { Section } from "../../components/boxes";
+import { Empty, Section } from "../../components/boxes";
 import { Button } from "../../components/button";
+import { ChoiceLinks } from "../../components/choice-links";
 import { Field, Form, Select } from "../../components/form";
 import { Table } from "../../components/table";
 import { Bytes, Commands, Mono } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { address } from "../../query";
 import { bytesOf, written } from "../../../base/text/format";
 import { formatTime } from "../../../base/text/time";
 import { IdentityField, postedIdentities } from "../identity-field";
-import { errorOf, listingWaitMs, readListing } from "../backups/listing";
 import { keelson } from "../keys/commands";
 import { base64Url, parameter } from "../keys/list-url";
 import { listOf, namesOf } from "../snapshots";
+import { flagText } from "./commands";
 import { forRoot, home, postedPrefix, prefixOf, previewHref, previewOf } from "./common";
-import { BackupSection, PointSection, type Rejected } from "./from-backups";
+import { PreviewButton, RestoreSteps, type SourceForm } from "./flow";
+import { archiveSource, type Rejected } from "./from-backups";
 import { Unconfirmed } from "./replace";
 
 /** Upload limit for browsers without JavaScript. They send the snapshot in a form, which is read into memory. */
 const formBytesMax = 32 * 1024 ** 2;
+
+const sources = {
+  point: "Point in time",
+  backup: "Backup",
+  snapshot: "Stored snapshot",
+  file: "Snapshot file",
+} as const;
+type SourceKind = keyof typeof sources;
+const sourceKinds = Object.keys(sources) as SourceKind[];
 
 export const choosePage: Page = {
   ...forRoot,
@@ -37,89 +49,78 @@ export async function chooseContent(
   from: string | undefined,
   rejected?: Rejected,
 ): Promise<PageContent> {
-  const { backups } = request.services;
-  const { destinations } = await backups.status();
-  const [first] = destinations;
-  const [stored, listing] = await Promise.all([
-    listOf(request),
-    from === undefined ? first && backups.recentList(first, listingWaitMs) : readListing(request, from),
-  ]);
-  const scheduled = destinations.map(({ destination }) => destination);
-  const sources = {
-    request,
-    prefix,
-    from,
-    scheduled,
-    destination: from ?? first?.destination,
-    listing,
-    rejected,
-  };
+  const chosen =
+    rejected?.form ?? sourceKinds.find((kind) => kind === request.query.text("source")) ?? "point";
+  const { form, command, isInvalid } = await (chosen === "snapshot"
+    ? snapshotSource(request, prefix)
+    : chosen === "file"
+      ? fileSource(request, prefix)
+      : archiveSource(chosen, { request, prefix, from, rejected }));
   return {
     title: "Restore",
-    status: rejected !== undefined || (from !== undefined && errorOf(listing) !== undefined) ? 422 : 200,
+    status: isInvalid === true ? 422 : 200,
     body: (
       <div class="restore">
         <Unconfirmed request={request} />
+        <RestoreSteps current="source" />
         <p class="lead">
-          Choose a source to preview its differences from{" "}
-          {prefix.length === 0 ? "the store" : <Bytes of={prefix} />}. Nothing changes until you restore keys
-          or replace the whole store.
+          A preview shows how the source differs from{" "}
+          {prefix.length === 0 ? "the store" : <Bytes of={prefix} />}, and changes nothing.
         </p>
+        <ChoiceLinks
+          label="Source"
+          of={sourceKinds.map((source) => ({
+            text: sources[source],
+            href: address(home.href, { source, from, ...parameter("prefix", prefix) }),
+            chosen: source === chosen,
+          }))}
+        />
+        <div class="stack">{form}</div>
         <Opened request={request} />
-        <PointSection {...sources} />
-        <BackupSection {...sources} />
-        <SnapshotSection request={request} prefix={prefix} stored={stored} />
-        <FileSection request={request} prefix={prefix} />
-        <div class="section">
-          <Commands
-            of={['--to-time "5 min ago"', ...(first === undefined ? [] : ["--latest"])].map((source) =>
-              keelson(request, `restore ${source} --dry-run`),
-            )}
-          />
-        </div>
+        {command !== undefined && (
+          <div class="section">
+            <Commands of={[keelson(request, `restore ${command} --dry-run`)]} />
+          </div>
+        )}
       </div>
     ),
   };
 }
 
-interface SectionProps {
-  readonly request: PageRequest;
-  readonly prefix: Uint8Array;
-}
-
-function SnapshotSection({
-  request,
-  prefix,
-  stored: { snapshots, silent },
-}: SectionProps & { readonly stored: Awaited<ReturnType<typeof listOf>> }): Html {
+async function snapshotSource(request: PageRequest, prefix: Uint8Array): Promise<SourceForm> {
+  const { snapshots, silent } = await listOf(request);
   const names = namesOf(request);
   const options = snapshots.map(({ name, takenAtMs, revision, bytes, member }) => ({
     value: name,
     text: `${formatTime(takenAtMs)}, revision ${revision}, ${written(bytesOf(bytes))}, on ${names.get(member) ?? member}`,
   }));
-  return (
-    <Section title="Stored snapshot">
-      {options.length === 0 ? (
-        <p class="muted">No stored snapshots.</p>
-      ) : (
-        <Form request={request} action="/restore/open" class="inline">
-          <input type="hidden" name="prefix64" value={base64Url(prefix)} />
-          <Field label="Snapshot" for="snapshot">
-            <Select id="snapshot" name="snapshot" options={options} />
-          </Field>
-          <Button icon="git-compare">Preview snapshot</Button>
-        </Form>
-      )}
-      {silent.length > 0 && (
-        <p class="muted note">{`Snapshots on unreachable members are not listed: ${silent.map((id) => names.get(id) ?? id).join(", ")}.`}</p>
-      )}
-    </Section>
-  );
+  return {
+    command: flagText("snapshot", snapshots[0]?.name)[0],
+    form: (
+      <>
+        {options.length === 0 ? (
+          <Empty title="No stored snapshots" />
+        ) : (
+          <Form request={request} action="/restore/open">
+            <input type="hidden" name="prefix64" value={base64Url(prefix)} />
+            <Field label="Snapshot" for="snapshot">
+              <Select id="snapshot" name="snapshot" options={options} />
+            </Field>
+            <PreviewButton />
+          </Form>
+        )}
+        {silent.length > 0 && (
+          <p class="muted">{`Snapshots on unreachable members are not listed: ${silent.map((id) => names.get(id) ?? id).join(", ")}.`}</p>
+        )}
+      </>
+    ),
+  };
 }
 
-function FileSection({ request, prefix }: SectionProps): Html {
-  return (
-    <Section title="File">
+function fileSource(request: PageRequest, prefix: Uint8Array): SourceForm {
+  return {
+    command: "--file snapshot.db",
+    form: (
       <Form request={request} action="/restore/upload" upload id="snapshot-upload">
         <input type="hidden" name="prefix64" value={base64Url(prefix)} />
         <Field
@@ -135,11 +136,11 @@ function FileSection({ request, prefix }: SectionProps): Html {
           <input id="file" name="file" type="file" required aria-describedby="file-help" />
         </Field>
         <IdentityField purpose="Required if the file is encrypted with age." />
-        <Button icon="upload">Upload and preview</Button>
+        <PreviewButton />
         <p id="upload-state" role="status" />
       </Form>
-    </Section>
-  );
+    ),
+  };
 }
 
 function Opened({ request }: { readonly request: PageRequest }): Html {

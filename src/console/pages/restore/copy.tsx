@@ -27,6 +27,7 @@ import { getKey, kubernetesPart } from "../../../bulk/store";
 import { LevelTable } from "./browse";
 import { keysCommand } from "./commands";
 import { CountFacts, forRoot, parentOf, prefixIn, previewHref, previewOf, trailOf } from "./common";
+import { RestoreSteps } from "./flow";
 
 const shownKeysMax = 20;
 
@@ -74,6 +75,7 @@ export const snapshotKeyPage: Page = {
       ),
       body: (
         <>
+          <RestoreSteps current={isSame ? "preview" : "confirm"} />
           <p class="lead">
             {isSame
               ? "The value is unchanged."
@@ -174,6 +176,7 @@ export const copyPage: Page = {
       trail: trailOf(preview, prefix),
       body: (
         <>
+          <RestoreSteps current="confirm" />
           <p class="lead">
             {`This restores the old value of ${plural(counts.changed + counts.deleted - expired, "key")}. `}
             {expired > 0 && `The restore skips ${plural(expired, "key")} whose lease has expired. `}

@@ -1,19 +1,29 @@
 /** @jsxImportSource #console */
-/** The sections of the Restore page for a point in time and for a backup. */
+/** The forms of the Restore page for a point in time and for a backup. */
 import type { Listing } from "../../../backup/destinations";
 import { bytesOf, written } from "../../../base/text/format";
 import { formatTime } from "../../../base/text/time";
 import type { RecentListing } from "../../../service/backups/recent-listings";
-import { NoticeBox, Section } from "../../components/boxes";
-import { Button } from "../../components/button";
+import { Empty, NoticeBox, Section } from "../../components/boxes";
 import { Field, Form, QueryForm, Select, TextInput } from "../../components/form";
 import { Table } from "../../components/table";
 import { ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
-import { DestinationField, isEncrypted, listingOf, rowsMax, seriesOf } from "../backups/listing";
+import {
+  DestinationField,
+  errorOf,
+  isEncrypted,
+  listingOf,
+  listingWaitMs,
+  readListing,
+  rowsMax,
+  seriesOf,
+} from "../backups/listing";
 import { IdentityField } from "../identity-field";
 import { base64Url, parameter } from "../keys/list-url";
+import { flagText } from "./commands";
+import { PreviewButton, type SourceForm } from "./flow";
 
 /** The values of a rejected form and its error, for showing it again. */
 export interface Rejected {
@@ -23,7 +33,7 @@ export interface Rejected {
   readonly problem: string;
 }
 
-export interface Sources {
+interface Sources {
   readonly request: PageRequest;
   readonly prefix: Uint8Array;
   /** The destination that the user has asked for, if any. */
@@ -41,8 +51,29 @@ export const latest = "latest ";
 const rangeOf = (first: number | string, last: number | string): string =>
   first === last ? String(first) : `${first} to ${last}`;
 
-function problemsOf({ rejected, listing }: Sources, form: Rejected["form"]) {
-  const problem = rejected?.form === form ? rejected.problem : undefined;
+export async function archiveSource(
+  kind: Rejected["form"],
+  asked: Pick<Sources, "request" | "prefix" | "from" | "rejected">,
+): Promise<SourceForm> {
+  const { request, from, rejected } = asked;
+  const { backups } = request.services;
+  const { destinations } = await backups.status();
+  const [first] = destinations;
+  const listing = await (from === undefined
+    ? first && backups.recentList(first, listingWaitMs)
+    : readListing(request, from));
+  const scheduled = destinations.map(({ destination }) => destination);
+  const sources = { ...asked, scheduled, destination: from ?? first?.destination, listing };
+  const isInvalid = rejected !== undefined || (from !== undefined && errorOf(listing) !== undefined);
+  const [flags, form] =
+    kind === "point"
+      ? ['--to-time "5 min ago"', <PointForm {...sources} />]
+      : [sources.destination && "--latest", <BackupForm {...sources} />];
+  return { form, command: flags && [flags, ...flagText("from", from)].join(" "), isInvalid };
+}
+
+function problemsOf({ rejected, listing }: Sources) {
+  const problem = rejected?.problem;
   const isAboutIdentity = /\bidentit(?:y|ies)\b/.test(problem ?? "");
   const found = listingOf(listing);
   return {
@@ -53,95 +84,92 @@ function problemsOf({ rejected, listing }: Sources, form: Rejected["form"]) {
   };
 }
 
-export function PointSection(sources: Sources): Html {
+function PointForm(sources: Sources): Html {
   const { request, prefix, from, scheduled, rejected } = sources;
-  const { value, problem, identityProblem, needsIdentity } = problemsOf(sources, "point");
+  const { value, problem, identityProblem, needsIdentity } = problemsOf(sources);
   const listing = listingOf(sources.listing);
   const series = listing === undefined ? [] : seriesOf(listing);
   const destinations = [...new Set([...scheduled, ...(from === undefined ? [] : [from])])];
   const moments = request.services.moments.list(request.call).map(({ name }) => name);
   const isArchived = (listing?.spans.length ?? 0) > 0;
   return (
-    <Section
-      title="Point in time"
-      lead={`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."}`}
-    >
-      <div class="stack">
-        <Coverage request={request} listing={listing} />
-        <Form request={request} action="/backups/open" id="point-form">
-          <Field
-            label="Restore to"
-            for="point"
-            problem={problem}
-            help="A time such as 5 min ago or 15:40, a revision, or the name of a moment."
-          >
-            <TextInput
-              id="point"
-              name="point"
-              value={value ?? request.query.text("at")}
-              width={40}
-              mono
-              list="point-choices"
-              autocomplete="off"
-              invalid={problem !== undefined}
-              autofocus={problem !== undefined}
-              required
-            />
-            <datalist id="point-choices">
-              {[...moments, "5 min ago", "1 h ago", "1 d ago"].map((text) => (
-                <option value={text} />
-              ))}
-            </datalist>
+    <>
+      <Form request={request} action="/backups/open" id="point-form">
+        <Field
+          label="Restore to"
+          for="point"
+          problem={problem}
+          help="A time such as 5 min ago or 15:40, a revision, or the name of a moment."
+        >
+          <TextInput
+            id="point"
+            name="point"
+            value={value ?? request.query.text("at")}
+            width={40}
+            mono
+            list="point-choices"
+            autocomplete="off"
+            invalid={problem !== undefined}
+            autofocus={problem !== undefined}
+            required
+          />
+          <datalist id="point-choices">
+            {[...moments, "5 min ago", "1 h ago", "1 d ago"].map((text) => (
+              <option value={text} />
+            ))}
+          </datalist>
+        </Field>
+        {!("prefix64" in parameter("prefix", prefix)) ? (
+          <Field label="Prefix" for="prefix" help="Leave empty for all keys.">
+            <TextInput id="prefix" name="prefix" value={Buffer.from(prefix).toString()} width={40} mono />
           </Field>
-          {!("prefix64" in parameter("prefix", prefix)) ? (
-            <Field label="Prefix" for="prefix" help="Leave empty for all keys.">
-              <TextInput id="prefix" name="prefix" value={Buffer.from(prefix).toString()} width={40} mono />
-            </Field>
-          ) : (
-            <input type="hidden" name="prefix64" value={base64Url(prefix)} />
-          )}
-          {destinations.length > 0 && (
-            <Field
-              label="Source"
-              for="source"
-              help="Restoring from retained history affects only keys. Restoring from a backup can also replace the whole store atomically, including leases."
-            >
-              <Select
-                id="source"
-                name="from"
-                value={from}
-                options={[
-                  { value: "", text: "Retained history if possible" },
-                  ...destinations.map((one) => ({ value: one, text: one })),
-                ]}
-              />
-            </Field>
-          )}
-          {series.length > 1 && (
-            <Field label="Series" for="series" help="Each cluster writes its own series of backups.">
-              <Select
-                id="series"
-                name="series"
-                value={rejected?.series}
-                options={[{ value: "", text: "Automatic" }, ...series.map((id) => ({ value: id, text: id }))]}
-              />
-            </Field>
-          )}
-          {needsIdentity && (
-            <IdentityField
-              id="point-identity"
-              purpose="Required for an encrypted archive."
-              problem={identityProblem}
+        ) : (
+          <input type="hidden" name="prefix64" value={base64Url(prefix)} />
+        )}
+        {destinations.length > 0 && (
+          <Field
+            label="Read from"
+            for="source"
+            problem={from === undefined ? undefined : errorOf(sources.listing)}
+            help="Restoring from retained history affects only keys. Restoring from a backup can also replace the whole store atomically, including leases."
+          >
+            <Select
+              id="source"
+              name="from"
+              value={from}
+              options={[
+                { value: "", text: "Retained history if possible" },
+                ...destinations.map((one) => ({ value: one, text: one })),
+              ]}
             />
-          )}
-          <div class="actions">
-            <Button kind="primary" icon="git-compare">
-              Preview restore
-            </Button>
-          </div>
-        </Form>
-      </div>
-    </Section>
+          </Field>
+        )}
+        {series.length > 1 && (
+          <Field label="Series" for="series" help="Each cluster writes its own series of backups.">
+            <Select
+              id="series"
+              name="series"
+              value={rejected?.series}
+              options={[{ value: "", text: "Automatic" }, ...series.map((id) => ({ value: id, text: id }))]}
+            />
+          </Field>
+        )}
+        {needsIdentity && (
+          <IdentityField
+            id="point-identity"
+            purpose="Required for an encrypted archive."
+            problem={identityProblem}
+          />
+        )}
+        <PreviewButton />
+      </Form>
+      <Section
+        title="Restorable time ranges"
+        lead={`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."} To use another destination, list it under Backup.`}
+      >
+        <Coverage request={request} listing={listing} />
+      </Section>
+    </>
   );
 }
 
@@ -190,39 +218,36 @@ function Coverage({
   );
 }
 
-export function BackupSection(sources: Sources): Html {
+function BackupForm(sources: Sources): Html {
   const { request, prefix, destination, listing } = sources;
   const found = listingOf(listing);
   return (
-    <Section title="Backup">
-      <div class="stack">
-        <QueryForm action="/restore">
-          {prefix.length > 0 && <input type="hidden" name="prefix64" value={base64Url(prefix)} />}
-          <DestinationField value={destination} listing={listing} />
-        </QueryForm>
-        {destination !== undefined && listing === undefined && (
-          <NoticeBox tone="warn" title="The destination is slow to respond">
-            <p>Select List to try again.</p>
-          </NoticeBox>
-        )}
-        {found?.backups.length === 0 && <p class="muted">No backups found.</p>}
-        {(found?.backups[0] !== undefined || sources.rejected?.form === "backup") && (
-          <Form request={request} action="/backups/open">
-            <input type="hidden" name="from" value={destination} />
-            <input type="hidden" name="prefix64" value={base64Url(prefix)} />
-            <BackupFields {...sources} />
-            <div class="actions">
-              <Button icon="git-compare">Preview backup</Button>
-            </div>
-          </Form>
-        )}
-      </div>
-    </Section>
+    <>
+      <QueryForm action="/restore">
+        <input type="hidden" name="source" value="backup" />
+        {prefix.length > 0 && <input type="hidden" name="prefix64" value={base64Url(prefix)} />}
+        <DestinationField value={destination} listing={listing} />
+      </QueryForm>
+      {destination !== undefined && listing === undefined && (
+        <NoticeBox tone="warn" title="The destination is slow to respond">
+          <p>Select List to try again.</p>
+        </NoticeBox>
+      )}
+      {found?.backups.length === 0 && <Empty title="No backups found" />}
+      {(found?.backups[0] !== undefined || sources.rejected?.form === "backup") && (
+        <Form request={request} action="/backups/open">
+          <input type="hidden" name="from" value={destination} />
+          <input type="hidden" name="prefix64" value={base64Url(prefix)} />
+          <BackupFields {...sources} />
+          <PreviewButton />
+        </Form>
+      )}
+    </>
   );
 }
 
 function BackupFields(sources: Sources): Html {
-  const { value, problem, identityProblem, needsIdentity } = problemsOf(sources, "backup");
+  const { value, problem, identityProblem, needsIdentity } = problemsOf(sources);
   const { backups = [], spans = [] } = listingOf(sources.listing) ?? {};
   const isMixed = backups.some(({ series }) => series !== backups[0]!.series);
   const ofSeries = (series: string) => (isMixed ? `, series ${series}` : "");

@@ -10,6 +10,7 @@ import { Live } from "../../components/live";
 import { Bytes, Meter } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent } from "../../page";
+import { address } from "../../query";
 import { plural, spanOf, written } from "../../../base/text/format";
 import { parameter } from "../keys/list-url";
 import { forRoot, home, prefixOf, previewHref, previewOf, Source } from "./common";
@@ -29,6 +30,15 @@ const words: Readonly<
   },
   restore: { title: "Replacing the store", failed: "The restore failed", next: "Confirm or undo" },
 };
+
+/** The form on the Restore page from which each kind of preview is opened. */
+const sourceOf = {
+  history: "point",
+  undo: "point",
+  backup: "backup",
+  snapshot: "snapshot",
+  file: "file",
+} as const;
 
 export const progressPage: Page = {
   ...forRoot,
@@ -76,7 +86,10 @@ export const progressPage: Page = {
                     <p>{job.state === "canceled" ? "The job was canceled." : job.error}</p>
                   </NoticeBox>
                   <p>
-                    <LinkButton href={home.href} icon="arrow-left">
+                    <LinkButton
+                      href={address(home.href, { source: sourceOf[preview.origin.kind] })}
+                      icon="arrow-left"
+                    >
                       Choose another source
                     </LinkButton>
                   </p>

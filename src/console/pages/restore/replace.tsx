@@ -13,6 +13,7 @@ import { curl, keelson } from "../keys/commands";
 import { Holdings } from "./browse";
 import { restoreCommand } from "./commands";
 import { CountFacts, forRoot, home, previewHref, previewOf, Source, trailOf } from "./common";
+import { RestoreSteps } from "./flow";
 
 const confirmation = "replace";
 
@@ -44,6 +45,7 @@ async function replaceContent(
     status: problem === undefined ? 200 : 422,
     body: (
       <div class="restore">
+        <RestoreSteps current="confirm" />
         <p class="lead">
           All members replace their keys and leases with those from <Source of={preview} />, in one step. This
           undoes the following changes:
