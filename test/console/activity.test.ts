@@ -72,7 +72,7 @@ test("the hottest keys are one click away, also without scripts", async () => {
     `/ui/key?k=${hottestKey}`,
   ]);
 
-  await clickThrough(plain.getByRole("link", { name: "Show all: By prefix" }));
+  await clickThrough(plain.getByRole("link", { name: "By prefix" }));
   for (let clicks = 0; clicks < 2; clicks++) await clickThrough(plain.getByRole("link", { name: "Total" }));
   expect(await plain.locator("main tbody th").first().textContent()).toBe(
     "<img src=x onerror=alert(1)>U+202E/…",

@@ -180,7 +180,7 @@ test("a list under the pointer is updated only after the pointer has left", asyn
   const before = await keys.textContent();
   for (let count = 0; count < 100; count++)
     await fetch(`${server.url}/api/v1/kv/hovered/b`, { method: "PUT", body: "1" });
-  await page.locator("#live-activity-prefixes", { hasText: "hovered/" }).waitFor();
+  await page.locator("#live-activity-load", { hasText: "hovered/" }).waitFor();
   expect(await keys.textContent()).toBe(before);
   await page.mouse.move(0, 0);
   await says(page, "#keys", "hovered/b");

@@ -209,7 +209,8 @@ test("a watcher that does not read is listed, and so is its connection", async (
     for (let count = 0; count < 12; count++) await put("unread", Buffer.alloc(1_000_000));
     await open("/activity");
     await comesToSay("#watchers tbody tr", /unread.*Client not reading/);
-    await comesToSay("#connections tbody tr", /127\.0\.0\.1.*[KM]iB/);
+    await follow(page, "Connections");
+    await comesToSay("main tbody tr", /127\.0\.0\.1.*[KM]iB/);
   } finally {
     stuck.close();
   }

@@ -58,6 +58,12 @@ export function spanOf(ms: number): Measured {
     : { value: `${days} d ${hours % 24}`, unit: "h" };
 }
 
+/** Like {@link spanOf}, but with the seconds below an hour, for a period whose count and rate are shown beside it. */
+export function exactSpan(ms: number): string {
+  const seconds = Math.floor(ms / 1_000) % 60;
+  return written(spanOf(ms)) + (ms >= 60_000 && ms < 3_600_000 && seconds > 0 ? ` ${seconds} s` : "");
+}
+
 /** A TTL or countdown, exact to the second below an hour: 45 s, 1 min 30 s, 3 h 20 min. */
 export function secondsText(seconds: number): string {
   return seconds < 60 || seconds >= 3_600 || seconds % 60 === 0

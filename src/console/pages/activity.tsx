@@ -12,7 +12,7 @@ import type { Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { rangeNames, ranges } from "../plot-span";
 import { address, type Query } from "../query";
-import { bytesOf, plural, spanOf, written } from "../../base/text/format";
+import { bytesOf, exactSpan, plural, written } from "../../base/text/format";
 import { findMember, nameOf, plainText, shortName } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";
@@ -31,30 +31,45 @@ type ActivityFilter = {
 };
 const href = (filter: ActivityFilter, more = {}): string => address("/ui/activity", { ...filter, ...more });
 
+/** Lists of problems, and what the summary calls them. It has a section for each one that is not empty. */
+const problemLists = {
+  errors: "errors",
+  slow: "slow requests",
+  delays: "delayed clients",
+  watchers: "slow watchers",
+} as const;
+const problemNames = Object.keys(problemLists) as (keyof typeof problemLists)[];
+/** The lists that are not in the summary. Each is a page of its own. */
+const otherLists = ["prefixes", "methods", "clients", "connections"] as const;
+
 function Part({
   name,
   view,
   filter,
+  hidesEmpty = false,
 }: {
   readonly name: ListName;
   readonly view: ActivityView;
   readonly filter: ActivityFilter;
+  readonly hidesEmpty?: boolean;
 }): Html {
   const { title, lead, count, table } = activityLists[name];
   return (
     <Live id={`activity-${name}`} as="div" still>
-      <section class="section held" id={name} data-wait>
-        <header>
-          <h2>{title}</h2>
-          {count(view) > 0 && (
-            <a href={href({ ...filter, list: name })} aria-label={`Show all: ${title}`}>
-              Show all
-            </a>
-          )}
-        </header>
-        {lead && <p class="lead">{lead(view)}</p>}
-        {(count(view) > 0 || lead === undefined) && table(view, firstRows)}
-      </section>
+      {(count(view) > 0 || !hidesEmpty) && (
+        <section class="section held" id={name} data-wait>
+          <header>
+            <h2>{title}</h2>
+            {count(view) > 0 && (
+              <a href={href({ ...filter, list: name })} aria-label={`Show all: ${title}`}>
+                Show all
+              </a>
+            )}
+          </header>
+          {lead && <p class="lead">{lead(view)}</p>}
+          {(count(view) > 0 || lead === undefined) && table(view, firstRows)}
+        </section>
+      )}
     </Live>
   );
 }
@@ -83,31 +98,29 @@ function wholeList(name: ListName, view: ActivityView, filter: ActivityFilter, q
  * Caches the HTML of the lists. The view is enough as the cache key, because each ActivityView belongs to exactly one
  * time range and one choice of member.
  */
-const rendered = new WeakMap<ActivityView, readonly [aboveQuotas: Html[], belowQuotas: Html]>();
+const rendered = new WeakMap<ActivityView, Html>();
 
-function allLists(view: ActivityView, filter: ActivityFilter, quotas: Html): Html {
-  const parts = (...names: ListName[]): Html[] =>
-    names.map((name) => <Part name={name} view={view} filter={filter} />);
-  const lists =
-    rendered.get(view) ??
-    ([
-      parts("load", "errors"),
-      <>
-        {parts("delays", "slow")}
-        <div class="halves">{parts("keys", "prefixes", "methods", "clients")}</div>
-        {parts("watchers", "connections")}
-      </>,
-    ] as const);
-  rendered.set(view, lists);
-  return (
+function mainLists(view: ActivityView, filter: ActivityFilter): Html {
+  const lists = rendered.get(view) ?? (
     <>
-      {lists[0]}
-      <Live id="quotas" as="div" still>
-        {quotas}
-      </Live>
-      {lists[1]}
+      <Part name="load" view={view} filter={filter} />
+      {problemNames.map((name) => (
+        <Part name={name} view={view} filter={filter} hidesEmpty />
+      ))}
+      <Part name="keys" view={view} filter={filter} />
     </>
   );
+  rendered.set(view, lists);
+  return lists;
+}
+
+/** Such as "No errors or slow watchers." */
+function absentProblems(view: ActivityView): string {
+  const absent = problemNames
+    .filter((name) => activityLists[name].count(view) === 0)
+    .map((name) => problemLists[name]);
+  const last = absent.pop();
+  return last === undefined ? "" : ` No ${absent.join(", ")}${absent.length === 0 ? "" : " or "}${last}.`;
 }
 
 function Summary({ view }: { readonly view: ActivityView }): Html {
@@ -122,8 +135,9 @@ function Summary({ view }: { readonly view: ActivityView }): Html {
         />
       )}
       <p class="muted">
-        {`${plural(total.requests, "request")} in the last ${written(spanOf(coveredMs))}: ${written(formats.rate(total.perSecond))}, ${written(bytesOf(total.bytesPerSecond))}/s.`}
+        {`${plural(total.requests, "request")} in the last ${exactSpan(coveredMs)}: ${written(formats.rate(total.perSecond))}, ${written(bytesOf(total.bytesPerSecond))}/s.`}
         {errorsPerSecond > 0 && ` Errors: ${written(formats.rate(errorsPerSecond))}.`}
+        {absentProblems(view)}
         {total.samples < total.requests &&
           ` Values by client and key are estimated from ${plural(total.samples, "sample")}.`}
         {restricted && " Showing only your own requests and keys that you can read."}
@@ -221,9 +235,26 @@ export const activity: Page = {
             )}
             <Summary view={view} />
           </Live>
-          {list === undefined
-            ? allLists(view, filter, <ActivityQuotas list={await listQuotas(request)} />)
-            : wholeList(list, view, filter, query)}
+          <div class="activity-views">
+            <ChoiceLinks
+              label="View"
+              of={[undefined, ...otherLists].map((one) => ({
+                text: one === undefined ? "Summary" : activityLists[one].title,
+                href: href({ ...filter, list: one }),
+                chosen: one === list,
+              }))}
+            />
+          </div>
+          {list === undefined ? (
+            <>
+              {mainLists(view, filter)}
+              <Live id="quotas" as="div" still>
+                <ActivityQuotas list={await listQuotas(request)} />
+              </Live>
+            </>
+          ) : (
+            wholeList(list, view, filter, query)
+          )}
           <div class="section">
             <Commands
               of={[

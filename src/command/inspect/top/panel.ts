@@ -1,10 +1,11 @@
 /** The screen of `keelson top`: handles key presses and renders lines, without doing any I/O. */
+import { exactSpan } from "../../../base/text/format";
 import { formatTime } from "../../../base/text/time";
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
 import { type WindowName, windowNames } from "../../../service/status/activity/windows";
 import { clipped, hanging, type Screen, table } from "../../framework/screen";
-import { bytes, count, counted, rate, safe, span } from "../screen";
+import { bytes, count, counted, rate, safe } from "../screen";
 import { nameOf, nameOfId, stateStyle, stateText } from "../members";
 import { verdictLines } from "../status";
 import { type Cell, columnsOf, views } from "./views";
@@ -62,7 +63,7 @@ export function summaryLines({ overview, activity }: Reading, screen: Screen): s
   });
   const quotas = (overview.quotas ?? []).slice(0, quotasShown);
   const figures = [
-    `Last ${span(1_000 * activity.seconds)}: ${rate(total.perSecond)} req/s`,
+    `Last ${exactSpan(1_000 * activity.seconds)}: ${rate(total.perSecond)} req/s`,
     `${rate(activity.errorsPerSecond)} errors/s`,
     `${bytes(total.bytesPerSecond)}/s`,
     `${count(counts.slowRequests)} slow`,

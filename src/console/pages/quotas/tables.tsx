@@ -155,34 +155,39 @@ export function ActivityQuotas({ list }: { readonly list: QuotaList }): Html {
   };
   return (
     <>
-      <Section title="Throttled clients" id="throttled" lead="In the last minute, on all members.">
-        <div data-wait>
-          <Table
-            caption="Clients that exceeded a limit"
-            class="activity"
-            rows={throttled.slice(0, sectionRowsMax)}
-            empty="No client has exceeded a limit."
-            columns={[
-              {
-                head: "Client",
-                names: true,
-                cell: ({ user, address }) =>
-                  plainText([user, address === "@" ? "Unix socket" : address].filter(Boolean).join(" at ")),
-              },
-              { head: "Quota", bare: true, cell: ({ quota }) => <Target of={quota.target} /> },
-              { head: "Limit", cell: ({ limit }) => limitOf(limit) },
-              { head: "Member", cell: ({ member }) => plainText(member) },
-              {
-                head: "Outcome",
-                bare: true,
-                cell: ({ quota }) =>
-                  quota.limits.warnOnly === true ? "Served (warn only)" : <State tone="bad">Rejected</State>,
-              },
-              { head: "Requests", numeric: true, cell: ({ count }) => countOf(count) },
-            ]}
-          />
-        </div>
-      </Section>
+      {throttled.length > 0 && (
+        <Section title="Throttled clients" id="throttled" lead="In the last minute, on all members.">
+          <div data-wait>
+            <Table
+              caption="Clients that exceeded a limit"
+              class="activity"
+              rows={throttled.slice(0, sectionRowsMax)}
+              columns={[
+                {
+                  head: "Client",
+                  names: true,
+                  cell: ({ user, address }) =>
+                    plainText([user, address === "@" ? "Unix socket" : address].filter(Boolean).join(" at ")),
+                },
+                { head: "Quota", bare: true, cell: ({ quota }) => <Target of={quota.target} /> },
+                { head: "Limit", cell: ({ limit }) => limitOf(limit) },
+                { head: "Member", cell: ({ member }) => plainText(member) },
+                {
+                  head: "Outcome",
+                  bare: true,
+                  cell: ({ quota }) =>
+                    quota.limits.warnOnly === true ? (
+                      "Served (warn only)"
+                    ) : (
+                      <State tone="bad">Rejected</State>
+                    ),
+                },
+                { head: "Requests", numeric: true, cell: ({ count }) => countOf(count) },
+              ]}
+            />
+          </div>
+        </Section>
+      )}
       <Section title="Quotas" id="quotas" actions={<a href={quotasPath}>Show all</a>}>
         <QuotaTable of={list} rowsMax={sectionRowsMax} empty="" />
       </Section>
