@@ -52,29 +52,38 @@ test.each<ErrorCause>(["no-credentials", "bad-credentials", "learner"])(
 );
 
 test("handshakes that a browser aborts are only mentioned, also on a cluster without clients", () => {
-  const aborted = () => new Traffic().run(2, 0, [3, "tls", { client: app.client }]);
+  const aborted = () => new Traffic().run(11, 0, [3, "tls", { client: app.client }]);
   expect(aborted().judged().obstacle?.cause).toBe("clients-rejected");
   const browsed = aborted();
   browsed.outcomes.rememberBrowser(app.client);
   expect(browsed.judged()).toEqual({ note: expect.stringContaining("TLS handshake failed") });
   // The operator has used the command line on the same machine before.
   const causeAt = (perSecond: number) => {
-    const traffic = working().run(6, 0, [perSecond, "tls", { client: app.client }]);
+    const traffic = working().run(11, 0, [perSecond, "tls", { client: app.client }]);
     traffic.outcomes.rememberBrowser(app.client);
     return traffic.judged().obstacle?.cause;
   };
   expect([causeAt(2), causeAt(10)]).toEqual([undefined, "clients-rejected"]);
 });
 
+test("the handshakes of one command that retries until its timeout are only mentioned", () => {
+  for (const traffic of [new Traffic(), working().run(60, 0)]) {
+    expect(traffic.run(6, 0, [3, "tls", { client: app.client }]).judged().note).toContain(
+      "TLS handshake failed",
+    );
+    for (let second = 0; second < 30; second++) expect(traffic.run(1, 0).judged().obstacle).toBeUndefined();
+  }
+});
+
 test("rejected handshakes are matched with a client by its address", () => {
   expect(
     working()
-      .run(6, 0, [2, "tls", { client: app.client }])
+      .run(11, 0, [2, "tls", { client: app.client }])
       .judged().obstacle?.sentence,
   ).toContain("TLS");
   expect(
     working()
-      .run(6, 0, [2, "tls", { client: stranger.client }])
+      .run(11, 0, [2, "tls", { client: stranger.client }])
       .judged().obstacle,
   ).toBeUndefined();
 });

@@ -24,11 +24,12 @@ function isRejection({ cause }: Failure): boolean {
 }
 
 function counts(
-  { cause, user = "", count, isLockedOut, isFromBrowser }: Failure,
+  { cause, user = "", count, isLockedOut, isFromBrowser, isBrief }: Failure,
   idleSeconds: number,
 ): boolean {
   const { blame } = factsOf(cause);
   if (blame !== "access" && blame !== "login") return blame === "server";
+  if (isBrief === true) return false;
   if (isFromBrowser === true && count <= browserHandshakesMax) return false;
   return isLockedOut || user !== "" || idleSeconds >= idleSecondsMin[blame];
 }

@@ -17,6 +17,8 @@ const FailureShape = Type.Object({
    * handshakes after its user has bypassed a certificate warning.
    */
   isFromBrowser: Type.Optional(Type.Boolean()),
+  /** True for failed TLS handshakes that may all come from one command, which reconnects until its timeout. */
+  isBrief: Type.Optional(Type.Boolean()),
 });
 export type Failure = Static<typeof FailureShape>;
 
@@ -37,6 +39,8 @@ const shortSeconds = 5;
 const longSeconds = 30;
 /** The errors in the long window are ignored once there has been none for this long. */
 const quietSeconds = 15;
+/** Twice the default timeout of `keelson ctl` and etcdctl. */
+const briefSeconds = 10;
 const rememberedSeconds = 3_600;
 const rememberedClientsMax = 4_096;
 const rowsPerSecondMax = 64;
@@ -122,6 +126,7 @@ export class Outcomes {
       row.isLockedOut = this.#isLockedOut(row, seconds);
       const browsedAtSecond = this.#browsers.get(row.client ?? "") ?? -Infinity;
       if (row.cause === "tls" && this.#second - browsedAtSecond <= longSeconds) row.isFromBrowser = true;
+      if (row.cause === "tls" && this.#secondsFailing(row) < briefSeconds) row.isBrief = true;
       addTo(reported, reported.size < reportedRowsMax ? row : withoutClient(row));
     }
     return {
@@ -130,6 +135,14 @@ export class Outcomes {
       ...(this.#servedAtSecond !== undefined && { idleSeconds: this.#second - this.#servedAtSecond }),
       failures: [...reported.values()],
     };
+  }
+
+  /** The time from the first to the last such failure in the long window. */
+  #secondsFailing({ cause, client }: Failure): number {
+    const failed = this.#seconds.map(({ failures }) =>
+      failures.some((one) => one.cause === cause && one.client === client),
+    );
+    return failed.lastIndexOf(true) - failed.indexOf(true);
   }
 
   #isLockedOut({ client, agent }: Failure, seconds: number): boolean {
