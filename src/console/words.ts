@@ -13,9 +13,13 @@ export function plainText(text: string): string {
   return text.length <= 1_000 && /^[ -~]*$/.test(text) ? text : plainLine(Buffer.from(text), 1_000);
 }
 
-/** The name of a member. If it has none yet, the beginning of its id. */
-export function nameOf({ name, id }: Pick<MemberView, "name" | "id">): string {
-  return plainText(name) || id.slice(0, 8);
+/** The name of a member. If none is known yet, the beginning of its id. */
+export function nameOf({
+  name,
+  expectedName = "",
+  id,
+}: Pick<MemberView, "name" | "expectedName" | "id">): string {
+  return plainText(name || expectedName) || id.slice(0, 8);
 }
 
 /** The member with this id or name. Undefined if there is none, or if the name is ambiguous. */
@@ -81,7 +85,7 @@ export function isLocalUrl(url: string): boolean {
 
 /** A name that no member has. */
 export function freeName({ members }: ClusterView): string {
-  const taken = new Set(members.map(({ name }) => name));
+  const taken = new Set(members.map(({ name, expectedName }) => name || expectedName));
   let number = members.length + 1;
   while (taken.has(`n${number}`)) number++;
   return `n${number}`;

@@ -261,8 +261,8 @@ export class Consistency {
     }
     throw new Error(
       `this member's data differs from that of the other members at revision ${revision}, so it cannot ` +
-        "serve requests. Check its disk, then remove it from the cluster (keelson ctl member remove) and " +
-        "add it again with an empty --data-dir. If this member's data is known to be correct, start it " +
+        "serve requests. Check its disk, then start it with an empty --data-dir; without --peers, first " +
+        "remove it (keelson ctl member remove), and use --join. If this member's data is known to be correct, start it " +
         "with --feature-gates=InitialCorruptCheck=false",
     );
   }

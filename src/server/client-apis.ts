@@ -14,6 +14,7 @@ import { awaitCurrentState } from "../service/auth/current-state";
 import { RequiredAuthentication } from "../service/auth/required";
 import { auditSteps } from "../service/managed/audit";
 import { Sampler } from "../service/status/activity/sampler";
+import { deploymentOf } from "../service/status/advice";
 import type { Measures } from "../service/status/member-status";
 import { slowRequestMs } from "../service/status/slowness";
 import type { DirectoryLock } from "../storage/lock";
@@ -85,7 +86,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
     await new RequiredAuthentication(member, services.setup, log).enabled(() => ends.progressed?.());
   // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.
   await ports.applyFile?.apply(member, services.setup, log, () => ends.progressed?.());
-  const exposure = exposureOf(options, access.enabled);
+  const exposure = exposureOf(options, access.enabled, deploymentOf(parts.measures.settings));
   if (exposure !== undefined) log.warn("this member is not protected from other machines", exposure);
 
   const meter = createMeter(parts, access);

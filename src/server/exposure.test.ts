@@ -21,6 +21,15 @@ test.each([
 ])("%s, users %p", (flags, hasUsers, risks) => {
   const command = parseCommandLine(flags.split(" "), {});
   if (command.kind !== "server") throw new Error(JSON.stringify(command));
-  const risk = exposureOf(command.options, hasUsers)?.risk ?? "";
+  const risk = exposureOf(command.options, hasUsers, "static")?.risk ?? "";
   expect([...(risk.match(/all keys|unencrypted|act as a member/g) ?? [])]).toEqual([...risks]);
+});
+
+test.each([
+  ["static", /^Create certificates.*--certs-dir.*new cluster.*--secure/],
+  ["managed", /^Start all members.*--secure/],
+] as const)("the fix for a %s cluster names the recommended way to enable TLS", (deployment, fix) => {
+  const command = parseCommandLine([plain], {});
+  if (command.kind !== "server") throw new Error(JSON.stringify(command));
+  expect(exposureOf(command.options, true, deployment)?.fix).toMatch(fix);
 });

@@ -6,6 +6,7 @@ import {
   type ServerOptions,
   type TlsSettings,
 } from "../config/server-options";
+import { type Deployment, tlsAdvice } from "../service/status/advice";
 
 /**
  * Describes the risks and their fixes. Undefined if every listener is on loopback or has TLS and
@@ -14,6 +15,7 @@ import {
 export function exposureOf(
   options: ServerOptions,
   hasUsers: boolean,
+  deployment: Deployment,
 ): { risk: string; fix: string } | undefined {
   const outside = (endpoints: readonly Endpoint[]) => endpoints.filter((endpoint) => !isLoopback(endpoint));
   const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined) =>
@@ -31,20 +33,14 @@ export function exposureOf(
     risks.push(`Anyone who can reach ${open.url} can read and write all keys.`);
     fixes.push("Enable authentication at /ui/users.");
   }
-  if (plain !== undefined) {
-    risks.push(`Keys and passwords are sent to ${plain.url} unencrypted.`);
-    fixes.push("Serve clients over https with --cert-file and --key-file.");
-  }
+  if (plain !== undefined) risks.push(`Keys and passwords are sent to ${plain.url} unencrypted.`);
   if (peer !== undefined) {
     risks.push(
       hasSecret
         ? `Data is replicated to ${peer.url} unencrypted.`
         : `Anyone who can reach ${peer.url} can act as a member.`,
     );
-    fixes.push(
-      "Connect members over https with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file.",
-    );
   }
-  if (plain !== undefined || peer !== undefined) fixes.push('"keelson certs" creates the certificates.');
+  if (plain !== undefined || peer !== undefined) fixes.push(tlsAdvice(deployment));
   return risks.length === 0 ? undefined : { risk: risks.join(" "), fix: fixes.join(" ") };
 }

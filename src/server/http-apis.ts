@@ -52,6 +52,7 @@ import { RightsService } from "../service/auth/rights";
 import { TtlLeases } from "../service/kv/ttl-leases";
 import { SharedSessions } from "../service/auth/shared-sessions";
 import { Relay } from "../service/relay";
+import { deploymentOf } from "../service/status/advice";
 import { exposureOf } from "./exposure";
 import { MemberLogs } from "../service/status/recent-log";
 
@@ -159,7 +160,11 @@ export function createHttpApis(parts: HttpApiParts) {
     warnings: () =>
       Object.entries({
         "Clients and members share a CA": measures.sharedCa(),
-        "This member is not protected from other machines": exposureOf(options, logins.enabled),
+        "This member is not protected from other machines": exposureOf(
+          options,
+          logins.enabled,
+          deploymentOf(measures.settings),
+        ),
       }).flatMap(([title, warning]) => (warning === undefined ? [] : [{ title, ...warning }])),
     services: {
       ...restServices,

@@ -197,7 +197,7 @@ test.each([80, 200])("status and top on a terminal of %d columns", async (column
   expect(terminal.tmux("display", "-p", "#{alternate_on} #{cursor_flag} #{wrap_flag}").trim()).toBe("0 1 1");
 });
 
-test("doctor examines a running cluster, and a saved snapshot counts as a backup", async () => {
+test("doctor examines a running cluster, and status shows a saved snapshot", async () => {
   const before = await doctor();
   expect(before).toMatchObject({
     code: 1,
@@ -216,7 +216,9 @@ test("doctor examines a running cluster, and a saved snapshot counts as a backup
   ).toBe(0);
   // A member that is slow to read its directory reports the download with a later status.
   await rest<OverviewJson>("/overview", ({ lastBackup }) => lastBackup !== null);
-  expect((await keelson("status")).out).toMatch(/^Backup +\d+ s ago, revision 14, downloaded from m2$/m);
+  expect((await keelson("status")).out).toMatch(
+    /^Backup +none scheduled; last snapshot \d+ s ago, revision 14, downloaded from m2$/m,
+  );
 });
 
 test("sql reads a snapshot and a running member's directory, and only reads", async () => {

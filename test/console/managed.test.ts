@@ -157,8 +157,11 @@ test("without a quorum, the status says how to recover, and only an upgrade that
   await second.kill();
   await until("the status has the advice", async () => {
     const { code, out } = await keelson("status", "");
-    return code === 2 && out.includes("no data is lost. Set the count back to 2");
+    return code === 2 && out.includes(`Start ${second.name}`);
   });
+  const { out } = await keelson("status", "");
+  expect(out).toContain("--force-new-cluster-on=NAME");
+  expect(out).not.toMatch(/replica|Helm/);
   expect(await keelson("scale", "1 --current-replicas 2 --timeout 2s")).toMatchObject({ code: 1, out: "" });
   expect(await keelson("scale", "2 --current-replicas 1 --timeout 2s")).toMatchObject({
     code: 0,

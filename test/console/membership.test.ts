@@ -41,6 +41,10 @@ for (const scripts of [true, false]) {
     await says(page, ".notice", /Learner \w+ was added/);
     const id = /members\/([0-9a-f]{16})/.exec(page.url())![1]!;
     expect(await listed(first!)).toContainEqual(expect.objectContaining({ id, learner: true }));
+    // The member list has no name for it yet, but the console of every member shows the one in its start command.
+    await says(page, "h1", "n4");
+    await visit(page, `${cluster.running[1]!.clientUrl}/ui/members`);
+    await reloadUntil(page.locator("#live-members a", { hasText: /^n4$/ }));
 
     const known = cluster.members.filter((member) => member !== added && member.running);
     await added.start({ begin: added.clusterFlags("existing", [...known, added]) }, 30_000);

@@ -126,7 +126,7 @@ describe("at startup", () => {
       await launch(member);
     });
     expect(member.server!.log()).toContain("the state database is damaged");
-    expect(member.server!.log()).not.toContain("remove it from the cluster");
+    expect(member.server!.log()).not.toContain("then remove this member and add it again");
   });
 
   test("a damaged log is set aside in its own directory, and deleted once the member votes again", async () => {

@@ -10,6 +10,7 @@ import {
   statesText,
   usesEncryption,
 } from "../../service/status/encryption-summary";
+import { copyKind } from "../../service/status/last-backup";
 import type { MemberReport as Member } from "../../service/status/report";
 import { canWrite } from "../../service/status/verdict-types";
 import { BadValue, boolean, custom } from "../../config/flag-types";
@@ -204,7 +205,7 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
   );
   const backup =
     lastBackup &&
-    `${span(Date.parse(overview.time) - Date.parse(lastBackup.takenAt))} ago, revision ${lastBackup.revision}, ${lastBackup.place}`;
+    `${copyKind(lastBackup) === "backup" ? "" : `${overview.backupSchedule ? "" : "none scheduled; "}last snapshot `}${span(Date.parse(overview.time) - Date.parse(lastBackup.takenAt))} ago, revision ${lastBackup.revision}, ${lastBackup.place}`;
   const head = verdictLines(overview, screen);
   const rest = [
     ...table(memberColumns(overview), members, screen),

@@ -36,8 +36,13 @@ export function JoinCommands({
             First restart each member with its machine's address in{" "}
             <code class="nowrap">--listen-client-urls</code> and{" "}
             <code class="nowrap">--listen-peer-urls</code>, and in the advertised URLs if they are set.{" "}
-            <a href="/ui/help/members#add-a-member">The manual</a> describes these steps. To try a cluster on
-            one machine, run <code class="nowrap">keelson demo</code>.
+            <a href="/ui/help/members#clusters-without-managed-mode">Learn more</a>.
+            {view.members.length === 1 && (
+              <>
+                {" "}
+                To try a cluster on one machine, run <code class="nowrap">keelson demo</code>.
+              </>
+            )}
           </p>
         </NoticeBox>
       )}

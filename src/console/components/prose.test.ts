@@ -6,6 +6,7 @@ test.each([
   "Run [keelson snapshot save backup.db], and start the members with [--backup-schedule 1h] [--backup-to DIR].",
   "Start all members with [--auto-compaction-retention=1h]. Then run: [keelson ctl alarm disarm]",
   "Restart one member with [--force-new-cluster], or restore a backup.",
+  "Start all members with [KEELSON_AUTO_COMPACTION_RETENTION=1h].",
   "keelson is unreachable, and so is db--one.",
 ])("formats the bracketed parts as code: %s", (marked) => {
   const { text } = Prose({ text: marked.replace(/[[\]]/g, "") });

@@ -8,7 +8,8 @@ const quoted = /`[^`]+`/;
 const command =
   /(?<=\b(?:[Rr]un:?|with|without|or|because|If) )keelson(?: (?!(?:to|for|was|with|before|shows|on|and|or)\b)[\w.=-]*\w)+/;
 const flag = /(?<![\w-])--[a-z][a-z-]*(?:=\w+| [A-Z]{3,}\b| \d+[a-z]\b)?/;
-const literal = new RegExp(`(${quoted.source}|${command.source}|${flag.source})`);
+const variable = /\bKEELSON_[A-Z_]+(?:=\w+)?/;
+const literal = new RegExp(`(${quoted.source}|${command.source}|${flag.source}|${variable.source})`);
 
 /** A flag stays on one line with its parentheses, provided that it fits a phone screen. */
 const classOf = (code: string): string => (/^-.{1,39}$/.test(code) ? "nowrap" : "literal");

@@ -101,7 +101,7 @@ export const member: Page = {
                 model={modelOf(view, request)}
                 member={shown}
                 view={view}
-                name={request.query.text("name")}
+                name={request.query.text("name") ?? shown.expectedName}
                 clientUrl={request.query.text("client")}
               />
             )}

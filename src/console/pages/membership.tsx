@@ -282,13 +282,14 @@ const doAddMember: Action = {
     // Redirect to the new member's page, which shows its start command. That command needs the member's name and client
     // URL. The cluster does not know them yet, so they are passed as query parameters.
     const settings = newMemberSettings(services.status.view(request.call), urls, name, clientUrl);
+    services.status.expectName(member!.ID, settings.name);
     return {
       kind: "done",
       to: address(`/ui/members/${id}`, { name: settings.name, client: settings.clientUrl }),
       command: addCommand(request, settings.name, urls, learner).text,
       notice: {
         tone: "ok",
-        text: `${learner ? "Learner" : "Voting member"} ${id} was added`,
+        text: `${learner ? "Learner" : "Voting member"} ${settings.name} was added`,
         body: (
           <p>Start the member with an empty data directory. This page shows its progress as it catches up.</p>
         ),

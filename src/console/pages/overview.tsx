@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
+import { replaceAdvice } from "../../service/status/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Posture } from "../../service/status/member-status";
 import { Empty, NoticeBox, Section } from "../components/boxes";
@@ -170,7 +171,7 @@ function Alarms({ view, request }: { readonly view: ClusterView; readonly reques
             <Commands
               title="Reclaim space"
               of={[
-                ctlCommand(connection, `compaction ${view.revision}`),
+                keelson(connection, "space compact now --yes"),
                 ctlCommand(connection, "defrag --cluster"),
               ]}
             />
@@ -181,19 +182,23 @@ function Alarms({ view, request }: { readonly view: ClusterView; readonly reques
             title={`CORRUPT alarm: the data on ${nameOfId(view, member)} differs from the other members`}
           >
             <p>
-              All writes are rejected. Compare the members&#39; hashes, remove the member that differs, add it
-              again with an empty data directory, and then disarm the alarm.{" "}
+              All writes are rejected. Compare the members&#39; hashes.{" "}
+              {replaceAdvice(view.deployment, "the member that differs")} Then disarm the alarm.{" "}
               <a href="/ui/help/troubleshooting#corrupt-alarm">Learn more</a>
             </p>
             <Commands
               title="Recovery steps"
               of={[
                 ctlCommand(connection, "endpoint hashkv --cluster"),
-                memberCommand(
-                  connection,
-                  "remove",
-                  view.members.find(({ id }) => id === member)!,
-                ),
+                ...(view.deployment === "static"
+                  ? [
+                      memberCommand(
+                        connection,
+                        "remove",
+                        view.members.find(({ id }) => id === member)!,
+                      ),
+                    ]
+                  : []),
                 disarm,
               ]}
             />
@@ -334,10 +339,12 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
             {last === undefined ? (
               <>
                 <span class="muted">none found, </span>
-                <a href="/ui/snapshots">take a snapshot</a>
+                <a href="/ui/backups">schedule backups</a>
               </>
             ) : (
               <>
+                {last.scheduled !== true &&
+                  `${view.backupOverdue === undefined ? "none scheduled; " : ""}snapshot of `}
                 <a
                   href={last.scheduled === true ? "/ui/backups" : "/ui/snapshots"}
                 >{`revision ${last.revision}`}</a>

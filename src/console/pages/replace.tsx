@@ -5,6 +5,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { MemberListRequestSchema, MemberRemoveRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import { hasPods, replaceAdvice } from "../../service/status/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { Problem } from "../../api/http/problem";
 import { NoticeBox } from "../components/boxes";
@@ -211,7 +212,7 @@ function automaticReplacement(view: ClusterView, id: string | undefined): PageCo
             <p>
               <MemberStateWords member={old} view={view} />
             </p>
-            <p>{`In managed mode, stop ${name} and start its replacement with the same name and flags, and an empty data directory. The leader then removes the old member ID, adds a learner, and promotes it. The remaining members must have a quorum without ${name}.`}</p>
+            <p>{`${hasPods(view.deployment) ? replaceAdvice(view.deployment, name) : `In managed mode, stop ${name} and start its replacement with the same name and flags, and an empty data directory.`} The leader then removes the old member ID, adds a learner, and promotes it. The remaining members must have a quorum without ${name}.`}</p>
             <p>
               To use another name, <a href={`/ui/members/${old.id}/remove`}>{`remove ${name}`}</a> first.
             </p>

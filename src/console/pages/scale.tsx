@@ -76,7 +76,7 @@ function ScaleEffect({
           {leaving.some(({ id }) => id === view.self) && "The member serving this page will be removed."}
         </p>
       )}
-      {adds > 0 && (
+      {adds > 0 && view.deployment !== "helm" && (
         <>
           <p>{`Start ${plural(adds, "more member")}, before or after you scale. Each joins as a learner and is promoted automatically.`}</p>
           <StartCommands start={start} />
@@ -89,10 +89,11 @@ function ScaleEffect({
         </NoticeBox>
       )}
       <QuorumChange preview={quorumPreview(view, plan)} view={view} />
-      <p class="muted">
-        With Helm, change the replica count instead, because the next Helm upgrade resets the size to the
-        replica count.
-      </p>
+      {view.deployment === "helm" && (
+        <NoticeBox tone="warn" title={`Set the Helm value replicas to ${plan.size} instead`}>
+          <p>The next Helm upgrade resets the size to that value.</p>
+        </NoticeBox>
+      )}
     </>
   );
 }

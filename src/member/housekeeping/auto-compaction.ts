@@ -47,6 +47,10 @@ export function compactionTargetOf(
 const revisionModeIntervalMs = 5 * 60_000;
 const hourMs = 3_600_000;
 
+export function compactionIntervalMs(options: AutoCompaction): number {
+  return options.mode === "revision" ? revisionModeIntervalMs : Math.min(options.periodMs, hourMs);
+}
+
 /**
  * Starts the schedule, and returns a function that ends it. Only the leader compacts, but the schedule runs on
  * all members, so that a new leader continues without delay.
@@ -75,7 +79,7 @@ function startByRevision(retained: number, clock: Clock, target: CompactionTarge
  * shorter. The current revision is sampled ten times between runs. A failed compaction is retried at the next sample.
  */
 function startByPeriod(periodMs: number, clock: Clock, target: CompactionTarget): CancelTimer {
-  const intervalMs = Math.min(periodMs, hourMs);
+  const intervalMs = compactionIntervalMs({ mode: "periodic", periodMs });
   const sampleMs = intervalMs / 10;
   const retained = Math.ceil(periodMs / sampleMs);
   const seen: Revision[] = [target.revision];

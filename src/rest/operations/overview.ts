@@ -9,6 +9,7 @@ import {
   stateLabels,
 } from "../../service/status/member-state";
 import { clusterReport } from "../../service/status/report";
+import { deployments } from "../../service/status/advice";
 import { verdictCauses } from "../../service/status/verdict-types";
 import { causes } from "../../service/status/slowness";
 import { verdictKinds } from "../../service/status/verdict";
@@ -182,6 +183,7 @@ const OverviewShape = named("Overview", {
   }),
   members: Type.Array(OverviewMemberShape),
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"] as const), member: HexId })),
+  deployment: Type.Optional(oneOf(deployments)),
   managed: Type.Optional(ManagedSummaryShape),
   backupSchedule: orNull(
     named("OverviewSchedule", {
@@ -200,7 +202,16 @@ const OverviewShape = named("Overview", {
       ),
     }),
   ),
-  lastBackup: orNull(named("LastBackup", { takenAt: Time, revision: Decimal, place: Type.String() })),
+  lastBackup: orNull(
+    named("LastBackup", {
+      takenAt: Time,
+      revision: Decimal,
+      place: Type.String(),
+      scheduled: Type.Optional(
+        Type.Boolean({ description: "True for a backup; omitted if the newest copy is a snapshot." }),
+      ),
+    }),
+  ),
   quotas: Type.Optional(
     Type.Array(
       named("QuotaFinding", {

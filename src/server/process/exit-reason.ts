@@ -16,9 +16,9 @@ export interface ExitReason {
   readonly remedy: string;
 }
 
-const replaceMember =
-  "remove this member from the cluster and add it again with an empty data directory, or, in a " +
-  "single-member cluster, restore from a backup";
+const orRestore = "or, in a single-member cluster, restore a backup with --restore-from";
+const replaceMember = `remove this member from the cluster and add it again with an empty data directory, ${orRestore}`;
+const repairMember = `start this member with an empty data directory, ${orRestore}`;
 const failedDisk = `check the disk and the kernel log, then restart the member; if it fails again, ${replaceMember}`;
 const damagedFile = `check the disk, then ${replaceMember}`;
 const provideKey = "start with the master key and the key ring that belong to this data directory";
@@ -54,7 +54,18 @@ export function isFatal(error: unknown): boolean {
 }
 
 /** Undefined for an error that concerns no file, such as a conflict with the cluster. Its message says what to do. */
-export function exitReasonOf(error: unknown, directories: Directories): ExitReason | undefined {
+export function exitReasonOf(
+  error: unknown,
+  options: Directories & Partial<Pick<ServerOptions, "managed">>,
+): ExitReason | undefined {
+  const found = reasonOf(error, options);
+  // The leader of a managed cluster replaces an empty member, so nobody has to remove it.
+  return found && options.managed
+    ? { ...found, remedy: found.remedy.replace(replaceMember, repairMember) }
+    : found;
+}
+
+function reasonOf(error: unknown, directories: Directories): ExitReason | undefined {
   const { dataDirectory, walDirectory } = directories;
   if (!(error instanceof Error)) return undefined;
   if (error instanceof LogDamagedError) return { file: error.file, remedy: error.advice };
@@ -76,7 +87,7 @@ export function exitReasonOf(error: unknown, directories: Directories): ExitReas
   }
   const remedy = remedyOfCode.find(([codes]) => codes.test(code))?.[1];
   if (remedy === undefined || ["listen", "bind", "connect"].includes(syscall))
-    return exitReasonOf(error.cause, directories);
+    return reasonOf(error.cause, directories);
   return { file: path ?? (code.startsWith("SQLITE") ? databaseIn(dataDirectory) : dataDirectory), remedy };
 }
 

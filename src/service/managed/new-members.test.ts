@@ -69,3 +69,11 @@ test("on loopback, each new member gets its own name, directory and ports", () =
   const { commands } = growing(line, ["http://127.0.0.1:2380"], ["http://127.0.0.1:2379"]);
   expect(commands).toEqual([own(2, 2381), own(3, 2383)]);
 });
+
+test("pods are added by the replica count, not by a command", () => {
+  const line = "--peers srv:_peer._tcp.db.default.svc.cluster.local --cluster-size 1";
+  expect(growing(line, ["http://db-1:2380"])).toEqual({
+    instructions: ["Set the replica count to 3."],
+    commands: [],
+  });
+});

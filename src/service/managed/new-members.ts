@@ -5,6 +5,7 @@ import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../base/net/loop
 import { shellQuoted } from "../../base/text/shell-words";
 import { hiddenValueOf } from "../../config/encryption-settings";
 import type { Member } from "../../proto/gen/etcd/rpc_pb";
+import { deploymentOf, hasPods, replicasAdvice } from "../status/advice";
 import { inheritedSettings, isCredentialFile, type Setting, splitAtName } from "../status/settings";
 
 export interface NewMembers {
@@ -44,6 +45,8 @@ const valueOf = (settings: readonly Setting[], flag: string): string | undefined
 export function newMembers(growth: Growth): NewMembers {
   const { settings, members, count } = growth;
   if (count === 0) return { instructions: [], commands: [] };
+  const deployment = deploymentOf(settings);
+  if (hasPods(deployment)) return { instructions: [replicasAdvice(deployment, growth.size)], commands: [] };
   const certificates = ["certs-dir", "cert-file", "peer-cert-file"].some((flag) => valueOf(settings, flag))
     ? ["First issue a certificate for each new member, for example with `keelson certs`."]
     : [];

@@ -2,6 +2,7 @@
 import { spanOf, written } from "../../base/text/format";
 import type { Stall, StallCause } from "../../member/stall-detector";
 import { isFreezeAlarm, unfreezeAdvice } from "../../base/domain/migration-freeze";
+import { type Deployment, freeSpaceAdvice } from "./advice";
 import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 const frozen: Obstacle = {
@@ -64,7 +65,7 @@ export function stallOf(members: readonly JudgedMember[]): Obstacle | undefined 
 }
 
 /** NOSPACE is raised for a full quota, for a full disk, or by a client. Each needs a different fix. */
-function noSpace(alarmed: readonly JudgedMember[]): Obstacle {
+function noSpace(alarmed: readonly JudgedMember[], deployment: Deployment): Obstacle {
   const word = "Read-only";
   const full = alarmed.filter(({ isDiskFull }) => isDiskFull === true);
   if (full.length > 0) {
@@ -86,9 +87,7 @@ function noSpace(alarmed: readonly JudgedMember[]): Obstacle {
       cause: "quota",
       word,
       sentence: "The database is full: puts are rejected, but reads and deletes still work.",
-      reasons: [
-        "Delete keys and compact, or raise --quota-backend-bytes. The alarm then clears automatically.",
-      ],
+      reasons: [`${freeSpaceAdvice(deployment)} The alarm then clears automatically.`],
     };
   }
   return {
@@ -104,12 +103,16 @@ export function blockedWrites(
   members: readonly JudgedMember[],
   alarms: readonly JudgedAlarm[],
   isMigrationTarget: boolean,
+  deployment: Deployment,
 ): Obstacle | undefined {
   if (alarms.some(isFreezeAlarm)) return frozen;
   const raised = alarms.filter(({ type }) => type === "nospace");
   // This comes before the migration, which cannot continue without space.
   if (raised.length > 0)
-    return noSpace(members.filter(({ id }) => raised.some(({ member }) => member === id)));
+    return noSpace(
+      members.filter(({ id }) => raised.some(({ member }) => member === id)),
+      deployment,
+    );
   if (isMigrationTarget) return migrating;
   const voters = members.filter(({ learner }) => !learner);
   const isStalled =

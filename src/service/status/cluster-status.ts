@@ -27,8 +27,10 @@ import { type ClusterEvent, mergedEvents, reworded, withNames, withSteps } from 
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
+import { idOf } from "../../member/managed/facts";
+import { type Deployment, deploymentOf } from "./advice";
 import { type LastBackup, lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
-import { type ManagedState, managedStateOf, type Wait } from "../managed/state";
+import { type ManagedState, managedStateOf, recordOf, type Wait } from "../managed/state";
 import { freshMs, type MemberView } from "./member-state";
 import { judge, type Verdict } from "./verdict";
 
@@ -54,6 +56,7 @@ export interface ClusterView {
   readonly backupProblem?: BackupProblem | undefined;
   readonly backupEncryption?:
     { readonly encrypted: boolean; readonly unencryptedBackups: number } | undefined;
+  readonly deployment: Deployment;
   /** Undefined unless this member runs in managed mode. */
   readonly managed?: ManagedState | undefined;
   /** The quotas that are nearly exhausted or exceeded. Undefined unless the caller is root. */
@@ -76,6 +79,7 @@ const sameRoundMs = 100;
 const snapshotLookMs = 15_000;
 const snapshotWaitMs = 200;
 const eventsShown = 20;
+const expectedNamesMax = 8;
 
 interface Heard {
   status: MemberStatus;
@@ -118,6 +122,7 @@ export class ClusterStatus {
   readonly #clock: Clock;
   readonly #own: OwnStatus;
   readonly #measures: Measures;
+  readonly #deployment: Deployment;
   readonly #heard = new Map<MemberId, Heard>();
   readonly #asking = new Map<MemberId, Promise<void>>();
   readonly #silent = new Map<MemberId, Silence>();
@@ -133,6 +138,7 @@ export class ClusterStatus {
     this.#clock = clock;
     this.#own = new OwnStatus(member, measures, activity);
     this.#measures = measures;
+    this.#deployment = deploymentOf(measures.settings);
     this.clusterId = hex16(member.clusterId);
     member.calls.answer(statusMethod, async () => {
       await this.#lookForSnapshots();
@@ -153,6 +159,13 @@ export class ClusterStatus {
     this.#cancel = this.#clock.after(askEveryMs, () => this.#tick());
   }
 
+  /** Shows a member that was just added under `name`, until it starts and announces its own. */
+  expectName(id: MemberId, name: string): void {
+    const { expectedNames } = this.#own;
+    expectedNames.set(hex16(id), name);
+    if (expectedNames.size > expectedNamesMax) expectedNames.delete(expectedNames.keys().next().value!);
+  }
+
   /** Returns what is known now, without asking other members. */
   view(call: Call): ClusterView {
     return this.#view(call, this.#heard);
@@ -168,6 +181,13 @@ export class ClusterStatus {
     const records = state.cluster.members().sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
     const ownCommit = this.#member.raft.status().commit;
     const led = leader === 0n ? undefined : statuses.get(leader);
+    const expectedNames = new Map([
+      ...[...statuses.values()].flatMap(({ status }) => Object.entries(status.expectedNames ?? {})),
+      ...this.#own.expectedNames,
+      ...(recordOf(this.#member)?.joins ?? []).map(
+        ({ memberId, name }) => [hex16(idOf(memberId)), name] as const,
+      ),
+    ]);
     const members = records.map((record): MemberView => {
       const own = record.ID === id;
       const heard = own
@@ -186,6 +206,7 @@ export class ClusterStatus {
       return {
         id: hex16(record.ID),
         name: record.name,
+        expectedName: expectedNames.get(hex16(record.ID)),
         learner: record.isLearner,
         peerUrls: record.peerURLs,
         clientUrls: record.clientURLs,
@@ -217,6 +238,7 @@ export class ClusterStatus {
       {
         self,
         managed,
+        deployment: this.#deployment,
         alarms,
         backupOverdue,
         backupProblem: schedule?.problem,
@@ -243,7 +265,8 @@ export class ClusterStatus {
       sight,
     );
     const nameOf = (unnamed: string): string =>
-      members.find((member) => member.id === unnamed)?.name || "Unnamed member";
+      members.find((member) => member.id === unnamed)?.name ||
+      (expectedNames.get(unnamed) ?? "Unnamed member");
     const lastBackup = lastBackupOf([
       schedule?.newest,
       ...members.map(({ name, status }) => placed(status?.lastSnapshot, name)),
@@ -271,6 +294,7 @@ export class ClusterStatus {
       backupOverdue,
       backupProblem: schedule?.problem,
       backupEncryption: schedule?.encryption,
+      deployment: this.#deployment,
       managed,
       events: withSteps(events, managed?.steps ?? [], self).slice(0, eventsShown),
     };

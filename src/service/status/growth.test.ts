@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { fullIn, growthOf } from "./growth";
+import { fullIn, growthOf, HistoryShare } from "./growth";
 
 const mib = 1024 ** 2;
 
@@ -46,4 +46,38 @@ test("the disk may be full before the quota", () => {
   });
   expect(fullIn({ databaseBytes: 1, quotaBytes: 100 })).toBeUndefined();
   expect(fullIn({ databaseBytes: 101, quotaBytes: 100 })).toEqual({ ms: 0, limit: "quota" });
+});
+
+test("history that automatic compaction will remove does not count toward a later forecast", () => {
+  const hourMs = 3_600_000;
+  const growth = { bytesPerDay: 240, spanMs: 600_000 };
+  const hoursLeft = (
+    keyShare: number,
+    quotaBytes: number,
+    auto: Parameters<HistoryShare["lastingGrowth"]>[1],
+  ) => {
+    const share = new HistoryShare();
+    for (let minute = 0; minute <= 90; minute++)
+      share.add(minute * 60_000, minute * 10, {
+        bytes: minute * keyShare,
+        historyBytes: minute * (1 - keyShare),
+      });
+    const lastingGrowth = share.lastingGrowth(growth, auto);
+    const full = fullIn({
+      databaseBytes: 0,
+      quotaBytes,
+      growthBytesPerDay: growth.bytesPerDay,
+      lastingGrowth,
+    });
+    return full && Math.round(full.ms / hourMs);
+  };
+  const hourly = { mode: "periodic", periodMs: hourMs } as const;
+  expect(hoursLeft(0, 1_000, undefined)).toBe(100);
+  expect(hoursLeft(0, 1_000, hourly)).toBeUndefined();
+  expect(hoursLeft(0, 1_000, { mode: "revision", retainedRevisions: 600 })).toBeUndefined();
+  expect(hoursLeft(0.5, 1_000, hourly)).toBe(2 + 2 * 98);
+  expect(hoursLeft(1, 1_000, hourly)).toBe(100);
+  // The database is full before the first compaction.
+  expect(hoursLeft(0, 10, hourly)).toBe(1);
+  expect(hoursLeft(0, 1_000, { mode: "revision", retainedRevisions: 600_000 })).toBe(100);
 });

@@ -1,4 +1,5 @@
 /** How fast the database grows, from its recorded sizes. */
+import { type AutoCompaction, compactionIntervalMs } from "../../member/housekeeping/auto-compaction";
 
 export interface Growth {
   /** 0 if the database is not growing. */
@@ -56,11 +57,56 @@ export function growthOf(recorded: readonly (number | null)[], stepMs: number): 
   return growth;
 }
 
+interface LastingGrowth {
+  readonly bytesPerDay: number;
+  readonly afterMs: number;
+}
+
+/** Tells the growth of the current keys from that of the history, which automatic compaction limits. */
+export class HistoryShare {
+  /** Oldest first. */
+  readonly #points: { atMs: number; revision: number; bytes: number; historyBytes: number }[] = [];
+
+  add(
+    atMs: number,
+    revision: number,
+    { bytes, historyBytes }: { bytes: number; historyBytes: number },
+  ): void {
+    this.#points.push({ atMs, revision, bytes, historyBytes });
+    while (this.#points[0]!.atMs < atMs - spansMs.at(-1)!) this.#points.shift();
+  }
+
+  /** Undefined if automatic compaction will not slow down `growth`. */
+  lastingGrowth(growth: Growth | undefined, auto: AutoCompaction | undefined): LastingGrowth | undefined {
+    const last = this.#points.at(-1);
+    if (growth === undefined || growth.bytesPerDay === 0 || auto === undefined || last === undefined)
+      return undefined;
+    const first = this.#points.find(({ atMs }) => atMs >= last.atMs - growth.spanMs)!;
+    const history = last.historyBytes - first.historyBytes;
+    const revisions = last.revision - first.revision;
+    // After a compaction, the measured growth already includes its effect.
+    const wasCompacted = this.#points.some(
+      ({ atMs, historyBytes }, at) => atMs > first.atMs && historyBytes < this.#points[at - 1]!.historyBytes,
+    );
+    if (wasCompacted || history <= 0 || revisions <= 0) return undefined;
+    const keys = Math.max(0, last.bytes - first.bytes);
+    const retainedMs =
+      auto.mode === "periodic"
+        ? auto.periodMs
+        : (auto.retainedRevisions / revisions) * (last.atMs - first.atMs);
+    return {
+      bytesPerDay: (growth.bytesPerDay * keys) / (keys + history),
+      afterMs: retainedMs + compactionIntervalMs(auto),
+    };
+  }
+}
+
 interface Sizes {
   readonly databaseBytes: number;
   readonly quotaBytes?: number | undefined;
   readonly diskFreeBytes?: number | undefined;
   readonly growthBytesPerDay?: number | undefined;
+  readonly lastingGrowth?: LastingGrowth | undefined;
 }
 
 /**
@@ -72,8 +118,13 @@ export function fullIn({
   quotaBytes = Infinity,
   diskFreeBytes = Infinity,
   growthBytesPerDay = 0,
+  lastingGrowth,
 }: Sizes): { readonly ms: number; readonly limit: "quota" | "disk" } | undefined {
   const leftBytes = Math.min(quotaBytes - databaseBytes, diskFreeBytes);
-  const ms = leftBytes <= 0 ? 0 : (leftBytes / growthBytesPerDay) * dayMs;
+  let ms = leftBytes <= 0 ? 0 : (leftBytes / growthBytesPerDay) * dayMs;
+  if (lastingGrowth !== undefined && ms > lastingGrowth.afterMs) {
+    const { afterMs, bytesPerDay } = lastingGrowth;
+    ms = afterMs + ((ms - afterMs) * growthBytesPerDay) / bytesPerDay;
+  }
   return Number.isFinite(ms) ? { ms, limit: leftBytes === diskFreeBytes ? "disk" : "quota" } : undefined;
 }

@@ -13,7 +13,7 @@ test("a stored snapshot is a warning until one is downloaded, and a newer one do
       placed(await lastSnapshotIn(first), "m1"),
       placed(await lastSnapshotIn(second), "m2"),
     ])!;
-    return [last.place, judgeBackup({ ageMs: 0, place: last.place }, undefined).state];
+    return [last.place, judgeBackup({ ageMs: 0, place: last.place }, undefined, "static").state];
   };
   const store = (directory: string, takenAtMs: number) =>
     Bun.write(
@@ -34,5 +34,7 @@ test.each([
   const newest = { name: "a", takenAtMs: 0, revision: 1, bytes: 1, tookMs: 1 };
   const stored = { schedule: checkSchedule({ when: "1h", to: [to] }), setAtMs: 0 };
   const found = scheduledBackups(recordsOf(stored, { series: "s", beganAtMs: 0, newest }), 0, "/data")!;
-  expect<string>(judgeBackup({ ageMs: 0, place: found.newest!.place }, { overdue: false }).state).toBe(state);
+  expect<string>(
+    judgeBackup({ ageMs: 0, place: found.newest!.place }, { overdue: false }, "static").state,
+  ).toBe(state);
 });

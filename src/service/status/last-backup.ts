@@ -1,5 +1,5 @@
 /**
- * Finds the newest backup: a scheduled one, a snapshot stored on a member, or one that a client downloaded.
+ * Finds the newest copy of the data: a backup, a snapshot stored on a member, or one that a client downloaded.
  */
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -25,6 +25,18 @@ function newest<Backup extends Taken>(backups: readonly (Backup | undefined)[]):
 }
 
 const inDataDirectory = "stored on";
+const inDestination = "in a scheduled destination";
+
+/** Only what the schedule has written is called a backup. Older releases report only the place. */
+export function copyKind({
+  place,
+  scheduled,
+}: {
+  readonly place: string;
+  readonly scheduled?: boolean | undefined;
+}): "backup" | "snapshot" {
+  return scheduled === true || place === inDestination ? "backup" : "snapshot";
+}
 
 /** Whether a backup is in a member's data directory, and would be lost with it. */
 export function isInDataDirectory({ place }: Pick<LastBackup, "place">): boolean {
@@ -95,7 +107,7 @@ export function scheduledBackups(records: Records, nowMs: number, dataDirectory:
   const backup = lastBackupOf(
     all.map(({ destination, newest: last }) => {
       const isInside = `${destination}/`.startsWith(`${resolve(dataDirectory)}/`);
-      const place = isInside ? `${inDataDirectory} this member` : "in a scheduled destination";
+      const place = isInside ? `${inDataDirectory} this member` : inDestination;
       return last && { takenAtMs: last.takenAtMs, revision: last.revision, place, scheduled: true };
     }),
   );

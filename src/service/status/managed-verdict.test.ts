@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ManagedState } from "../managed/state";
+import type { Deployment } from "./advice";
 import { judge } from "./verdict";
 import type { JudgedMember } from "./verdict-types";
 
@@ -12,6 +13,7 @@ function verdictOf(
   change: Partial<ManagedState>,
   down: readonly string[] = [],
   more: Partial<JudgedMember> = {},
+  deployment: Deployment = "managed",
 ) {
   const managed: ManagedState = {
     size: 3,
@@ -29,7 +31,7 @@ function verdictOf(
       : { ageMs: 0, silentMs: undefined };
     return { id: name, name, learner: false, leader: "m-0", ...answer, ...(name === "m-2" && more) };
   });
-  const { kind, sentence, reasons } = judge({ self: "m-0", members, alarms: [], managed });
+  const { kind, sentence, reasons } = judge({ self: "m-0", members, alarms: [], managed, deployment });
   return [`${kind}: ${sentence}`, ...reasons].join("\n");
 }
 
@@ -68,18 +70,34 @@ test("a member whose repair waits is not reported as stopped", () => {
 });
 
 test("lowered replicas are suspected only if the last members are down", () => {
-  expect(verdictOf({}, ["m-2"])).toContain(
+  expect(verdictOf({}, ["m-2"], {}, "kubernetes")).toContain(
     "no data is lost: increase it again, or run keelson scale 2 to remove m-2",
   );
-  expect(verdictOf({}, ["m-1"])).not.toContain("replicas");
+  expect(verdictOf({}, ["m-1"], {}, "kubernetes")).not.toContain("replica");
 });
 
 test("without a quorum, the advice covers lowered replicas and a lost majority", () => {
-  const text = verdictOf({ isPaused: true }, ["m-1", "m-2"]);
+  const text = verdictOf({ isPaused: true }, ["m-1", "m-2"], {}, "kubernetes");
   expect(text).toMatch(
     /^no-quorum: [^]*Set the count back to 3[^]*never repaired automatically.*--restore-from/,
   );
   expect(text).not.toMatch(/--force-new-cluster(?!-on)|paused/);
+});
+
+test.each<[Deployment, RegExp, RegExp]>([
+  [
+    "managed",
+    /Start m-1 and m-2[^]*--force-new-cluster-on=NAME[^]*--restore-from/,
+    /Helm|replica|pod|volume/i,
+  ],
+  ["systemd", /keelson service on m-1[^]*KEELSON_FORCE_NEW_CLUSTER_ON=.*KEELSON_RESTORE_FROM/, /--|Helm/],
+  ["kubernetes", /replica count[^]*PersistentVolumeClaims.*--restore-from/, /Helm/],
+  ["helm", /Helm value replicas to 2[^]*extraArgs.*Helm value restoreFrom/, /keelson scale|--restore-from/],
+  ["demo", /Type "start" in the terminal/, /--|Helm|replica/],
+])("the advice for members that are down fits the deployment %s", (deployment, wanted, unwanted) => {
+  const text = [["m-2"], ["m-1", "m-2"]].map((down) => verdictOf({}, down, {}, deployment)).join("\n");
+  expect(text).toMatch(wanted);
+  expect(text).not.toMatch(unwanted);
 });
 
 test("a damaged member need not be removed by hand", () => {

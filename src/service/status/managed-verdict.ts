@@ -1,6 +1,7 @@
 /** What managed mode adds to the verdict, and its advice where the manual procedure would be wrong. */
 import { plural } from "../../base/text/format";
 import { type ManagedState, waitText } from "../managed/state";
+import { type Deployment, hasPods, recoveryAdvice, startAdvice } from "./advice";
 import { type JudgedMember, named } from "./verdict-types";
 
 interface Concern {
@@ -17,15 +18,23 @@ export interface ManagedFindings {
 }
 
 /** The number of members that still run, if the others are those that lowering the replicas would stop. */
-function replicasLeft({ members }: ManagedState, down: readonly JudgedMember[]): number | undefined {
+function replicasLeft(
+  { members }: ManagedState,
+  deployment: Deployment,
+  down: readonly JudgedMember[],
+): number | undefined {
+  if (!hasPods(deployment)) return undefined;
   const left = members.length - down.length;
   const areLast = members.slice(left).every(({ name }) => down.some((member) => member.name === name));
   return left > 0 && areLast ? left : undefined;
 }
 
+const scaler = (deployment: Deployment): string => (deployment === "helm" ? "Helm" : "keelson scale");
+
 /** `survivor` is the member that makes the verdict. */
 export function lostQuorumAdvice(
   managed: ManagedState,
+  deployment: Deployment,
   down: readonly JudgedMember[],
   survivor: string,
 ): string[] {
@@ -34,18 +43,23 @@ export function lostQuorumAdvice(
     ({ reason, message }) => reason === "other-cluster" || message.includes("has already taken effect"),
   );
   if (other !== undefined) return [waitText(other)];
+  // The demo sets its members' flags itself.
+  if (deployment === "demo") return [];
   const lowered =
-    "If the replica count was reduced without keelson scale, no data is lost. Set the count back to " +
-    `${managed.members.length}, and run keelson scale before you reduce it again.`;
+    `If the replica count was reduced without ${scaler(deployment)}, no data is lost. Set the count back to ` +
+    `${managed.members.length}, and then scale down with ${scaler(deployment)}.`;
   return [
-    ...(replicasLeft(managed, down) === undefined ? [] : [lowered]),
-    "Quorum loss is never repaired automatically. If the data of those members is lost, restart the most up-to-date surviving member with " +
-      `--force-new-cluster-on NAME (this member is ${survivor}), or wipe all volumes and use --restore-from.`,
+    ...(replicasLeft(managed, deployment, down) === undefined ? [] : [lowered]),
+    `Quorum loss is never repaired automatically. ${recoveryAdvice(deployment, survivor)}`,
   ];
 }
 
 /** For members that are down while the cluster has a quorum. */
-export function downAdvice(managed: ManagedState, down: readonly JudgedMember[]): string[] {
+export function downAdvice(
+  managed: ManagedState,
+  deployment: Deployment,
+  down: readonly JudgedMember[],
+): string[] {
   // A member that has asked for its repair is running already, and one that is being removed is not needed.
   const stopped = down.filter(
     ({ name }) =>
@@ -53,12 +67,12 @@ export function downAdvice(managed: ManagedState, down: readonly JudgedMember[])
       managed.members.some((place) => place.name === name && place.state === "voter"),
   );
   if (stopped.length === 0) return [];
-  const left = managed.isShrinking ? undefined : replicasLeft(managed, stopped);
+  const left = managed.isShrinking ? undefined : replicasLeft(managed, deployment, stopped);
   const lowered =
-    "If the replica count was reduced without keelson scale, no data is lost: increase it again, or run " +
-    `keelson scale ${left} to remove ${named(stopped)}.`;
+    `If the replica count was reduced without ${scaler(deployment)}, no data is lost: increase it again, or ` +
+    `${deployment === "helm" ? `set the Helm value replicas to ${left}` : `run keelson scale ${left}`} to remove ${named(stopped)}.`;
   return [
-    `Start ${named(stopped)}. A member with lost or damaged data is repaired automatically once it is running.`,
+    `${startAdvice(deployment, named(stopped))}. A member with lost or damaged data is repaired automatically once it is running.`,
     ...(left === undefined ? [] : [lowered]),
   ];
 }

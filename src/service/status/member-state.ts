@@ -6,6 +6,8 @@ export interface MemberView {
   readonly id: string;
   /** Empty until the member has started. */
   readonly name: string;
+  /** The name under which the member was added, if that is known. The member list has no name until it starts. */
+  readonly expectedName?: string | undefined;
   readonly learner: boolean;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];

@@ -8,7 +8,7 @@ import { etcdLevel, keelsonVersion } from "../../base/version";
 import { WaitShape } from "../managed/state";
 import { CommitTimes } from "./commit-times";
 import { encryptionReportOf, EncryptionShape } from "./encryption";
-import { type Growth, growthOf } from "./growth";
+import { type Growth, growthOf, HistoryShare } from "./growth";
 import { oneOf } from "../../member/requests/peer-json";
 import { stallCauses } from "../../member/stall-detector";
 import { quotaStatusOf, QuotaStatusShape } from "./quota-findings";
@@ -77,6 +77,8 @@ export const MemberStatusShape = Type.Object({
   growthBytesPerDay: Type.Optional(Type.Number()),
   /** The time over which the growth was measured. Absent while it is not known. */
   growthSpanMs: Type.Optional(Type.Number()),
+  /** The growth that remains once automatic compaction limits the history, and when that is at the latest. */
+  lastingGrowth: Type.Optional(Type.Object({ bytesPerDay: Type.Number(), afterMs: Type.Number() })),
   diskFreeBytes: Type.Optional(Type.Number()),
   isDamaged: Type.Optional(Type.Boolean()),
   /** The verification of all rows of the database. Absent on older releases, which verify them at startup. */
@@ -125,6 +127,8 @@ export const MemberStatusShape = Type.Object({
   recent: Type.Optional(RecentOutcomesShape),
   /** What managed mode waits for. Absent unless the member runs in managed mode. */
   waiting: Type.Optional(Type.Array(WaitShape)),
+  /** The names of the members that were recently added in this member's console, by id. */
+  expectedNames: Type.Optional(Type.Record(Type.String(), Type.String())),
 });
 export type MemberStatus = Readonly<Static<typeof MemberStatusShape>>;
 
@@ -201,6 +205,8 @@ export class OwnStatus {
   readonly commits = new CommitTimes();
   readonly series = new Series();
   readonly day = new Series("day");
+  readonly expectedNames = new Map<string, string>();
+  readonly #historyShare = new HistoryShare();
   readonly #activity: ActivitySources;
   readonly #member: Host;
   readonly #measures: Measures;
@@ -325,6 +331,8 @@ export class OwnStatus {
     const minute = Math.floor((this.series.last * seriesStepMs) / this.day.stepMs);
     if (minute >= 0 && minute !== Math.floor(wallMs / this.day.stepMs)) this.day.addFrom(this.series, minute);
     this.series.add(wallMs, figures);
+    if (this.#member.options.autoCompaction !== undefined)
+      this.#historyShare.add(nowMs, state.revision, state.store.index.usage("", undefined));
     this.#recent = [
       ...this.#recent.slice(-2),
       { ...figures, roundTripMs: trips.length === 0 ? 0 : Math.min(...trips) },
@@ -418,6 +426,7 @@ export class OwnStatus {
       ...present("quotaBytes", options.quotaBytes < 0 ? undefined : options.quotaBytes),
       ...present("growthBytesPerDay", this.#growth()?.bytesPerDay || undefined),
       ...present("growthSpanMs", this.#growth()?.spanMs),
+      ...present("lastingGrowth", this.#historyShare.lastingGrowth(this.#growth(), options.autoCompaction)),
       ...present("diskFreeBytes", measures.diskFreeBytes()),
       isDamaged: member.health.damage.current !== undefined,
       scrub: {
@@ -467,6 +476,7 @@ export class OwnStatus {
         },
       ),
       ...(member.managed.isEnabled && { waiting: member.managed.waiting }),
+      ...(this.expectedNames.size > 0 && { expectedNames: Object.fromEntries(this.expectedNames) }),
       alarms: this.#alarms(),
       events: this.#events.latest.slice(0, eventsTold),
       ...present("quotas", quotaStatusOf(member.quotaMonitor)),

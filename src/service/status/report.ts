@@ -3,6 +3,7 @@ import type { Call } from "../../api/call";
 import type { BackupProblem } from "../../backup/health";
 import { type ManagedSummary, managedSummaryOf } from "../managed/state";
 import type { ApiServices } from "../services";
+import type { Deployment } from "./advice";
 import type { ClusterView, MemberView } from "./cluster-status";
 import type { EncryptionReport } from "./encryption";
 import { isFresh, type MemberRole, type MemberState, roleOf, stateOf } from "./member-state";
@@ -26,9 +27,10 @@ export interface ClusterReport {
   readonly verdict: Omit<Verdict, "label" | "reasons"> & { label?: string; reasons: string[] };
   readonly members: MemberReport[];
   readonly alarms: ClusterView["alarms"][number][];
+  readonly deployment?: Deployment;
   readonly managed?: ManagedSummary;
   readonly backupSchedule: ScheduleReport | null;
-  readonly lastBackup: { takenAt: string; revision: string; place: string } | null;
+  readonly lastBackup: { takenAt: string; revision: string; place: string; scheduled?: boolean } | null;
   readonly quotas?: QuotaReport[];
   readonly events?: (Pick<ClusterEvent, "seenBy" | "text"> & { time: string; level: EventLevel })[];
 }
@@ -162,6 +164,7 @@ export async function clusterReport(
     verdict: { ...verdict, reasons: [...verdict.reasons] },
     members: view.members.map((member) => memberReportOf(member, view, machines?.get(member.id))),
     alarms: [...view.alarms],
+    deployment: view.deployment,
     ...(view.managed && { managed: managedSummaryOf(view.managed) }),
     backupSchedule:
       view.backupOverdue === undefined
@@ -179,6 +182,7 @@ export async function clusterReport(
             takenAt: iso(lastBackup.takenAtMs),
             revision: String(lastBackup.revision),
             place: lastBackup.place,
+            ...(lastBackup.scheduled && { scheduled: true }),
           },
     ...(view.quotas && { quotas: [...view.quotas] }),
     events: view.events.map(({ atMs, seenBy, tone, text }) => ({

@@ -44,6 +44,7 @@ export interface Obstacle {
 export interface JudgedMember {
   readonly id: string;
   readonly name: string;
+  readonly expectedName?: string | undefined;
   readonly learner: boolean;
   /** The age of the member's latest status report. Undefined if the member has never answered. */
   readonly ageMs: number | undefined;
@@ -82,7 +83,7 @@ export function unreachable(members: readonly Pick<JudgedMember, "name" | "id">[
 }
 
 /** Returns "m1", "m1 and m2" or "m1, m2 and m3". */
-export function named(members: readonly Pick<JudgedMember, "name" | "id">[]): string {
-  const names = members.map(({ name, id }) => name || id);
+export function named(members: readonly Pick<JudgedMember, "name" | "expectedName" | "id">[]): string {
+  const names = members.map(({ name, expectedName, id }) => name || (expectedName ?? id));
   return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)!}`;
 }

@@ -7,6 +7,14 @@ import { plural, spanOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { ManagedState } from "../managed/state";
 import { fullVisibility, type Visibility } from "./activity/visibility";
+import {
+  type Deployment,
+  growAdvice,
+  recoveryAdvice,
+  replaceAdvice,
+  startAdvice,
+  totalLossAdvice,
+} from "./advice";
 import { blockedWrites, stallOf } from "./blocked-writes";
 import { failingRequests } from "./failing-requests";
 import { downAdvice, lostQuorumAdvice, managedFindings } from "./managed-verdict";
@@ -75,6 +83,7 @@ interface Judged {
   readonly isAuthEnabled?: boolean;
   /** Undefined outside managed mode. */
   readonly managed?: ManagedState | undefined;
+  readonly deployment?: Deployment;
 }
 
 const diskFreeWarningBytes = 1024 ** 3;
@@ -176,6 +185,7 @@ function judgeStarted({
   isMigrationTarget = false,
   isAuthEnabled = false,
   managed: enabled,
+  deployment = enabled === undefined ? "static" : "managed",
 }: Judged): Verdict {
   const managed = enabled?.size === undefined ? undefined : enabled;
   const own = members.find(({ id }) => id === self);
@@ -195,7 +205,9 @@ function judgeStarted({
     return verdict(
       "corrupt",
       `The data on ${who.length === 0 ? "one member" : named(who)} differs from the other members; writes are rejected.`,
-      ["Compare the members' data, then replace the member that differs."],
+      [
+        `Compare the members' data. ${replaceAdvice(deployment, who.length === 1 ? named(who) : "the member that differs")}`,
+      ],
     );
   }
   // Find members whose status is stale although no status poll has failed. This happens just after polling resumes.
@@ -212,15 +224,13 @@ function judgeStarted({
     const down = voters.filter((voter) => !isFresh(voter));
     const recovery =
       enabled === undefined
-        ? [
-            "If they are permanently lost, restart one surviving member with --force-new-cluster, or restore a backup.",
-          ]
-        : lostQuorumAdvice(enabled, down, own.name);
+        ? [recoveryAdvice(deployment, own.name)]
+        : lostQuorumAdvice(enabled, deployment, down, own.name);
     return verdict(
       "no-quorum",
       `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can be reached; quorum is ${quorum}.`,
       [
-        `Start ${named(down)}, or fix the network if they are running; writes then resume.`,
+        `${startAdvice(deployment, named(down))}, or fix the network if they are running; writes then resume.`,
         ...recovery,
         "Data may be stale: if only the network is down, the other members may still accept writes.",
       ],
@@ -231,7 +241,7 @@ function judgeStarted({
     return verdict("no-quorum", "There is no leader; an election is in progress.", reasons);
   }
   if (own.leader === undefined) reasons.push("This member has no leader, but other members do.");
-  const blocked = blockedWrites(members.filter(isFresh), alarms, isMigrationTarget);
+  const blocked = blockedWrites(members.filter(isFresh), alarms, isMigrationTarget, deployment);
   if (blocked !== undefined) return obstructed("read-only", blocked, reasons);
   const dangers = dangersOf(members.filter(isFresh));
   if (isAuthEnabled) dangers.push(...authDifferences(members.filter(isFresh)));
@@ -245,8 +255,8 @@ function judgeStarted({
       managed !== undefined && voters.length - damaged.length >= quorum
         ? "Check the disk. The member is repaired automatically as long as the remaining members have a quorum."
         : members.length > damaged.length
-          ? "Check the disk, then remove the member and add it again with an empty data directory."
-          : "Check the disk, then restore a backup. A member with a damaged database cannot be restarted.";
+          ? `Check the disk. ${replaceAdvice(deployment, "the member")}`
+          : `A member with a damaged database cannot be restarted. Check the disk, ${totalLossAdvice(deployment)}.`;
     const obstacle = { cause: "damaged", word: words.degraded, sentence, reasons: [fix] } as const;
     return obstructed("degraded", obstacle, [...reasons, ...dangers]);
   }
@@ -259,7 +269,7 @@ function judgeStarted({
         ? "one more failure will stop writes"
         : `the cluster can lose ${plural(spare, "more member")}`;
     return verdict("degraded", `${unreachable(silent)}; ${left}.`, [
-      ...(managed === undefined ? [] : downAdvice(managed, silent)),
+      ...(managed === undefined ? [] : downAdvice(managed, deployment, silent)),
       ...reasons.filter((reason) => !absences.includes(reason)),
       ...dangers,
     ]);
@@ -278,7 +288,11 @@ function judgeStarted({
   }
   // If the intended size is larger, managed mode has its own advice.
   const growth = (advice: string): string[] =>
-    managed === undefined ? [advice] : managed.size! < 3 ? [`${advice} Run keelson scale 3.`] : [];
+    managed === undefined
+      ? [advice]
+      : managed.size! < 3
+        ? [`${advice} ${growAdvice(deployment, voters.length)}`]
+        : [];
   if (members.length === 1 && own.isLocal === true && enabled === undefined) {
     const local = verdict("at-risk", "Running on loopback only, without redundancy.");
     return { ...local, label: "Single member", singleMember: true };

@@ -7,7 +7,7 @@ export class DamagedStateError extends Error {
   constructor(readonly what: string) {
     super(
       `the state database is damaged: ${what}. No damaged data was returned to clients. Check the disk, ` +
-        "then restore this member from a snapshot, or remove it from the cluster and add it again",
+        "then remove this member and add it again, or restore a backup with --restore-from if it is the only one",
     );
   }
 }

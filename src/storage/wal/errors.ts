@@ -22,8 +22,8 @@ export class LogDamagedError extends Error {
 /** What an operator can do about a damaged log. */
 const replaceAdvice =
   "Do not delete individual files, because acknowledged writes would be lost. In a cluster, remove " +
-  "this member and add it again with an empty data directory. If this is the only member, restore it " +
-  "from its latest snapshot";
+  "this member and add it again with an empty data directory. If this is the only member, restore a " +
+  "backup with --restore-from";
 
 /** The log's format is too new for this build to read. */
 export class LogVersionError extends Error {

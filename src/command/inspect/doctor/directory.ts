@@ -51,7 +51,7 @@ import {
 import { examineCertificates, examineDisk, examineOpenFiles, examinePorts } from "./machine";
 
 const replaceFix =
-  "If the other members are healthy, remove this member and rejoin it with an empty data directory. Otherwise, run keelson snapshot restore.";
+  "If the other members are healthy, remove this member and rejoin it with an empty data directory. Otherwise, restore a backup with --restore-from.";
 const repairFix =
   "Start the member: it is repaired automatically if the other members have a quorum. Otherwise, run keelson status.";
 const newerFix = "Use the newer Keelson version that wrote this directory.";
@@ -155,6 +155,7 @@ async function examineState(
   const compactedAtMs = compactedRevision < 0 ? undefined : state.times.timeOf(compactedRevision);
   const schedule = scheduledBackups(state.namedRecords, nowMs, dataDirectory);
   const last = lastBackupOf([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
+  const deployment = isManaged(dataDirectory) ? "managed" : "static";
   const voters = state.cluster.configuration().voters.length;
   return [
     self !== undefined && state.cluster.isRemoved(self)
@@ -168,12 +169,12 @@ async function examineState(
         )
       : voters === 0
         ? unknown("quorum", "The database does not list any members yet.")
-        : judgeVoters(voters, isManaged(dataDirectory)),
+        : judgeVoters(voters, deployment),
     ...problemsOr(
       state.cluster
         .alarms()
         .map(({ alarm, memberID }) =>
-          judgeAlarm(alarm === AlarmType.NOSPACE ? "nospace" : "corrupt", nameOf(memberID)),
+          judgeAlarm(alarm === AlarmType.NOSPACE ? "nospace" : "corrupt", nameOf(memberID), deployment),
         ),
       noAlarms,
     ),
@@ -182,6 +183,7 @@ async function examineState(
       state.sizes().totalBytes,
       knowsQuota ? quotaBytes : null,
       systemDisk().freeBytes(dataDirectory),
+      deployment,
     ),
     timeMs > nowMs + 1_000
       ? warn(
@@ -203,10 +205,11 @@ async function examineState(
           revision,
           compactedRevision < 0 ? undefined : compactedRevision,
           compactedAtMs && nowMs - compactedAtMs,
+          deployment,
         )
       : autoCompacting,
     // The schedule is not checked: a stopped member's data cannot show whether backups are on time now.
-    judgeBackup(last && { ageMs: nowMs - last.takenAtMs, place: last.place }, undefined),
+    judgeBackup(last && { ...last, ageMs: nowMs - last.takenAtMs }, undefined, deployment),
   ];
 }
 

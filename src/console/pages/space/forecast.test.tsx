@@ -28,3 +28,12 @@ test("the advice matches the cause", () => {
     /new keys in .*increase --quota-backend-bytes/,
   );
 });
+
+test("no date is forecast for history that automatic compaction limits", () => {
+  const sizes = { ...growing, lastingGrowth: { bytesPerDay: 0, afterMs: 7_200_000 } };
+  expect(words(<FullIn sizes={sizes} />)).toBe("limited by automatic compaction");
+  const text = words(
+    <Forecast sizes={sizes} cause={undefined} auto={{ mode: "periodic", periodMs: 3_600_000 }} />,
+  );
+  expect(text).toMatch(/^Growth is limited by automatic compaction.*retains 1 h\.$/);
+});

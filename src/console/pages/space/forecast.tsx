@@ -2,8 +2,10 @@
 /** When the database will be full, why, and what helps. */
 import { fromBinaryString } from "../../../base/bytes";
 import type { Cause, SpaceService } from "../../../service/browse/space";
+import { compactionAdvice, type Deployment, settingName } from "../../../service/status/advice";
 import { fullIn } from "../../../service/status/growth";
 import type { MemberStatus } from "../../../service/status/member-status";
+import { Prose } from "../../components/prose";
 import { Bytes } from "../../components/values";
 import type { Child, Html } from "../../html";
 import { address } from "../../query";
@@ -14,7 +16,7 @@ const hourMs = 3_600_000;
 
 type Sizes = Pick<
   MemberStatus,
-  "databaseBytes" | "quotaBytes" | "diskFreeBytes" | "growthBytesPerDay" | "growthSpanMs"
+  "databaseBytes" | "quotaBytes" | "diskFreeBytes" | "growthBytesPerDay" | "growthSpanMs" | "lastingGrowth"
 >;
 
 export function spaceHref(prefix: string): string {
@@ -38,7 +40,10 @@ export function FullIn({ sizes }: { readonly sizes: Sizes }): Html {
   if (sizes.growthSpanMs === undefined) return <span class="muted">not measured yet</span>;
   if (sizes.growthBytesPerDay === undefined)
     return <span class="muted">{`no growth in the last ${span}`}</span>;
-  if (full === undefined) return <span class="muted">no known limit</span>;
+  if (full === undefined)
+    return (
+      <span class="muted">{sizes.lastingGrowth ? "limited by automatic compaction" : "no known limit"}</span>
+    );
   return (
     <>
       {roughly(full.ms)} <span class="muted">{`based on the last ${span}`}</span> {why}
@@ -52,11 +57,13 @@ export function Forecast({
   cause,
   auto,
   quotaKeepMs,
+  deployment = "static",
 }: {
   readonly sizes: Sizes;
   readonly cause: Cause | undefined;
   readonly auto: SpaceService["autoCompaction"];
   readonly quotaKeepMs?: number | undefined;
+  readonly deployment?: Deployment;
 }): Html {
   const full = fullIn(sizes);
   const { growthSpanMs, growthBytesPerDay } = sizes;
@@ -81,6 +88,21 @@ export function Forecast({
   const pace = `The database is growing by ${written(bytesOf(Math.round(growthBytesPerDay / 24)))} per hour, based on the last ${span}.`;
   const when =
     full === undefined ? "Growing" : `${full.limit === "disk" ? "Disk full" : "Full"} in ${roughly(full.ms)}`;
+  const { lastingGrowth: lasting } = sizes;
+  // If new keys are the main cause, the advice below applies.
+  const isLimited =
+    lasting !== undefined &&
+    (full?.ms ?? Infinity) > lasting.afterMs &&
+    2 * lasting.bytesPerDay < growthBytesPerDay;
+  if (isLimited && auto !== undefined)
+    return (
+      <Verdict head="Growth is limited by automatic compaction">
+        <p>{`${pace} This is mostly history, of which automatic compaction ${retentionOf(auto)}.`}</p>
+        {full !== undefined && (
+          <p>{`New keys would fill the ${full.limit === "disk" ? "disk" : "database"} in ${roughly(full.ms)}.`}</p>
+        )}
+      </Verdict>
+    );
   if (cause === undefined)
     return (
       <Verdict head={when}>
@@ -112,21 +134,20 @@ export function Forecast({
           {full?.limit === "disk" ? (
             "add disk space"
           ) : (
-            <>
-              increase <code>--quota-backend-bytes</code>
-            </>
+            <Prose text={`increase ${settingName(deployment, "quota-backend-bytes")}`} />
           )}
           .
         </p>
       ) : auto === undefined ? (
         <p>
-          Automatic compaction is off. <a href="/ui/space/compact">Compact now</a>, and restart the members
-          with <code>--auto-compaction-retention=1h</code>.
+          Automatic compaction is off. <a href="/ui/space/compact">Compact now</a>.{" "}
+          <Prose text={compactionAdvice(deployment)} />
         </p>
       ) : (
         <p>
           {`Automatic compaction ${retentionOf(auto)}, which limits this growth. If space is still likely to run out, `}
-          <a href="/ui/space/compact">compact now</a> and lower <code>--auto-compaction-retention</code>.
+          <a href="/ui/space/compact">compact now</a> and lower{" "}
+          <Prose text={settingName(deployment, "auto-compaction-retention")} />.
         </p>
       )}
       {isHistory && full?.limit === "quota" && quotaKeepMs !== undefined && (

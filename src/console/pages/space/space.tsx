@@ -71,6 +71,7 @@ export const spacePage: Page = {
                   cause={survey?.cause}
                   auto={space.autoCompaction}
                   quotaKeepMs={space.quotaKeepMs}
+                  deployment={request.services.status.view(call).deployment}
                 />
               </Live>
             </>

@@ -109,9 +109,9 @@ test.each<[Change, string]>([
   ],
   [
     { lastBackup: { takenAt: time, revision: "9", place: "stored on m1" } },
-    "warn: The latest backup is 0 s old, stored on m1. It is in the data directory, and would be lost with it.",
+    "warn: The latest snapshot is 0 s old, stored on m1. It is in the data directory, and would be lost with it.",
   ],
-  [{ time: "2030-01-13T00:00:00Z" }, "warn: The latest backup is 3 d old, here."],
+  [{ time: "2030-01-13T00:00:00Z" }, "warn: The latest snapshot is 3 d old, here."],
   [{ time: "2030-01-13T00:00:00Z", backupSchedule: { overdue: false } }, ""],
 ])("doctor finds %j", (change, text) => expect(problemsWith(change)).toBe(text));
 
@@ -119,7 +119,8 @@ test("doctor recommends a quota that fits the disk, and warns about one that doe
   const gibibyte = 1024 ** 3;
   const advice =
     "The recommended maximum quota for this disk is 10.0 GiB (--quota-backend-bytes=10737418240).";
-  const judged = (quotaBytes: number) => judgeSpace("here", 2 * gibibyte, quotaBytes, 29 * gibibyte);
+  const judged = (quotaBytes: number) =>
+    judgeSpace("here", 2 * gibibyte, quotaBytes, 29 * gibibyte, "static");
   expect(judged(8 * gibibyte)).toMatchObject({ state: "ok", text: expect.stringContaining(advice) });
   for (const quotaBytes of [2 * gibibyte, 32 * gibibyte])
     expect(judged(quotaBytes)).toMatchObject({ state: "warn", fix: expect.stringContaining(advice) });

@@ -1,6 +1,7 @@
 /** Examines a running cluster, using the status that its members report. */
 import { millisecondsOf, plural, written } from "../../../base/text/format";
 import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/loopback";
+import { type Deployment, recoveryAdvice, tlsAdvice } from "../advice";
 import type { ClusterReport, MemberReport as Member } from "../report";
 import { canWrite, named, unreachable } from "../verdict-types";
 import { examineEncryption } from "./encryption";
@@ -35,7 +36,7 @@ const untold = (check: string): Finding => unknown(check, "No member has reporte
 const worstFirst = <Item>(items: readonly Item[], badness: (item: Item) => number): Item[] =>
   items.toSorted((a, b) => badness(b) - badness(a));
 
-function quorum({ members, leader, managed, verdict }: ClusterReport): Finding {
+function quorum({ members, leader, managed, verdict }: ClusterReport, deployment: Deployment): Finding {
   // In managed mode, the verdict has the advice that fits the intended size.
   const managedFix = managed && verdict.reasons.join(" ");
   const voters = members.filter(({ learner }) => !learner);
@@ -47,8 +48,7 @@ function quorum({ members, leader, managed, verdict }: ClusterReport): Finding {
     return fail(
       "quorum",
       `${text}; the cluster has no quorum.`,
-      managedFix ||
-        "Restart the unreachable members. If they are permanently lost, restart one surviving member with --force-new-cluster, or restore a backup.",
+      managedFix || `Restart the unreachable members. ${recoveryAdvice("static", "")}`,
     );
   if (leader === null)
     return fail(
@@ -57,7 +57,7 @@ function quorum({ members, leader, managed, verdict }: ClusterReport): Finding {
       "If no leader is elected, check the peer ports and the members' logs.",
     );
   if (verdict.singleMember === true) return singleMember;
-  if (silent.length === 0) return judgeVoters(voters.length, managed !== undefined);
+  if (silent.length === 0) return judgeVoters(voters.length, deployment);
   return warn(
     "quorum",
     `${text}; ${spare === 0 ? "one more failure will stop writes" : `the cluster can lose ${spare} more`}.`,
@@ -206,7 +206,10 @@ function sharedCas(members: readonly Answering[]): Finding[] {
   );
 }
 
-function compaction({ members, revision, compactedRevision, compactedAt, time }: ClusterReport): Finding {
+function compaction(
+  { members, revision, compactedRevision, compactedAt, time }: ClusterReport,
+  deployment: Deployment,
+): Finding {
   const off = members.filter(({ machine }) => machine?.autoCompaction === false);
   const on = members.filter(({ machine }) => machine?.autoCompaction === true);
   if (off.length === 0) return on.length === 0 ? untold("compaction") : autoCompacting;
@@ -222,13 +225,14 @@ function compaction({ members, revision, compactedRevision, compactedAt, time }:
     Number(revision),
     compactedRevision === null ? undefined : Number(compactedRevision),
     ageMs,
+    deployment,
   );
 }
 
 /** Only root gets the state of quotas, and only from releases that have them. */
 function quotas({ quotas: found }: ClusterReport): Finding[] {
   if (found === undefined) return [];
-  const fix = "Reduce the usage, or raise the limit with keelson quota set.";
+  const fix = "Reduce the usage, or raise the limit in the setup file or with keelson quota set.";
   return problemsOr(
     found.map(({ text }) => warn("quotas", `${text}.`, fix)),
     ok("quotas", "No prefix or user is near its quota."),
@@ -243,6 +247,7 @@ interface Examined {
 
 export function examineCluster({ overview, problems }: Examined): Finding[] {
   const { verdict, alarms, lastBackup, backupSchedule } = overview;
+  const { deployment = overview.managed === undefined ? "static" : "managed" } = overview;
   const nowMs = Date.parse(overview.time);
   const members = overview.members.filter((member): member is Answering => member.figures !== null);
   const machines = members.flatMap((member) =>
@@ -258,11 +263,11 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
     own.map(({ file, expiresAt }) => ({ name: `${file} on ${name}`, atMs: Date.parse(expiresAt) })),
   );
   return [
-    quorum(overview),
+    quorum(overview, deployment),
     ...managedMode(overview),
     ...problemsOr(
       alarms.map(({ type, member }) =>
-        judgeAlarm(type, overview.members.find(({ id }) => id === member)?.name || member),
+        judgeAlarm(type, overview.members.find(({ id }) => id === member)?.name || member, deployment),
       ),
       noAlarms,
     ),
@@ -287,7 +292,13 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
     ),
     ...problemsOr(
       worstFirst(members, ({ figures }) => figures.databaseBytes).map(({ figures, ...member }) =>
-        judgeSpace(`on ${nameOf(member)}`, figures.databaseBytes, figures.quotaBytes, figures.diskFreeBytes),
+        judgeSpace(
+          `on ${nameOf(member)}`,
+          figures.databaseBytes,
+          figures.quotaBytes,
+          figures.diskFreeBytes,
+          deployment,
+        ),
       ),
       untold("space"),
     ),
@@ -302,7 +313,7 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
               warn(
                 "certificates",
                 `Remote clients can connect to ${names(open)} without TLS.`,
-                "Create certificates with keelson certs, and listen on https:// URLs.",
+                tlsAdvice(deployment),
               ),
             ]),
         ...sharedCas(members),
@@ -314,16 +325,15 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
     ...(releases.state === "ok" ? problemsOr(settings(members), releases) : [releases]),
     ...problemsOr(
       worstFirst(machines, ({ openFiles, openFilesMax }) => openFiles / openFilesMax).map(
-        ({ name, openFiles, openFilesMax }) => judgeOpenFiles(name, openFiles, openFilesMax),
+        ({ name, openFiles, openFilesMax }) => judgeOpenFiles(name, openFiles, openFilesMax, deployment),
       ),
       untold("descriptors"),
     ),
-    compaction(overview),
+    compaction(overview, deployment),
     judgeBackup(
-      lastBackup === null
-        ? undefined
-        : { ageMs: nowMs - Date.parse(lastBackup.takenAt), place: lastBackup.place },
+      lastBackup === null ? undefined : { ...lastBackup, ageMs: nowMs - Date.parse(lastBackup.takenAt) },
       backupSchedule ?? undefined,
+      deployment,
     ),
     ...examineEncryption(overview),
     ...issuers(members),

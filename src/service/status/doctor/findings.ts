@@ -10,8 +10,19 @@ import {
   written,
 } from "../../../base/text/format";
 import { isFreezeAlarm, unfreezeAdvice } from "../../../base/domain/migration-freeze";
+import {
+  backupAdvice,
+  compactionAdvice,
+  type Deployment,
+  freeSpaceAdvice,
+  growAdvice,
+  hasPods,
+  oddSizeAdvice,
+  replaceAdvice,
+  settingName,
+} from "../advice";
 import type { ScheduleReport } from "../report";
-import { isInDataDirectory } from "../last-backup";
+import { copyKind, isInDataDirectory } from "../last-backup";
 
 /** "unknown" means that the check could not be made. */
 export const findingStates = ["ok", "warn", "fail", "unknown"] as const;
@@ -85,6 +96,7 @@ export function judgeSpace(
   databaseBytes: number,
   quotaBytes: number | null,
   freeBytes: number | null,
+  deployment: Deployment,
 ): Finding {
   const quota = quotaBytes ? ` (${percentOf(databaseBytes / quotaBytes)} of its quota)` : "";
   const text = `The database ${where} uses ${bytes(databaseBytes)}${quota}${freeBytes === null ? "" : `; the disk has ${bytes(freeBytes)} free`}.`;
@@ -94,15 +106,12 @@ export function judgeSpace(
   const advice =
     fitting === undefined
       ? ""
-      : ` The recommended maximum quota for this disk is ${bytes(fitting)} (--quota-backend-bytes=${fitting}).`;
+      : ` The recommended maximum quota for this disk is ${bytes(fitting)} (${settingName(deployment, "quota-backend-bytes")}=${fitting}).`;
   if (quotaBytes && databaseBytes >= fullShare * quotaBytes) {
-    const fix =
-      "Compact and defragment the database on the console's Space page, or raise --quota-backend-bytes.";
-    return warn("space", text, fix + advice);
+    return warn("space", text, freeSpaceAdvice(deployment) + advice);
   }
   if (quotaBytes && freeBytes !== null && quotaBytes > databaseBytes + freeBytes) {
-    const fix =
-      "The disk will be full before the quota is reached. Expand the disk, or lower --quota-backend-bytes.";
+    const fix = `The disk will be full before the quota is reached. Expand the disk, or lower ${settingName(deployment, "quota-backend-bytes")}.`;
     return warn("space", text, fix + advice);
   }
   return ok("space", text + advice);
@@ -114,16 +123,25 @@ function fittingQuota(availableBytes: number): number {
   return Math.floor(availableBytes / 3 / unit) * unit;
 }
 
-export function judgeOpenFiles(who: string, open: number | undefined, limit: number): Finding {
+export function judgeOpenFiles(
+  who: string,
+  open: number | undefined,
+  limit: number,
+  deployment?: Deployment,
+): Finding {
   const text =
     open === undefined
       ? `${who} can open ${countOf(limit)} files.`
       : `${who} uses ${countOf(open)} of ${countOf(limit)} file descriptors.`;
   if (limit >= openFilesMin && (open ?? 0) < fullShare * limit) return ok("descriptors", text);
+  const where =
+    deployment !== undefined && hasPods(deployment)
+      ? "for the container runtime"
+      : "in the systemd unit, or raise ulimit -n";
   return warn(
     "descriptors",
     text,
-    `Each connection uses a file descriptor. Set LimitNOFILE=${Math.max(65_536, 2 * limit)} in the systemd unit, or raise ulimit -n.`,
+    `Each connection uses a file descriptor. Set LimitNOFILE=${Math.max(65_536, 2 * limit)} ${where}.`,
   );
 }
 
@@ -143,15 +161,13 @@ export function judgeCertificates(
 }
 
 /** Rates the failure tolerance of a cluster, assuming that all voters are up. */
-export function judgeVoters(voters: number, isManaged: boolean): Finding {
+export function judgeVoters(voters: number, deployment: Deployment): Finding {
   const text =
     voters === 1
       ? "Single member: no redundancy."
       : `Can lose ${Math.floor((voters - 1) / 2)} of ${voters} voting members.`;
-  const how = isManaged ? "the command that keelson scale 3 prints" : "keelson --join";
-  if (voters < 3)
-    return warn("quorum", text, `Start ${voters === 2 ? "a third member" : "two more members"} with ${how}.`);
-  const fix = isManaged ? "Run keelson scale with an odd size." : "Add or remove a member.";
+  if (voters < 3) return warn("quorum", text, growAdvice(deployment, voters));
+  const fix = oddSizeAdvice(deployment);
   return voters % 2 === 0
     ? warn(
         "quorum",
@@ -176,13 +192,13 @@ export const noCertificates = ok("certificates", "No certificates are in use.");
 export const autoCompacting = ok("compaction", "Automatic compaction is enabled.");
 
 /** `who` is the name of the alarm's member, or its id if it is not in the cluster. */
-export function judgeAlarm(type: string, who: string): Finding {
+export function judgeAlarm(type: string, who: string, deployment: Deployment): Finding {
   if (isFreezeAlarm({ type, member: who.padStart(16, "0") }))
     return fail("alarms", "Frozen by a migration: writes are rejected.", unfreezeAdvice);
   const fix =
     type === "nospace"
-      ? "Delete keys and compact, or free up disk space. The alarm then clears automatically. If a client raised the alarm or the member is down, run keelson ctl alarm disarm."
-      : `Remove ${who} and rejoin it with an empty data directory, then run keelson ctl alarm disarm.`;
+      ? `${freeSpaceAdvice(deployment)} If the disk is full, free up space on it. The alarm then clears automatically. If a client raised the alarm or the member is down, run keelson ctl alarm disarm.`
+      : `${replaceAdvice(deployment, who)} Then run keelson ctl alarm disarm.`;
   return fail("alarms", `A ${type.toUpperCase()} alarm is active for ${who}.`, fix);
 }
 
@@ -195,9 +211,9 @@ export function judgeHistory(
   revision: number,
   compacted: number | undefined,
   oldestAgeMs: number | undefined,
+  deployment: Deployment,
 ): Finding {
-  const fix =
-    "Start all members with --auto-compaction-retention=1h. By default, history is compacted only when the database reaches 80 % of its quota.";
+  const fix = `${compactionAdvice(deployment)} By default, history is compacted only when the database reaches 80 % of its quota.`;
   if (compacted === undefined) return warn("compaction", `${lead}The history has never been compacted.`, fix);
   const text = `${lead}Compacted to revision ${compacted}${oldestAgeMs === undefined ? "" : ` (${span(oldestAgeMs)} old)`}; the current revision is ${revision}.`;
   return revision > compacted && (oldestAgeMs ?? 0) > 7 * dayMs
@@ -206,11 +222,15 @@ export function judgeHistory(
 }
 
 export function judgeBackup(
-  last: { readonly ageMs: number; readonly place: string } | undefined,
+  last:
+    { readonly ageMs: number; readonly place: string; readonly scheduled?: boolean | undefined } | undefined,
   schedule: ScheduleReport | undefined,
+  deployment: Deployment,
 ): Finding {
   const text =
-    last === undefined ? "No backup found." : `The latest backup is ${span(last.ageMs)} old, ${last.place}.`;
+    last === undefined
+      ? "No backup found."
+      : `The latest ${copyKind(last)} is ${span(last.ageMs)} old, ${last.place}.`;
   const fix = "For the cause, see the console's Backups page and the leader's log.";
   if (schedule?.overdue === true && schedule.problem !== "unrestorable")
     return warn("backup", `${text} The scheduled backup is overdue.`, fix);
@@ -224,6 +244,8 @@ export function judgeBackup(
   return warn(
     "backup",
     isExposed ? `${text} It is in the data directory, and would be lost with it.` : text,
-    "Run keelson snapshot save backup.db, and start the members with --backup-schedule 1h --backup-to DIR.",
+    isExposed && copyKind(last) === "backup"
+      ? "Use a destination on another disk, or an S3 bucket."
+      : backupAdvice(deployment),
   );
 }

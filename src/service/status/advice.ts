@@ -1,0 +1,127 @@
+/**
+ * The recommended way to do each job, in the terms of how the cluster was started. The verdict, `keelson doctor` and
+ * the console all take their advice from here, so that they name the same mechanism.
+ */
+import type { Setting } from "./settings";
+
+/**
+ * All but "static" run in managed mode. "systemd" and "helm" are the setups of `keelson init`, and "kubernetes" is a
+ * StatefulSet that does not come from the chart.
+ */
+export const deployments = ["static", "managed", "systemd", "kubernetes", "helm", "demo"] as const;
+export type Deployment = (typeof deployments)[number];
+
+/** Derived from the settings, so that it needs no flag, and also works with the charts of earlier releases. */
+export function deploymentOf(settings: readonly Setting[]): Deployment {
+  const valueOf = (flag: string): string => settings.find(({ name }) => name === flag)?.value ?? "";
+  if (valueOf("peers") === "") return "static";
+  if (/\/keelson-demo-\w{6}\/m\d$/.test(valueOf("data-dir"))) return "demo";
+  if (/\.svc(?![\w-])/.test(valueOf("peers")))
+    return valueOf("restore-from-file").endsWith("/config/restore-from") ? "helm" : "kubernetes";
+  const hasVariables = settings.some(({ from }) => from?.includes("KEELSON_PEERS"));
+  return hasVariables && valueOf("apply-file") === "/etc/keelson/apply.yaml" ? "systemd" : "managed";
+}
+
+export const hasPods = (deployment: Deployment): boolean =>
+  deployment === "helm" || deployment === "kubernetes";
+
+const helmValues = {
+  "auto-compaction-retention": "autoCompaction.retention",
+  "quota-backend-bytes": "quotaBackendBytes",
+  "restore-from": "restoreFrom",
+} as const;
+
+/** What the operator changes to set a flag. */
+export function settingName(deployment: Deployment, flag: keyof typeof helmValues): string {
+  if (deployment === "systemd") return `KEELSON_${flag.toUpperCase().replaceAll("-", "_")}`;
+  return deployment === "helm" ? `the Helm value ${helmValues[flag]}` : `--${flag}`;
+}
+
+/** For a deployment with pods. */
+export function replicasAdvice(deployment: Deployment, size: number): string {
+  return `Set ${deployment === "helm" ? "the Helm value replicas" : "the replica count"} to ${size}.`;
+}
+
+/** For a cluster with one or two voting members. */
+export function growAdvice(deployment: Deployment, voters: number): string {
+  const members = voters === 2 ? "a third member" : "two more members";
+  switch (deployment) {
+    case "static":
+      return `Start ${members} with --join.`;
+    case "helm":
+      return replicasAdvice(deployment, 3);
+    case "kubernetes":
+      return `Run keelson scale 3. ${replicasAdvice(deployment, 3)}`;
+    default:
+      return `Start ${members} with the command that keelson scale 3 prints.`;
+  }
+}
+
+export function oddSizeAdvice(deployment: Deployment): string {
+  if (deployment === "static") return "Add or remove a member.";
+  return deployment === "helm"
+    ? "Set the Helm value replicas to an odd number."
+    : "Run keelson scale with an odd size.";
+}
+
+/** `who` names the members that are down. */
+export function startAdvice(deployment: Deployment, who: string): string {
+  if (deployment === "demo") return `Type "start" in the terminal of the demo to start ${who}`;
+  if (deployment === "systemd") return `Start the keelson service on ${who}`;
+  return hasPods(deployment) ? `Check why the pods are not running (${who})` : `Start ${who}`;
+}
+
+export function replaceAdvice(deployment: Deployment, who: string): string {
+  if (deployment === "static") return `Remove ${who} and rejoin it with an empty data directory.`;
+  if (hasPods(deployment)) return `Delete the PersistentVolumeClaim and the pod of ${who}.`;
+  return `Stop ${who}, empty its data directory, and start it again.`;
+}
+
+/** For a cluster in which no member has usable data. */
+export function totalLossAdvice(deployment: Deployment): string {
+  const emptying = hasPods(deployment)
+    ? "delete all PersistentVolumeClaims and pods"
+    : "empty all data directories";
+  // Without --peers, --restore-from restores only one member.
+  return deployment === "static"
+    ? `${emptying}, and restore a backup on one member with --restore-from`
+    : `${emptying}, and restore a backup with ${settingName(deployment, "restore-from")}`;
+}
+
+/** For a cluster that has lost its quorum for good. `survivor` is the member that gives the advice. */
+export function recoveryAdvice(deployment: Deployment, survivor: string): string {
+  const best = "the most up-to-date surviving member";
+  const setting =
+    deployment === "systemd"
+      ? "KEELSON_FORCE_NEW_CLUSTER_ON=NAME"
+      : `--force-new-cluster-on=NAME${deployment === "helm" ? " in the Helm value extraArgs" : ""}`;
+  const restart =
+    deployment === "static"
+      ? `${best} with --force-new-cluster`
+      : `all members with ${setting}, where NAME is ${best} (this member is ${survivor})`;
+  return `If those members or their data are permanently lost, restart ${restart}. If no member has its data, ${totalLossAdvice(deployment)}.`;
+}
+
+export function freeSpaceAdvice(deployment: Deployment): string {
+  return `Delete unused keys and run keelson space compact now, or raise ${settingName(deployment, "quota-backend-bytes")}.`;
+}
+
+export function compactionAdvice(deployment: Deployment): string {
+  const name = settingName(deployment, "auto-compaction-retention");
+  return deployment === "helm" ? `Set ${name} to 1h.` : `Start all members with ${name}=1h.`;
+}
+
+/** For members that other machines can reach without TLS. */
+export function tlsAdvice(deployment: Deployment): string {
+  if (deployment === "helm") return "Set the Helm value tls.enabled to true.";
+  // --secure requires managed mode.
+  return deployment === "static"
+    ? "Create certificates with keelson certs, and use --certs-dir with https URLs. For a new cluster, use --peers and --secure instead."
+    : "Start all members with --cluster-secret-file, --secure and only https URLs, or pass your own certificates in --certs-dir.";
+}
+
+export function backupAdvice(deployment: Deployment): string {
+  return deployment === "helm"
+    ? "Set the Helm value backup.to."
+    : "Add a backup schedule to the setup file and run keelson apply, or set one on the console's Backups page.";
+}
