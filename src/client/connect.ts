@@ -9,6 +9,7 @@ import { lookup } from "./names";
 import type { TlsOptions } from "./tls";
 import { handshakeOptions, serverProblem } from "./x509/handshake";
 import { coverProtocol } from "./x509/key-usage";
+import type { CertificateError } from "./x509/verify";
 
 export { isSecure, type ServerAddress, serverAddressOf } from "./server-address";
 export type { Target } from "./fast-socket";
@@ -36,7 +37,7 @@ interface SecureSocketOptions {
   /** An open connection to the server through a proxy. */
   readonly tunnel?: Socket | undefined;
   /** Replaces the "error" event for a rejected certificate. The function must close the socket. */
-  readonly rejected?: (error: Error) => void;
+  readonly rejected?: (error: CertificateError) => void;
 }
 
 /**

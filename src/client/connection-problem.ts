@@ -24,6 +24,7 @@ export function connectionProblem(error: unknown, url: string): string {
       : `${message}; if the server requires TLS, use https://`;
   }
   if (!isSecure(url)) return message;
+  if ("isFromSecret" in error && error.isFromSecret === true) return secureModeProblem(code);
   if (unknownCaCodes.has(code)) {
     return "the server's certificate is signed by an unknown CA; specify the CA certificate with --cacert";
   }
@@ -47,4 +48,16 @@ export function connectionProblem(error: unknown, url: string): string {
     );
   }
   return message;
+}
+
+/** A server with `--secure` renews its certificate itself, so the cause is never an old file on the server. */
+function secureModeProblem(code: string): string {
+  if (code === "ERR_TLS_CERT_ALTNAME_INVALID")
+    return "the server's certificate is not valid for this host; add the host to the members' --tls-san";
+  if (code === "CERT_HAS_EXPIRED" || code === "CERT_NOT_YET_VALID")
+    return "the server's certificate is not valid at this time; check the clocks of both machines";
+  return (
+    "wrong or missing cluster secret: the server runs with --secure; pass its --cluster-secret-file, or the " +
+    'current ca.crt of "keelson credentials" as --cacert'
+  );
 }

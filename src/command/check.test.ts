@@ -1,4 +1,5 @@
 import { afterAll, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -93,4 +94,16 @@ test("checks a master key file, and neither runs nor shows a key command", () =>
     false,
     false,
   ]);
+});
+
+test("--secure refuses a secret that equals the master key, and a setup without authentication", () => {
+  const key = randomBytes(32);
+  const [secret, keyFile, setup] = ["secret", "master.key", "open.yaml"].map((name) => join(directory, name));
+  writeFileSync(secret!, key.toBase64());
+  writeFileSync(keyFile!, key.toHex());
+  writeFileSync(setup!, "authentication: false\n");
+  const secure = ["--peers=a,b,c", `--cluster-secret-file=${secret}`, "--secure"];
+  expect(check(secure)).toMatchObject({ code: 0, error: "" });
+  expect(check([...secure, `--encryption-key-file=${keyFile}`]).error).toContain("contains the master key");
+  expect(check([...secure, `--apply-file=${setup}`]).error).toContain("which --secure does not allow");
 });

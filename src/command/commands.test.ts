@@ -179,3 +179,15 @@ test.each([
 ])("%s prints help", async (line) => {
   expect(await run(line)).toEqual({ code: 0, out: expect.stringContaining("Usage: "), error: "" });
 });
+
+test("every command that accepts a client certificate also accepts the cluster secret", async () => {
+  const lacking: string[] = [];
+  for (const name of commandNames) {
+    const root = await loadCommand(name);
+    for (const path of pathsOf(root)) {
+      const { flags } = new CommandLine(root, path);
+      if (flags.has("cert") && !flags.has("cluster-secret-file")) lacking.push([name, ...path].join(" "));
+    }
+  }
+  expect(lacking).toEqual([]);
+});

@@ -87,6 +87,7 @@ export function httpApiBasics({ options, log, member, metrics }: HttpApiBasics) 
     cors: options.corsOrigins,
     hostWhitelist: options.hostWhitelist,
     ownNames: ownNames(options),
+    hidesCommandLine: options.managed?.isSecure === true,
   };
 }
 
@@ -129,7 +130,14 @@ export function createHttpApis(parts: HttpApiParts) {
     jobs,
     relay: new Relay(member),
     restores,
-    previews: new Previews({ member, kv: services.kv, jobs, snapshots, restores }),
+    previews: new Previews({
+      member,
+      kv: services.kv,
+      jobs,
+      snapshots,
+      restores,
+      requiresAuth: options.managed?.isSecure === true,
+    }),
   };
   reportPriorityTransfers(member, parts.audit, parts.metrics, log);
   const access = new AdminAccess(adminToken, logins);

@@ -20,7 +20,7 @@ import { QuotaService } from "../service/quotas/quotas";
 import { SetupService } from "../service/setup/setup-service";
 import { WatchService } from "../service/watch/watch";
 import { HealthService } from "../service/rpc/grpc-health";
-import { bindMethods } from "../api/methods";
+import { bindMethods, type BoundMethod, type BoundMethods } from "../api/methods";
 import { ReflectionService } from "../service/rpc/reflection";
 import { type Audit, noAudit } from "../api/audit";
 import { withAudit } from "../service/audit/audited-rpcs";
@@ -74,7 +74,7 @@ export function createServices(
   const methods = bindMethods({
     ...services,
     auth,
-    move: new MigrationService(member, audit),
+    move: new MigrationService(member, audit, requiresAuth),
     election: new ElectionService(programs, watching),
     health,
     reflection: new ReflectionService(),
@@ -83,7 +83,7 @@ export function createServices(
   return {
     auth,
     services,
-    methods: withAudit(heldCalls.guard(methods), audit),
+    methods: withAudit(heldCalls.guard(requiresAuth ? withPrivateReflection(methods) : methods), audit),
     health,
     access,
     logins: new HttpLogins(member, access, options.namesUsers, issuers),
@@ -96,6 +96,19 @@ function ownSecretFiles({ effectiveFlags, jwt }: ServerOptions): string[] {
     /(?:key|secret|token|identity|password)-file$/.test(name),
   );
   return [...flags.map(([, path]) => path), jwt?.privateKeyFile ?? ""].filter((path) => path !== "");
+}
+
+function withPrivateReflection(methods: BoundMethods): BoundMethods {
+  const guarded = (bound: BoundMethod): BoundMethod => ({
+    ...bound,
+    method: { ...bound.method, permission: "user" },
+  });
+  return new Map(
+    [...methods].map(([path, bound]) => [
+      path,
+      path.startsWith("/grpc.reflection.") ? guarded(bound) : bound,
+    ]),
+  );
 }
 
 function jwtOptions({ method, publicKeyFile, privateKeyFile, ttlMs }: JwtFiles): JwtOptions {

@@ -51,12 +51,14 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
   cover(options);
   const expiries = () =>
     Object.entries({ client, peer }).flatMap(([endpoint, files]) =>
-      (files?.current().expiries ?? []).map(({ file, atMs }) => ({
-        endpoint,
-        file,
-        atMs,
-        days: (atMs - Date.now()) / dayMs,
-      })),
+      [...(files?.current().expiries ?? []), ...(files?.issuedClients?.expiries() ?? [])].map(
+        ({ file, atMs }) => ({
+          endpoint,
+          file,
+          atMs,
+          days: (atMs - Date.now()) / dayMs,
+        }),
+      ),
     );
   // The cluster secret keeps clients off the peer port.
   const sharedCa = () =>
@@ -92,6 +94,8 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
     cover,
     showIn: (metrics) =>
       metrics.onScrape(() => {
+        // A client certificate that is no longer in use must not keep its alert firing.
+        metrics.keelson.certificateDays.clear();
         for (const { endpoint, file, days } of expiries()) {
           metrics.keelson.certificateDays.of(endpoint, file).set(days);
         }

@@ -83,6 +83,12 @@ export class Migration {
     this.parts = settings.map(migrationPartKind);
   }
 
+  /** Whether the request would complete a batch that disables authentication. */
+  disablesAuth({ data, part, hasMore }: MoveInRequest): boolean {
+    if (hasMore || part > this.status().parts) return false;
+    return batchOf(this, part, data)?.auth?.enabled === false;
+  }
+
   get isRunning(): boolean {
     return this.source.exists();
   }
@@ -110,8 +116,7 @@ export function* applyMigrationStep(context: MigrationContext, request: MoveInRe
   if (bytes > batchBytesMax) return refused("requestTooLarge");
   let batch: MoveBatch | undefined;
   if (!hasMore) {
-    const before = Array.from({ length: part }, (_, at) => migration.parts.get(at) ?? emptyBytes);
-    batch = decode(Buffer.concat([...before, data]));
+    batch = batchOf(migration, part, data);
     if (batch === undefined || !(yield* isValid(batch, context.slice))) return refused("badMove");
     if (batch.fromRevision !== BigInt(store.revision)) return refused("moveOutOfStep");
     yield* take(context, batch);
@@ -124,7 +129,9 @@ export function* applyMigrationStep(context: MigrationContext, request: MoveInRe
   return { kind: "migration", revision: store.revision, batch };
 }
 
-function decode(bytes: Uint8Array): MoveBatch | undefined {
+function batchOf(migration: Migration, part: number, last: Uint8Array): MoveBatch | undefined {
+  const before = Array.from({ length: part }, (_, at) => migration.parts.get(at) ?? emptyBytes);
+  const bytes = Buffer.concat([...before, last]);
   try {
     return fromBinary(MoveBatchSchema, bytes);
   } catch {

@@ -414,7 +414,7 @@ export class StateMachine {
     return this.#now.cluster;
   }
   /** The import of another cluster's history. */
-  get migration(): Pick<Generation["migration"], "isRunning" | "status"> {
+  get migration(): Pick<Generation["migration"], "disablesAuth" | "isRunning" | "status"> {
     return this.#now.migration;
   }
   /** The responses of idempotent writes. */

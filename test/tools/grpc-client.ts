@@ -89,6 +89,7 @@ interface RawReply {
 export interface Identity {
   readonly tls?: Readonly<Record<"ca" | "cert" | "key", Buffer>>;
   readonly token?: string;
+  readonly acceptsAnyServer?: boolean;
 }
 
 /** A gRPC client with one HTTP/2 connection. */
@@ -105,7 +106,11 @@ export class GrpcClient {
     readonly identity: Identity = {},
   ) {
     // In megabytes. The limit is high because a test may send many large requests at the same time.
-    this.#session = connect(url, { maxSessionMemory: 1000, ...identity.tls });
+    this.#session = connect(url, {
+      maxSessionMemory: 1000,
+      ...identity.tls,
+      ...(identity.acceptsAnyServer && { rejectUnauthorized: false }),
+    });
     this.#session.on("error", (error) => {
       this.#broken = true;
       this.#reason ??= String(error);

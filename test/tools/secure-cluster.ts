@@ -4,12 +4,22 @@ import { readRandomSecrets } from "../../src/base/crypto/secret-ca";
 import { fetchMember } from "../../src/client/direct-fetch";
 import { GrpcClient } from "../../src/client/grpc-client";
 import type { ClientTls } from "../../src/client/tls";
-import type { ClusterMember } from "./cluster";
+import type { ClusterMember, StartOptions } from "./cluster";
 import { ManagedCluster, type ManagedClusterOptions } from "./managed-cluster";
 import { keelsonCommand } from "./server";
 import { until, untilAnswered } from "./until";
 
 export const urlOf = ({ clientPort }: ClusterMember): string => `https://127.0.0.1:${clientPort}`;
+
+/** Adds the cases that take long. */
+export const isLongRun = process.env["KEELSON_LONG_SECURE"] === "1";
+
+export const quickFlags = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
+
+/** Waits until the member has logged `text`. */
+export function logs(member: ClusterMember, text: string): Promise<void> {
+  return until(`${member.name} logs "${text}"`, () => member.server!.log().includes(text));
+}
 
 /** Sends a request, by default without credentials and without verifying the server. */
 export function ask(
@@ -22,6 +32,9 @@ export function ask(
 }
 
 export class SecureCluster extends ManagedCluster {
+  /** For `/readyz`. */
+  probeTls: ClientTls = { insecureSkipVerify: true };
+
   /** The flags of managed mode with https URLs, but without certificates. */
   tlsFlags(member: ClusterMember): string[] {
     return [
@@ -61,7 +74,7 @@ export class SecureCluster extends ManagedCluster {
         if (!member.running)
           throw new Error(`${member.name} has exited:\n${member.server?.log().slice(-4_000)}`);
         await Bun.sleep(50);
-        return (await ask(member, "/readyz").catch(() => undefined))?.ok === true;
+        return (await ask(member, "/readyz", {}, this.probeTls).catch(() => undefined))?.ok === true;
       });
   }
 
@@ -78,6 +91,19 @@ export class SecureCluster extends ManagedCluster {
       return members.every(({ name }) => name in ids);
     });
     return ids;
+  }
+
+  /** Restarts one member after another. Calls `whileDown` while each is stopped. */
+  async roll(
+    whileDown: () => Promise<void>,
+    optionsOf: (member: ClusterMember) => StartOptions = () => ({}),
+  ): Promise<void> {
+    for (const member of this.members) {
+      await member.stop();
+      await whileDown();
+      await this.launch(member, optionsOf(member));
+      await this.serving([member]);
+    }
   }
 
   /** Runs a command against the running members. Later flags override the secret and the endpoints. */
@@ -104,4 +130,57 @@ export async function newSecureCluster(options: ManagedClusterOptions): Promise<
   const cluster = new SecureCluster({ ...options, kind: "keelson" });
   for (let position = 0; position < options.size; position++) await cluster.newMember();
   return cluster;
+}
+
+/** Writes keys to any member that answers, until it is stopped. */
+export class Writer {
+  readonly #acknowledged: string[] = [];
+  readonly #finished: Promise<void>;
+  #isStopped = false;
+
+  /** `tls` is called for each write, so that the credentials can change. */
+  constructor(
+    private readonly cluster: SecureCluster,
+    private readonly tls: () => ClientTls,
+  ) {
+    this.#finished = this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const { members } = this.cluster;
+    for (let count = 0; !this.#isStopped; count++) {
+      const key = `written/${crypto.randomUUID()}`;
+      const init = { method: "PUT", body: "x", signal: AbortSignal.timeout(2_000) };
+      const answer = await ask(members[count % members.length]!, `/api/v1/kv/${key}`, init, this.tls()).catch(
+        () => undefined,
+      );
+      if (answer?.ok === true) this.#acknowledged.push(key);
+      await answer?.text().catch(() => {});
+      await Bun.sleep(30);
+    }
+  }
+
+  /** Waits for a write that is acknowledged from now on. */
+  progresses(): Promise<void> {
+    const wanted = this.#acknowledged.length + 2;
+    return until("writes succeed", () => this.#acknowledged.length >= wanted);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isStopped = true;
+    await this.#finished;
+  }
+
+  /** Stops, and checks that every member has every acknowledged write. */
+  async expectNothingLost(): Promise<void> {
+    await this[Symbol.asyncDispose]();
+    const client = this.cluster.client();
+    const range = { key: Buffer.from("written/"), rangeEnd: Buffer.from("written0"), keysOnly: true };
+    for (const member of this.cluster.running) {
+      const { kvs } = await client.at(urlOf(member)).call("range", range);
+      const found = new Set(kvs.map(({ key }) => Buffer.from(key).toString()));
+      expect(this.#acknowledged.filter((key) => !found.has(key))).toEqual([]);
+    }
+    client.close();
+  }
 }

@@ -9,11 +9,14 @@ import { type CertificatePair, clientOnlyComment, makeCertificate } from "./cert
 export type CaSecrets = readonly Uint8Array[];
 export type CaKind = "client" | "peer";
 
+/** The common name in the certificates that members issue to themselves. */
+export const memberCommonName = "Keelson member";
+
 const dayMs = 86_400_000;
 /** The end is RFC 5280's value for "no expiry". */
 export const always = { from: new Date("1970-01-01T00:00:00Z"), until: new Date("9999-12-31T23:59:59Z") };
 /** How far the clock of the machine that issues a client certificate may be from those of the members. */
-export const clockToleranceMs = 2 * dayMs;
+const clockToleranceMs = 2 * dayMs;
 /** A command that runs for longer gets a new certificate. */
 const commandRenewalMs = 3_600_000;
 const p256Order = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
@@ -110,4 +113,13 @@ export function commandCertificate(secrets: CaSecrets): CertificatePair {
     ofCommands.set(secrets, known);
   }
   return known.pair;
+}
+
+export function isCommandCertificate(certificate: {
+  readonly commonName: string;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+}): boolean {
+  const { commonName, notBeforeMs, notAfterMs } = certificate;
+  return commonName === "root" && notAfterMs - notBeforeMs === 2 * clockToleranceMs;
 }

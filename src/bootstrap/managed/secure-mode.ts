@@ -1,14 +1,16 @@
-/** The checks of `--secure` that need files. Both the server and `keelson --check` run them. */
+/** What `--secure` checks and records when a member starts. `keelson --check` runs the checks too. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import type { CaSecrets } from "../../base/crypto/secret-ca";
 import type { Disk } from "../../base/ports";
 import { hasTls, type ServerOptions } from "../../config/server-options";
+import type { Member } from "../../member/member";
 import { localMasterKey } from "../../storage/encryption/master-key";
 
 /** An empty file in the data directory. It stays when the member's data is replaced. */
 const markerName = "secure-mode";
+const retryMs = 1_000;
 
 export function markSecure(dataDirectory: string, disk: Disk): void {
   if (disk.list(dataDirectory).includes(markerName)) return;
@@ -40,4 +42,18 @@ export function refuseSecretAsKey(secrets: CaSecrets, keyId: string | undefined,
   throw new EncryptionKeyError(
     `--cluster-secret-file contains the master key (${source}); create a separate secret with "keelson keygen FILE"`,
   );
+}
+
+/** Changes the member's http URLs in the member list to https, after a cluster without TLS has got the flag. */
+export async function upgradePeerUrls(
+  member: Pick<Member, "id" | "state" | "stopping" | "pause" | "updateMember">,
+): Promise<void> {
+  while (!member.stopping) {
+    const urls = member.state.cluster.members().find(({ ID }) => ID === member.id)?.peerURLs ?? [];
+    if (!urls.some((url) => url.startsWith("http:"))) return;
+    const upgraded = new Set(urls.map((url) => url.replace(/^http:/, "https:")));
+    // Peers use TLS for the old URLs too, so a failure does no harm.
+    await member.updateMember(member.id, [...upgraded]).catch(() => {});
+    await member.pause(retryMs);
+  }
 }

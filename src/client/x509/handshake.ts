@@ -1,5 +1,6 @@
 /** Verifies the other side of a TLS connection after the handshake. */
 import { derChildren, readDer } from "../../base/crypto/der";
+import { memberCommonName } from "../../base/crypto/secret-ca";
 import type { TlsOptions } from "../tls";
 import { withoutCover } from "./key-usage";
 import type { Certificate } from "./parse";
@@ -49,9 +50,11 @@ export function serverProblem(
   if (!rejectUnauthorized) return undefined;
   const chain = sentChain(socket, true);
   if (chain instanceof CertificateError) return chain;
-  return verifyChain(chain, {
+  const problem = verifyChain(chain, {
     trust: trustStoreOf(ca),
     usage: "server",
     ...(!acceptsAnyName && { host: verifiedName }),
   });
+  if (problem !== undefined) problem.isFromSecret = chain[0]?.commonName === memberCommonName;
+  return problem;
 }

@@ -8,6 +8,8 @@ import type { TrustStore } from "./trust-store";
 /** A rejected certificate. `code` is the code that `node:tls` has for the same cause. */
 export class CertificateError extends Error {
   override readonly name = "CertificateError";
+  /** Set if the server claims to run with `--secure`. It only selects the advice for the user. */
+  isFromSecret = false;
 
   constructor(
     readonly reason: string,

@@ -39,6 +39,10 @@ const runningFlags = inGroup("Between running clusters", {
   ),
   "work-dir": flag(directory, "temporary directory for a snapshot of the source (default TMPDIR)"),
   ...connectionFlags,
+  "cluster-secret-file": flag(
+    file,
+    "secret of the target, if it runs with --secure; without --from, of the source",
+  ),
   "to-cacert": flag(file, "overrides --cacert for the target"),
   "to-cert": flag(file, "overrides --cert for the target"),
   "to-key": flag(file, "overrides --key for the target"),
@@ -166,15 +170,20 @@ async function connectionOf(
 }
 
 function targetFlagsOf(flags: Flags): ConnectionFlags {
+  const clusterSecretFile = flags.from === undefined ? "" : flags.clusterSecretFile;
+  // The source's certificate would take precedence over the secret.
+  const shared = clusterSecretFile ? { cacert: "", cert: "", key: "", certsDir: "" } : flags;
   const {
-    toCacert: cacert = flags.cacert,
-    toCert: cert = flags.cert,
-    toKey: key = flags.key,
+    toCacert: cacert = shared.cacert,
+    toCert: cert = shared.cert,
+    toKey: key = shared.key,
     toUser,
   } = flags;
   return {
     ...flags,
     endpoints: flags.to,
+    clusterSecretFile,
+    certsDir: shared.certsDir,
     cacert,
     cert,
     key,
@@ -194,7 +203,11 @@ function displayOf({ flags, say }: MigrateCall): Display {
 
 async function betweenClusters(call: MigrateCall): Promise<void> {
   const { flags, say } = call;
-  const from = await connectionOf("--from", { ...flags, endpoints: flags.from }, say);
+  const from = await connectionOf(
+    "--from",
+    { ...flags, endpoints: flags.from, ...(flags.from !== undefined && { clusterSecretFile: "" }) },
+    say,
+  );
   // `user: ""` avoids a second password prompt. Without --to-user, the target reuses `from.login` below.
   const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }), say);
   const ended = new AbortController();
@@ -204,7 +217,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   process.on("SIGUSR2", () => (isTold = true));
   const display = displayOf(call);
   using source = new Store("--from", from, ended.signal);
-  using store = new Store("--to", to, ended.signal, from.login);
+  using store = new Store("--to", to, ended.signal, to.tls?.secrets ? undefined : from.login);
   using target = await chooseTarget(source, store, flags.overwrite === true, display);
   using cleanUp = new DisposableStack();
   cleanUp.defer(() => ended.abort());

@@ -153,7 +153,7 @@ function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): strin
     "History is compacted, watches are canceled, and moments are deleted.",
     "Restart clients that hold locks.",
     withUsers
-      ? `Users and roles are replaced: ${plural(users, "user")}, authentication ${authEnabled ? "enabled" : "DISABLED"}.`
+      ? `Users and roles are replaced: ${plural(users, "user")}, authentication ${authEnabled || preview.keepsAuth ? "enabled" : "DISABLED"}.`
       : "Users and roles are not changed.",
   ];
 }

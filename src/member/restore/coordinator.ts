@@ -1,7 +1,7 @@
 /** Leads a restore through its steps, on the member that has the snapshot. `README.md` describes the steps. */
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
-import { hardeningLevel } from "../../base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";
 import { deleteRestore, type RestoreCaller, type RestoreHost, saveRestore } from "./host";
@@ -11,7 +11,7 @@ import type { StagedFiles } from "./staged-files";
 export type DoneRestore = Restore & Required<Pick<Restore, "done">>;
 export type RestoreRequest = Pick<
   Restore,
-  "source" | "snapshotRevision" | "bytes" | "sha256" | "dataKeys" | "withUsers"
+  "source" | "snapshotRevision" | "bytes" | "sha256" | "dataKeys" | "withUsers" | "keepsAuth"
 >;
 
 /** Who has asked for the restore, and follows its progress. */
@@ -56,6 +56,10 @@ export class RestoreCoordinator {
       throw unchanged(
         "this member uses encryption at rest, and members that run older releases cannot read its files: " +
           "upgrade them first",
+      );
+    if (request.keepsAuth && member.state.featureLevel < accountingLevel)
+      throw unchanged(
+        "members that run older releases would disable authentication: upgrade them first, or restore without users",
       );
     const id = hex16(member.randomId());
     const restore: Restore = { id, coordinator: hex16(member.id), ...request };

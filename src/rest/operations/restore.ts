@@ -28,6 +28,9 @@ const PreviewShape = named("Preview", {
   job: Type.String({ description: "The ID of the job that opens the preview." }),
   error: Type.Optional(Type.String()),
   warnings: Type.Optional(Type.Array(Type.String(), { description: "Damaged backups that were skipped." })),
+  keepsAuth: Type.Optional(
+    Type.Literal(true, { description: "Present if a restore cannot disable authentication (--secure)." }),
+  ),
   holds: Type.Optional(
     named("PreviewContents", {
       revision: Decimal,

@@ -13,7 +13,7 @@ import { BootstrapError } from "../../bootstrap/choose-bootstrap";
 import { isDamagedData, noteDamage, takeDamageNote } from "../../bootstrap/managed/damage";
 import { ManagedNode, type ManagedStart } from "../../bootstrap/managed/node";
 import type { PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
-import { markSecure } from "../../bootstrap/managed/secure-mode";
+import { markSecure, upgradePeerUrls } from "../../bootstrap/managed/secure-mode";
 import { volumeFileName } from "../../bootstrap/managed/volume";
 import { refuseEtcdData, refuseOtherData, takeOverEtcd } from "../../bootstrap/other-data";
 import { readLogIdentity } from "../../storage/wal/identity";
@@ -214,6 +214,7 @@ class ManagedServer {
     if (server !== undefined) {
       this.waitingApis.closeSessions();
       this.events.serving(server);
+      if (this.options.managed?.isSecure === true) void upgradePeerUrls(member);
     }
     const trouble = await troubled;
     if (this.events.isStopping()) return "stopped";

@@ -128,7 +128,10 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
       case "own-user":
       case "own-role":
       case "auth":
-        return undefined;
+        // An empty transaction and a watch's progress request touch no key, so no service would refuse them.
+        return this.isRequired && caller.authRevision === undefined && caller.hasBadToken !== true
+          ? refuse("userEmpty")
+          : undefined;
       default:
         permission satisfies never;
         return refuse("permissionDenied");

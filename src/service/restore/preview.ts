@@ -29,6 +29,8 @@ export interface Preview {
   readonly job: string;
   /** A summary of the snapshot's contents. Undefined until the snapshot is open. */
   readonly facts?: PreviewFacts;
+  /** Set if authentication stays enabled even if the snapshot's users are restored (`--secure`). */
+  readonly keepsAuth?: true;
   /** Damaged backups that were skipped to get this snapshot. Absent if there are none. */
   readonly warnings?: readonly string[];
   /** Why the snapshot could not be opened. */

@@ -59,6 +59,8 @@ interface PreviewsParts {
   readonly jobs: Jobs;
   readonly snapshots: StoredSnapshots;
   readonly restores: Restores;
+  /** Set by `--secure`. */
+  readonly requiresAuth?: boolean;
 }
 
 interface Held {
@@ -149,7 +151,7 @@ export class Previews {
   }
 
   #start(label: string, origin: PreviewOrigin, call: Call, load: Load): Preview {
-    const { member, jobs } = this.#parts;
+    const { member, jobs, requiresAuth = false } = this.#parts;
     this.#evictOldest();
     const prefix = ownerPrefixOf(member.id);
     const id = prefix + hex16(member.randomId()).slice(prefix.length);
@@ -159,7 +161,8 @@ export class Previews {
       this.#open(await begun.promise, load, context),
     );
     const snapshot = new OpenedSnapshot(join(this.#folder, id, "state.db"), member.storage.encryption.keys);
-    const held = { preview: { id, source, origin, job: job.id }, snapshot, usedAtMs: 0, users: 1 };
+    const preview: Preview = { id, source, origin, job: job.id, ...(requiresAuth && { keepsAuth: true }) };
+    const held = { preview, snapshot, usedAtMs: 0, users: 1 };
     this.#held.set(id, held);
     begun.resolve(held);
     void this.#closeWhenUnused(held);
@@ -360,7 +363,7 @@ export class Previews {
   /** Starts a job that replaces the whole store, on all members. */
   restore(id: string, withUsers: boolean, call: Call): JobView {
     const held = this.#ready(id);
-    const { source, origin, facts } = held.preview;
+    const { source, origin, facts, keepsAuth } = held.preview;
     if (origin.kind === "history") {
       throw new StoreError(
         GrpcCode.failedPrecondition,
@@ -377,6 +380,7 @@ export class Previews {
           sha256: digest.toHex(),
           ...(dataKeys.length > 0 && { dataKeys }),
           withUsers,
+          ...(keepsAuth && withUsers && !facts!.authEnabled && { keepsAuth }),
         };
         return replace(snapshot.databasePath, staged);
       }),

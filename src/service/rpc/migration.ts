@@ -18,7 +18,12 @@ export class MigrationService {
   readonly #member: Host;
   readonly #audit: Audit;
 
-  constructor(member: Host, audit: Audit) {
+  /** `requiresAuth` is set by `--secure`. */
+  constructor(
+    member: Host,
+    audit: Audit,
+    private readonly requiresAuth = false,
+  ) {
     this.#audit = audit;
     this.#member = member;
   }
@@ -37,6 +42,7 @@ export class MigrationService {
    * Applies one step of a migration. A step goes to the audit log only if it is the first or last, or replaces users.
    */
   async #step(request: MoveInRequest, call: Call): Promise<void> {
+    if (this.requiresAuth && this.#member.state.migration.disablesAuth(request)) throw refuse("authRequired");
     const who = { caller: call.caller, remote: call.remote };
     const begins = !this.#member.state.migration.isRunning;
     const { batch, revision } = await this.#member.write(

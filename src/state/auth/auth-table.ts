@@ -196,6 +196,13 @@ export class AuthTable {
     this.#storedIssuers.set(create(IssuersSchema, { list: [...issuers], revision: this.revision }));
   }
 
+  /** Enables authentication in a restored table. If it has no root, it gets `root`, with only the role root. */
+  enableWith(root: User | undefined): void {
+    this.#storeUser(asRoot(this.#users.get(rootName) ?? (root && { ...root, roles: [] })));
+    if (!this.#roles.has(rootName)) this.#storeRole(create(RoleSchema, { name: Buffer.from(rootName) }));
+    this.#enable();
+  }
+
   #inheritPasswordRevisions(previous: AuthTable, users: readonly User[], revision: bigint): void {
     const inherited = users.map((user) => {
       const name = textOf(user.name);

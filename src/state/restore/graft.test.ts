@@ -92,3 +92,22 @@ test("an expiry or a checkpoint that was decided before a restore does not affec
   const after = { measuredAtRevision: BigInt(restored.revision) };
   expect(apply(restored, expiry, 1, after).result).toMatchObject({ ignored: false, deleted: 1 });
 });
+
+test.each([
+  ["the cluster's", "alice", "BBBB"],
+  ["its own", "root", "AAAA"],
+])("with keepsAuth, a snapshot without authentication gets it, with %s root", (_whose, name, expected) => {
+  const [snapshot, running] = [open(), open()];
+  for (const [state, value] of [
+    [snapshot, { name, hashedPassword: "AAAA" }],
+    [running, { name: "root", hashedPassword: "BBBB" }],
+  ] as const) {
+    apply(state, { case: "auth", value: { change: { case: "userAdd", value } } });
+    state.close();
+  }
+  const kept = { ...restore, withUsers: true, keepsAuth: true as const };
+  graftState(snapshot.database, running.database, { restore: kept, index: 2, term: 1, atMs: 1_000 });
+  const { auth } = StateMachine.open(snapshot.database);
+  expect([auth.enabled, auth.refusalOfRoot({ user: "root" })]).toEqual([true, undefined]);
+  expect(auth.user("root")!.password.toBase64()).toBe(expected);
+});

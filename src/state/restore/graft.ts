@@ -5,6 +5,7 @@
 import type { Database } from "bun:sqlite";
 import { assert } from "../../base/assert";
 import type { LogIndex, Term } from "../../base/ids";
+import { rootName } from "../auth/auth-table";
 import { Generation } from "../database/generation";
 import { bulkPrefix, type Fates, rowsOfKinds } from "../database/kinds";
 import type { StoredSetting } from "../database/setting-rows";
@@ -69,6 +70,7 @@ export function graftState(
   restored.loadMetadata();
   if (restore.withUsers) {
     previous.loadMetadata();
+    if (restore.keepsAuth) restored.auth.enableWith(previous.auth.user(rootName));
     restored.auth.succeed(previous.auth, previous.cluster.featureLevel);
   }
   const done: Restore = { ...restore, done: { index, revisionBefore: before.revision, revision, atMs } };

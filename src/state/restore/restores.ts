@@ -22,6 +22,8 @@ const RestoreShape = Type.Object({
   dataKeys: Type.Optional(Type.Array(Type.String())),
   /** Whether users, roles and the auth-enabled setting are restored too. */
   withUsers: Type.Boolean(),
+  /** Authentication stays enabled although the snapshot has it disabled (`--secure`). From feature level 6. */
+  keepsAuth: Type.Optional(Type.Literal(true)),
   /** Set once the restore's log entry is applied and has replaced the store. */
   done: Type.Optional(
     Type.Object({

@@ -35,6 +35,8 @@ export interface ClientHttpServerOptions {
   readonly console?: PathHandler;
   /** True for --listen-metrics-urls: health and metrics only. Default false. */
   readonly metricsOnly?: boolean;
+  /** Removes /debug/vars, which needs no login. */
+  readonly hidesCommandLine?: boolean;
   /**
    * etcd's --cors: origins whose pages may call this server; "*"
    * allows all. Default: only this server's own pages.
@@ -67,8 +69,8 @@ interface ClientHttpServer {
 /** Creates the HTTP/1.1 server. It does not listen itself: a listener passes connections to it. */
 export function createClientHttpServer(options: ClientHttpServerOptions): ClientHttpServer {
   const { gateway, health, metrics, log, metricsOnly = false, healthTimeoutMs = 7_000 } = options;
-  const { waiting = new WaitingAnswers() } = options;
-  const pages = createPages({ health, metrics, log, healthTimeoutMs, metricsOnly });
+  const { waiting = new WaitingAnswers(), hidesCommandLine = false } = options;
+  const pages = createPages({ health, metrics, log, healthTimeoutMs, metricsOnly, hidesCommandLine });
   const access = new BrowserAccess({
     cors: options.cors ?? (metricsOnly ? ["*"] : undefined),
     hostWhitelist: options.hostWhitelist ?? (metricsOnly ? ["*"] : undefined),

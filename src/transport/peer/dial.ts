@@ -10,6 +10,7 @@ import {
   serverAddressOf,
 } from "../../client/connect";
 import type { TlsOptions } from "../../client/tls";
+import type { CertificateError } from "../../client/x509/verify";
 import { socketPathOf, socketProblemOf } from "../../base/net/socket-url";
 import { badCertificateNotice, handshakeProblem, notTls } from "../tls/rejections";
 import { missingSecret, type SecretGate, wrongSecret } from "./secret-gate";
@@ -63,12 +64,17 @@ const absences: ReadonlySet<string | undefined> = new Set([
   "ENOENT",
 ]);
 
-const otherCa = `${wrongSecret} (or the peer runs without --secure): its certificate is signed by an unknown CA`;
 const requiresTls =
   "the peer requires TLS; start this member with --secure, or with peer certificates like the others";
 
-function isUnknownCa(error: NodeJS.ErrnoException): boolean {
-  return error.code === "UNABLE_TO_GET_ISSUER_CERT";
+/** Names the flag to change if the peer's CA is unknown, and one of the two members runs with `--secure`. */
+function certificateProblem(error: CertificateError, isFromSecret: boolean): string {
+  if (error.code !== "UNABLE_TO_GET_ISSUER_CERT") return error.message;
+  if (error.isFromSecret)
+    return isFromSecret ? wrongSecret : "the peer runs with --secure; start this member with it too";
+  return isFromSecret
+    ? `${error.message}; start the peer with --secure and no peer certificate`
+    : error.message;
 }
 
 export interface DialOptions {
@@ -144,7 +150,7 @@ function connect(
     socket = secure
       ? openSecureSocket(place, outgoingTls.options(), () => ready(), {
           localAddress,
-          rejected: (error) => reject(isFromSecret && isUnknownCa(error) ? otherCa : error.message),
+          rejected: (error) => reject(certificateProblem(error, isFromSecret)),
         })
       : openSocket(place, localAddress).once("connect", () => ready());
   } catch (error) {

@@ -1,7 +1,7 @@
 /** Issues and renews the certificate of one listener under `--secure`. Certificate and key exist only in memory. */
 import { hostname, networkInterfaces } from "node:os";
 import { type CertificatePair, makeCertificate } from "../../base/crypto/certificate";
-import { always, type CaKind, type CaSecrets, caOf } from "../../base/crypto/secret-ca";
+import { always, type CaKind, type CaSecrets, caOf, memberCommonName } from "../../base/crypto/secret-ca";
 import { isUnspecifiedHost } from "../../base/net/loopback";
 import { type Certificate, parseCertificate } from "../../client/x509/parse";
 import { certificateBlocks } from "../../client/x509/pem";
@@ -54,7 +54,7 @@ export class Issuer {
     const hosts = [...this.#hosts, hostname(), ...localAddresses()].map((host) => host.toLowerCase());
     const dated = { from: new Date(nowMs - backdatedMs), until: new Date(nowMs + lifetimeMs) };
     const request = {
-      commonName: "Keelson member",
+      commonName: memberCommonName,
       hosts: [...new Set(hosts.filter(isCertifiable))],
       // Peers also prove the secret on each connection, so an expiry would only make the quorum depend on clocks.
       ...(this.kind === "peer"

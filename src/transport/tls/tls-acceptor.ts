@@ -142,6 +142,7 @@ export class TlsAcceptor {
     }
     if (problem !== undefined) return this.#refuse(socket, problem, own);
     markVerified(socket, own);
+    if (!socket.destroyed) this.#options.files.issuedClients?.connected(socket, own);
     if (settings.crlFile !== undefined) this.#revocations.add(socket, chain);
     this.#admit(socket);
   }

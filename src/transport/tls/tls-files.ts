@@ -10,6 +10,7 @@ import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import { fingerprintOf, isBesideData, watchFiles } from "../../base/files/outside-files";
 import type { TlsSettings } from "../../config/server-options";
+import { IssuedClients } from "./issued-clients";
 import type { Issued, Issuer } from "./issuer";
 import { type OwnChain, ownCertificateWarnings } from "./own-problems";
 import type { EndpointKind } from "./rejections";
@@ -37,6 +38,8 @@ export interface CertificateExpiry {
 }
 
 export class TlsFiles {
+  /** Set for the client listeners under `--secure`. */
+  readonly issuedClients: IssuedClients | undefined;
   readonly #log: Logger;
   readonly #paths: readonly string[];
   #state: string;
@@ -55,6 +58,7 @@ export class TlsFiles {
   ) {
     const { certFile, keyFile, trustedCaFile, crlFile, outgoing } = settings;
     this.#log = log;
+    this.issuedClients = issuer && kind === "client" ? new IssuedClients(issuer.cas, log) : undefined;
     this.#paths = [certFile, keyFile, trustedCaFile, crlFile, outgoing?.certFile, outgoing?.keyFile].filter(
       (path) => path !== undefined,
     );

@@ -133,6 +133,8 @@ export function examineCertificates(
           : new TlsFiles(tls, silentLogger).current().expiries,
       )
       .map(({ file, atMs }) => ({ name: file, atMs }));
+    if (ends.length === 0 && clientTls?.secure !== undefined)
+      return [ok("certificates", "The member issues and renews its own certificates.")];
     const none = urls.some((url) => /^\w+s:/.test(url))
       ? unknown(
           "certificates",

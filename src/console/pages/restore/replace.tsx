@@ -78,7 +78,7 @@ async function replaceContent(
         </div>
         <Form request={request} action={`/restore/${preview.id}/replace`} class="decide">
           <Checkbox name="with-users" checked={withUsers}>
-            {`Also restore users and roles. ${facts.authEnabled ? "To sign in, you will need a password that was valid when the snapshot was taken." : "Authentication will be disabled."}`}
+            {`Also restore users and roles. ${facts.authEnabled ? "To sign in, you will need a password that was valid when the snapshot was taken." : preview.keepsAuth ? "Authentication stays enabled." : "Authentication will be disabled."}`}
           </Checkbox>
           <Field label={`Type "${confirmation}" to confirm`} for="confirmation" problem={problem}>
             <TextInput

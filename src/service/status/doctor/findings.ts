@@ -149,10 +149,12 @@ export function judgeCertificates(
   all: readonly { readonly name: string; readonly atMs: number }[],
   nowMs: number,
 ): Finding[] {
-  const fix = "Renew the certificate, for example with keelson certs --renew. No restart is required.";
   return [...new Map(all.map(({ name, atMs }) => [`${name} ${atMs}`, { name, atMs }])).values()]
     .sort((a, b) => a.atMs - b.atMs)
     .map(({ name, atMs }) => {
+      const fix = name.startsWith("client certificate of ")
+        ? "Reissue it with keelson credentials --client, and give it to the client."
+        : "Renew the certificate, for example with keelson certs --renew. No restart is required.";
       if (atMs <= nowMs) return fail("certificates", `${name} expired ${span(nowMs - atMs)} ago.`, fix);
       if (atMs - nowMs < certificateWarningDays * dayMs)
         return warn("certificates", `${name} expires in ${span(atMs - nowMs)}.`, fix);

@@ -17,6 +17,7 @@ interface PageParts {
   readonly healthTimeoutMs: number;
   /** True for --listen-metrics-urls, where /version and /debug/vars are not served. */
   readonly metricsOnly: boolean;
+  readonly hidesCommandLine: boolean;
 }
 
 export interface Page {
@@ -48,6 +49,7 @@ export function createPages(parts: PageParts): ReadonlyMap<string, Page> {
     const { etcdserver, etcdcluster, storage } = health.versions();
     return json(JSON.stringify({ etcdserver, etcdcluster, storage }));
   });
+  if (parts.hidesCommandLine) return pages;
   // This page shows the process's command line. The Host header is checked, so that a foreign website cannot read
   // the page through DNS rebinding.
   add("/debug/vars", async () => json(debugVars(), "application/json; charset=utf-8"), false);
