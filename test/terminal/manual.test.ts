@@ -92,8 +92,8 @@ test("the commands of managed mode work for a cluster of one, and those of its r
       .replace(/db-1\S+/, "localhost:2379")
       .replace("keelson status", ""),
     manualBlock("managed scale").replaceAll(/scale \d/g, "scale 1"),
-    "unset KEELSON_SECURE KEELSON_CLUSTER_SECRET_FILE KEELSON_ENDPOINTS; cp cluster.secret secret",
-    `${manualBlock("managed restore").trimEnd()} --name m1 --check`,
+    "unset KEELSON_SECURE KEELSON_CLUSTER_SECRET_FILE KEELSON_ENDPOINTS",
+    `${manualBlock("managed restore").trimEnd()} --name db-1 --check`,
   ]);
   expect(problem).toBe("");
 });
