@@ -9,6 +9,7 @@ import { always, caOf, type CaKind, readRandomSecrets } from "../../src/base/cry
 import { fetchMember } from "../../src/client/direct-fetch";
 import type { ClientTls } from "../../src/client/tls";
 import { MoveBatchSchema } from "../../src/proto/gen/keelson/move_pb";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { allRoutes, allRpcs, servedDuring, servedOf, watchByWebSocket } from "../tools/anonymous-requests";
 import type { ClusterMember } from "../tools/cluster";
 import { ensureEtcd } from "../tools/etcd";
@@ -63,11 +64,31 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.kill());
 
+test("a member does not start with a weak secret, or with one that is also its master key", async () => {
+  const weak = join(folder, "weak");
+  writeFileSync(weak, "correct horse battery staple, and then some");
+  for (const [flag, cause] of [
+    [`--cluster-secret-file=${weak}`, "the secret is too weak"],
+    [`--encryption-key-file=${cluster.secretFile}`, "contains the master key"],
+  ] as const)
+    expect((await m1.refused({ begin: cluster.managedFlags(m1), flags: [flag] })).log).toContain(cause);
+});
+
 test("a member with a wrong secret or without --secure names the cause, and does not join", async () => {
   await Promise.all(cluster.members.slice(0, 2).map((member) => cluster.launch(member)));
   await cluster.launch(m3, { begin: cluster.plainFlags(m3) });
   await logs(m3, "the peer requires TLS; start this member with --secure");
   await logs(m1, "rejected connection on peer endpoint");
+  await m3.kill();
+  const ca = new TestCa(folder);
+  const { certFile, keyFile } = ca.issue("peer");
+  const own = [
+    `--peer-cert-file=${certFile}`,
+    `--peer-key-file=${keyFile}`,
+    `--peer-trusted-ca-file=${ca.caFile}`,
+  ];
+  await cluster.launch(m3, { begin: cluster.tlsFlags(m3), flags: [...own, "--auto-tls"] });
+  await logs(m3, "the peer runs with --secure; start this member with it too");
   await m3.kill();
   await cluster.launch(m3, { flags: [`--cluster-secret-file=${newSecretFile()}`] });
   await logs(m3, "wrong cluster secret");
@@ -199,13 +220,15 @@ test("a restart without --secure is refused", async () => {
   }
 });
 
-test("a member whose host name has changed rejoins, and its certificate has the new name", async () => {
+test("a member whose host name has changed rejoins, and its certificate has the new name and those of --tls-san", async () => {
   const wrapper = ["unshare", "--map-root-user", "--uts", "sh", "-c", 'hostname renamed && exec "$@"', "sh"];
   const begin = cluster.managedFlags(m3).filter((flag) => !flag.startsWith("--name="));
-  await cluster.launch(m3, { wrapper, begin });
+  await cluster.launch(m3, { wrapper, begin, flags: ["--tls-san=lb.example"] });
   await cluster.serving();
-  const members = await ask(m3, "/api/v1/members", {}, { ...cluster.rootTls, serverName: "renamed" });
-  expect(await members.text()).toContain('"renamed"');
+  const askAs = (serverName: string) => ask(m3, "/api/v1/members", {}, { ...cluster.rootTls, serverName });
+  for (const name of ["renamed", "lb.example"])
+    expect(await (await askAs(name)).text()).toContain('"renamed"');
+  await expect(askAs("other.example")).rejects.toThrow("other.example");
 });
 
 test("a wiped member is repaired and the secret is rotated without losing a write", async () => {
