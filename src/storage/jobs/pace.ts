@@ -7,6 +7,23 @@
 const restMsMax = 100;
 /** A job works for about this long and then pauses equally long, so that other threads get the CPU soon. */
 const burstMs = 1;
+/** Rates are measured over at least this time, which spans several commits of a member that is written to. */
+const rateWindowMs = 250;
+
+/** Returns a function that tells how fast `count` grew in the last complete window, per second. At first that is 0. */
+export function rateOf(count: () => number, clockMs = () => performance.now()): () => number {
+  let last: { readonly count: number; readonly atMs: number } | undefined;
+  let perSecond = 0;
+  return () => {
+    const atMs = clockMs();
+    last ??= { count: count(), atMs };
+    if (atMs - last.atMs < rateWindowMs) return perSecond;
+    const now = { count: count(), atMs };
+    perSecond = (1_000 * (now.count - last.count)) / (atMs - last.atMs);
+    last = now;
+    return perSecond;
+  };
+}
 
 /** Throws if the job was cancelled, which the main thread signals by setting `unwanted[0]` to 1. */
 export function endIfUnwanted(unwanted: Int32Array): void {

@@ -6,7 +6,7 @@ import { keysOf, withKeys } from "../../state/database/sealer";
 import { SnapshotWriter } from "../etcd-files/snapshot-writer";
 import { answerJobs } from "./job-thread";
 import { Moved } from "../../base/worker-thread";
-import { Pace } from "./pace";
+import { Pace, rateOf } from "./pace";
 
 /** The jobs of this Worker. The first is "open", the last "close". */
 export type SnapshotJob =
@@ -17,21 +17,18 @@ export type SnapshotJob =
   | { readonly kind: "write"; readonly to: string }
   | { readonly kind: "close" };
 
-/** The member counts as busy for this long after a commit. */
-const busyMs = 100;
+/**
+ * A client waits for a streamed snapshot, so that pauses only above this rate of writes. Backups and snapshot files
+ * pause at any rate.
+ */
+const busyRowsPerSecond = 1_000;
 
 let database: Database | undefined;
 let writer: SnapshotWriter | undefined;
 let pace: Pace;
-let seen: { readonly version: unknown; readonly atMs: number } | undefined;
-
-/** Whether the member has written recently. Only then is the snapshot throttled. */
-function isBusy(): boolean {
-  const version = database!.query("PRAGMA data_version").values()[0]![0];
-  seen ??= { version, atMs: -Infinity };
-  if (version !== seen.version) seen = { version, atMs: performance.now() };
-  return performance.now() - seen.atMs < busyMs;
-}
+const rowsPerSecond = rateOf(
+  () => (database!.query("SELECT max(sequence) FROM revisions").values()[0]![0] as number | null) ?? 0,
+);
 
 function perform(job: SnapshotJob, tell: ReportProgress): unknown {
   switch (job.kind) {
@@ -56,6 +53,6 @@ function perform(job: SnapshotJob, tell: ReportProgress): unknown {
 }
 
 answerJobs((job: SnapshotJob, tell, unwanted) => {
-  pace = new Pace(unwanted, isBusy);
+  pace = new Pace(unwanted, () => rowsPerSecond() > (job.kind === "read-into" ? busyRowsPerSecond : 0));
   return perform(job, tell);
 });
