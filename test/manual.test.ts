@@ -111,6 +111,7 @@ function commandLines(page: string): string[][] {
       const members = /^members=(.*)$/m.exec(block!)?.[1] ?? "";
       return block!
         .replaceAll("$members", members)
+        .replaceAll('"$data"', "data")
         .replaceAll(/\\\n */g, "")
         .split("\n");
     })

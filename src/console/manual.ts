@@ -2,6 +2,7 @@
 import accessText from "../../web/docs/access.md" with { type: "text" };
 import alertsText from "../../web/docs/alerts.md" with { type: "text" };
 import backupsText from "../../web/docs/backups.md" with { type: "text" };
+import clientsText from "../../web/docs/clients.md" with { type: "text" };
 import commandsText from "../../web/docs/commands.md" with { type: "text" };
 import configurationText from "../../web/docs/configuration.md" with { type: "text" };
 import consoleText from "../../web/docs/console.md" with { type: "text" };
@@ -96,7 +97,14 @@ export const topics: readonly Topic[] = [
     name: "rest",
     text: markdown(restText),
     summary: "Read, write, watch and lock keys, and administer a cluster, with curl.",
-    keywords: "REST, HTTP API, curl, OpenAPI",
+    keywords: "REST, REST API, HTTP API, curl, OpenAPI",
+  },
+  {
+    group: "Developing",
+    name: "clients",
+    text: markdown(clientsText),
+    summary: "Connect, read, write, watch and lock in Go, Python, JavaScript and Java.",
+    keywords: "client, SDK, Go, Python, JavaScript, Java, jetcd, clientv3, integration tests",
   },
   {
     group: "Developing",

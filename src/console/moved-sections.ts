@@ -148,7 +148,8 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#history": "history-and-the-past",
     "#watches": "watch",
     "#errors-and-retries": "errors-and-repeated-writes",
-    "#cluster-administration": "the-cluster",
+    "#take-renew-and-release-a-lock": "leases-and-locks",
+    "#add-and-remove-a-member": "the-cluster cluster-administration",
     "access#admin-token": "the-token",
   },
   space: {

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
+import { scriptOf, stepsOf, undocumentedOutputs } from "../tools/documented-output";
 import { ensureEtcd } from "../tools/etcd";
 import { manualBlock, manualPath, markedBlocks } from "../tools/manual";
 import { scratchDir, type Server, startKeelson } from "../tools/server";
@@ -14,27 +15,6 @@ const pages = [
   "web/docs/backups.md",
   "web/docs/restore.md",
 ];
-
-interface Step {
-  readonly command: string;
-  /** What has to be in its output. */
-  readonly expected: string | undefined;
-}
-
-/** The commands of a block; one that has a quote open goes on in the next line. */
-function steps(script: string): Step[] {
-  const found: Step[] = [];
-  let command = "";
-  for (const line of script.split("\n")) {
-    if (command === "" && /^\s*(?:#.*)?$/.test(line)) continue;
-    const [, text = "", expected] = /^(.*?)(?:\s+# → (.*))?$/.exec(line)!;
-    command += `${text}\n`;
-    if ((command.match(/'/g) ?? []).length % 2 === 1) continue;
-    found.push({ command: command.trimEnd(), expected });
-    command = "";
-  }
-  return found;
-}
 
 let server: Server;
 let watching: ChildProcess;
@@ -54,7 +34,7 @@ beforeAll(async () => {
       encoding: "utf8",
       timeout: 60_000,
     });
-  const watch = manualBlock("tour, second terminal").trim().replace("http://127.0.0.1:2379", server.url);
+  const watch = manualBlock("tour, second terminal").trim().replace("$api", `${server.url}/api/v1`);
   watching = spawn("bash", ["-c", `exec ${watch}`], { env, stdio: ["ignore", "pipe", "ignore"] });
   watching.stdout!.on("data", (piece: Buffer) => (watched += piece.toString("utf8")));
   while (!watched.includes("event: progress")) await Bun.sleep(10);
@@ -66,7 +46,7 @@ afterAll(async () => {
 });
 
 test("most commands document their output", () => {
-  const answers = pages.flatMap((page) => markedBlocks(page)).flatMap(({ text }) => steps(text));
+  const answers = pages.flatMap((page) => markedBlocks(page)).flatMap(({ text }) => stepsOf(text));
   expect(answers.filter(({ expected }) => expected !== undefined).length).toBeGreaterThan(25);
 });
 
@@ -74,28 +54,16 @@ test.each(pages)("each command of %s prints its documented output", async (page)
   const { etcdutl } = await ensureEtcd();
   const all = markedBlocks(page)
     .filter(({ mark }) => mark === "tour")
-    .flatMap(({ text }) => steps(text));
+    .flatMap(({ text }) => stepsOf(text));
   expect(all.filter(({ expected }) => expected !== undefined).length).toBeGreaterThan(1);
-  // One shell for all, because later commands use what earlier ones found out; a mark ends each one's output.
-  const script = all
-    .map(({ command }) =>
-      command
-        // Makes a directory for etcd, so it must be the original.
-        .replace(/^etcdutl(?= snapshot restore)/, etcdutl)
-        .replaceAll("http://127.0.0.1:2379", server.url)
-        .replaceAll("keelson snapshot save", `keelson snapshot save --endpoints ${server.url}`),
-    )
-    .map((command, at) => `${command}\necho; echo "=== ${at}"`)
-    .join("\n");
+  const script = scriptOf(all)
+    // Makes a directory for etcd, so it must be the original.
+    .replaceAll(/^etcdutl(?= snapshot restore)/gm, etcdutl)
+    .replaceAll("http://127.0.0.1:2379", server.url)
+    .replaceAll("keelson snapshot save", `keelson snapshot save --endpoints ${server.url}`);
   const ran = shell(script);
   expect(ran.stderr).toBe("");
-  const outputs = ran.stdout.split(/=== \d+\n/);
-  expect(outputs.length).toBe(all.length + 1);
-  for (const [at, { command, expected }] of all.entries()) {
-    if (expected === undefined) continue;
-    const output = outputs[at]!;
-    expect([command, output.includes(expected) ? expected : output]).toEqual([command, expected]);
-  }
+  expect(undocumentedOutputs(all, ran.stdout)).toEqual([]);
 });
 
 test("the manual's load example runs against a server", () => {

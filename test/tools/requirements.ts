@@ -2,6 +2,7 @@
 import { symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import { ageKeygenTool, ageTool } from "./age";
+import { clientLibraryTools } from "./client-libraries";
 import { composeTool, promtoolTool } from "./deploy-tools";
 import { etcdTool } from "./etcd";
 import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
@@ -46,6 +47,7 @@ const systemTools: readonly Tool[] = [
   promtoolTool,
   ...releaseTools,
   ...debianTools,
+  ...clientLibraryTools,
 ];
 
 function rootAccess(): string {

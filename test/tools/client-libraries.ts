@@ -1,0 +1,66 @@
+/** Provides the libraries that the examples of "Client libraries" use. The one for JavaScript is in package.json. */
+import { createHash } from "node:crypto";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { cachedTool, ensureDebianProgram, runToEnd, type Tool } from "./install";
+import { manualBlock } from "./manual";
+
+export const pythonPinsFile = join(import.meta.dir, "clients/requirements.txt");
+export const javaPinsFile = join(import.meta.dir, "clients/pom.xml");
+export const goPinsFile = join(import.meta.dir, "etcd/go.mod");
+
+/** A name for the cache that changes with the inputs. */
+function entryName(name: string, ...inputs: string[]): string {
+  return `${name}-${createHash("sha256").update(inputs.join("\0")).digest("hex").slice(0, 12)}`;
+}
+
+const goExample = manualBlock("client: Go");
+
+/** It is built in etcd's module and with the same options, so Go reuses what it compiled for etcdctl. */
+export const goExampleTool = cachedTool(
+  "the Go example",
+  "built with go",
+  entryName("go-example", goExample, readFileSync(goPinsFile, "utf8")),
+  (folder) => {
+    const [source, program] = [join(folder, "main.go"), join(folder, "example")];
+    writeFileSync(source, goExample);
+    runToEnd(["go", "build", "-trimpath", "-o", program, source], {
+      cwd: join(import.meta.dir, "etcd"),
+      env: { CGO_ENABLED: "0" },
+    });
+    return program;
+  },
+);
+
+/** A folder for PYTHONPATH. Its programs are in `bin`. */
+export const pythonLibrariesTool = cachedTool(
+  "Python libraries",
+  "from PyPI with pip",
+  entryName("python-libraries", readFileSync(pythonPinsFile, "utf8")),
+  (folder) => {
+    const options = ["--quiet", "--no-deps", "--no-compile", "--target", join(folder, "libraries")];
+    runToEnd(["python3", "-m", "pip", "install", ...options, "--requirement", pythonPinsFile]);
+    return join(folder, "libraries");
+  },
+);
+
+/** A folder of jar files. */
+export const javaLibrariesTool = cachedTool(
+  "Java libraries",
+  "from Maven Central with mvn",
+  entryName("java-libraries", readFileSync(javaPinsFile, "utf8")),
+  (folder) => {
+    copyFileSync(javaPinsFile, join(folder, "pom.xml"));
+    const goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
+    runToEnd(["mvn", "--batch-mode", "--quiet", goal, "-DoutputDirectory=jars"], { cwd: folder });
+    return join(folder, "jars");
+  },
+);
+
+/** They need the programs of `debianTools`, so install those first. */
+export const clientLibraryTools: readonly Tool[] = [goExampleTool, pythonLibrariesTool, javaLibrariesTool];
+
+export function ensureClientLibraries(): void {
+  for (const program of ["curl", "javac", "mvn", "pip3"] as const) ensureDebianProgram(program);
+  for (const tool of clientLibraryTools) tool.ensure();
+}
