@@ -25,7 +25,8 @@ Applied 6 changes.
 
 function newSetup(): string {
   const directory = scratchDir("apply");
-  writeFileSync(join(directory, "setup.yaml"), manualBlock("apply file"));
+  const withRoot = "authentication: true\nusers:\n  - { name: root, passwordFile: root.password }\n";
+  writeFileSync(join(directory, "setup.yaml"), manualBlock("apply file").replace("users:\n", withRoot));
   writeFileSync(join(directory, "root.password"), "s3cret-one\r\n");
   return directory;
 }

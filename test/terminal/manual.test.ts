@@ -91,22 +91,17 @@ test("the commands of managed mode work for a cluster of one, and those of its r
     manualBlock("production connect")
       .replace(/db-1\S+/, "localhost:2379")
       .replace("keelson status", ""),
-    manualBlock("managed scale").replaceAll(/scale \d/g, "scale 1"),
     "unset KEELSON_SECURE KEELSON_CLUSTER_SECRET_FILE KEELSON_ENDPOINTS",
     `${manualBlock("managed restore").trimEnd()} --name db-1 --check`,
   ]);
   expect(problem).toBe("");
 });
 
-test("the manual's sections of the setup file can be applied, and its backups encrypted", async () => {
-  const marks = ["setup: backups", "setup: quotas", "setup: events", "setup: tenants"];
-  const problem = await problemOf([
-    ...marks.map((mark) => `keelson apply -f - <<'END'\n${manualBlock(mark)}END`),
-    manualBlock("encrypt backups"),
-    "keelson backup schedule show | grep age1",
-    `{ ${manualBlock("safe to stop").trim().replace("db-2", "default")} || true; } 2>&1 | grep -i "not safe"`,
-  ]);
-  expect(problem).toBe("");
+test("the setup file's sections for Kubernetes can be applied", async () => {
+  const marks = ["setup: events", "setup: tenants"];
+  expect(await problemOf(marks.map((mark) => `keelson apply -f - <<'END'\n${manualBlock(mark)}END`))).toBe(
+    "",
+  );
 });
 
 test("etcd's programs are needed only to make a directory for etcd", () => {

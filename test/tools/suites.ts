@@ -59,6 +59,7 @@ export const runtimePaths: readonly string[] = [
 export const slowPaths: readonly string[] = [
   "test/sim/",
   "test/deploy/chart/scenario",
+  "test/deploy/journey/",
   "test/deploy/compose/",
   "test/deploy/machines/",
   "test/differential/",

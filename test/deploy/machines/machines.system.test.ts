@@ -1,6 +1,6 @@
 /** Managed clusters on machines with their own networks and host names, set up with the commands that users are shown. */
 import { expect, test } from "bun:test";
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { GrpcClient } from "../../../src/client/grpc-client";
@@ -9,39 +9,19 @@ import { TestBrowser } from "../../console/browser";
 import { reloadUntil, visit } from "../../console/navigation";
 import { send, signIn } from "../../console/signing-in";
 import { ensureEtcd, etcdTool } from "../../tools/etcd";
-import { ensureChromium, ensureDebianProgram, runToEnd, which } from "../../tools/install";
+import { ensureChromium, ensureDebianProgram, runToEnd } from "../../tools/install";
 import { apiServerTool } from "../../tools/kubernetes";
-import { manualBlock, manualPath } from "../../tools/manual";
+import { manualBlock } from "../../tools/manual";
 import { scratchDir } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { Writer } from "../chart/writer";
 import { isolatedTest } from "../containers/isolation";
-import { gateway, startNetwork } from "../containers/network";
+import { gateway } from "../containers/network";
 import { startApiServer } from "../kubernetes/control-plane";
-import { Machine } from "./machine";
+import type { Machine } from "./machine";
+import { startMachines } from "./network";
 
 const patienceMs = 120_000;
-
-/** A network on which this process and all machines resolve each other's names. */
-async function startMachines() {
-  const addresses: Record<string, string | string[]> = {};
-  const network = await startNetwork({ addresses, services: {} });
-  const [homes, path] = [scratchDir("homes"), manualPath()];
-  const hosts = join(homes, "hosts");
-  writeFileSync(hosts, "127.0.0.1 localhost\n");
-  runToEnd([which("mount")!, "--bind", hosts, "/etc/hosts"]);
-  return {
-    addresses,
-    path,
-    async add(hostname: string, isInDns = true): Promise<Machine> {
-      const host = await network.addHost({ hostname });
-      if (isInDns) addresses[hostname] = host.address;
-      writeFileSync(hosts, `${host.address} ${hostname}\n`, { flag: "a" });
-      return new Machine(host, homes, path);
-    },
-    [Symbol.dispose]: () => network.stop(),
-  };
-}
 
 /** Waits until exactly these machines are the voters. `status` prints the JSON of `keelson managed status`. */
 async function untilVoters(machines: readonly Machine[], status: () => Promise<string>): Promise<void> {

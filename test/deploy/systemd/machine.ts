@@ -51,6 +51,7 @@ export class Machine {
     for (const folder of ["etc", "lib", "trace"]) mkdirSync(join(this.#root, folder));
     const files = { ...host.files, passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\n" };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(this.#root, "etc", name), text);
+    writeFileSync(join(this.#root, "log"), "");
     chmodSync(join(this.#root, "trace"), 0o777);
     chmodSync(this.notifications.name, 0o777);
     chmodSync(this.#root, 0o755);
@@ -103,6 +104,7 @@ export class Machine {
       [`--inject=${except(allowedCalls)}:error=${setting("SystemCallErrorNumber")}`],
       setting("ExecStart").split(" "),
     ].flat();
+    this.#isStopping = false;
     const log = openSync(join(this.#root, "log"), "a");
     this.#child = spawn(program!, args, { stdio: ["ignore", log, log] });
     this.#child.once("exit", (code) => {
@@ -114,11 +116,19 @@ export class Machine {
     });
   }
 
+  /** Waits for the notification that `systemctl start` waits for. */
+  async ready(): Promise<void> {
+    for (let state; state !== "READY=1";) {
+      state = await this.notifications.next(60_000);
+      if (state === undefined) throw new Error(`not ready:\n${this.log()}`);
+    }
+  }
+
   /** Resolves to the exit code. */
-  async stop(): Promise<unknown> {
+  async stop(signal: NodeJS.Signals = "SIGTERM"): Promise<unknown> {
     this.#isStopping = true;
     const exited = once(this.#child!, "exit");
-    this.#child!.kill("SIGTERM");
+    this.#child!.kill(signal);
     return (await exited)[0];
   }
 

@@ -81,12 +81,7 @@ isolatedTest(
       }
       machines.push(machine);
     }
-    for (const machine of machines) {
-      for (let state; state !== "READY=1";) {
-        state = await machine.notifications.next(60_000);
-        if (state === undefined) throw new Error(`not ready:\n${machine.log()}`);
-      }
-    }
+    for (const machine of machines) await machine.ready();
     const admin = new Machine(await network.addHost({ hostname: "admin" }), {});
     await until("a backup is complete", async () => {
       await Bun.sleep(200);
