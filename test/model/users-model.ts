@@ -3,13 +3,16 @@
  * role and none without.
  */
 import type { RefusalName } from "../../src/base/errors";
-import { hardeningLevel } from "../../src/base/feature-level";
+import { accountingLevel, hardeningLevel } from "../../src/base/feature-level";
 import type { AuthChange, Command, SetupChange } from "../../src/proto/gen/keelson/command_pb";
 import type { AuthContents } from "../../src/state/auth/auth-table";
 
 export class UsersModel {
   enabled = false;
   revision = 1n;
+  /** The names of the issuers, and the revision at which they last changed. */
+  issuers: readonly string[] = [];
+  issuersRevision = 0n;
   /** The users, each with its roles. */
   readonly #users = new Map<string, Set<string>>();
   /** The roles, and whether each permits to read and write. */
@@ -34,11 +37,20 @@ export class UsersModel {
   copy(): UsersModel {
     const copy = new UsersModel();
     copy.#takeFrom(this);
+    copy.issuers = this.issuers;
+    copy.issuersRevision = this.issuersRevision;
     return copy;
   }
 
   /** Takes the users and roles of a snapshot. Nobody has a password, so only the logins of returning users end. */
   restore(snapshot: UsersModel, level: number): void {
+    this.#replaceUsers(snapshot, level);
+    if (level < accountingLevel || this.issuersRevision + snapshot.issuersRevision === 0n) return;
+    this.issuers = snapshot.issuers;
+    this.issuersRevision = this.revision;
+  }
+
+  #replaceUsers(snapshot: UsersModel, level: number): void {
     const revision = snapshot.revision > this.revision ? snapshot.revision : this.revision;
     for (const name of this.#users.keys()) if (!snapshot.#users.has(name)) this.#passwordSetAt.delete(name);
     for (const name of snapshot.#users.keys())
@@ -57,7 +69,7 @@ export class UsersModel {
     for (const user of users) source.#users.set(Buffer.from(user.name).toString(), new Set(user.roles));
     for (const role of roles)
       source.#roles.set(Buffer.from(role.name).toString(), role.keyPermission.length > 0);
-    this.restore(source, level);
+    this.#replaceUsers(source, level);
   }
 
   #takeFrom(other: UsersModel): void {
@@ -75,11 +87,12 @@ export class UsersModel {
   }
 
   /** Why a command must be refused, whatever it does to the keys. */
-  refusalOf({ user, authRevision, operation, version, byMember }: Command): RefusalName | undefined {
+  refusalOf({ user, subject, authRevision, operation, version, byMember }: Command): RefusalName | undefined {
     if (!this.enabled) return undefined;
     if (version >= hardeningLevel && !byMember) {
       if (authRevision === 0n) return "userEmpty";
       if (authRevision < (this.#passwordSetAt.get(user) ?? 0n)) return "authOldRevision";
+      if (subject !== undefined && authRevision < this.issuersRevision) return "authOldRevision";
       const needsRoot = operation.case === "compaction" || operation.case === "alarm";
       if (needsRoot && user !== "root") return "permissionDenied";
     }
@@ -91,7 +104,14 @@ export class UsersModel {
   }
 
   /** Carries out a setup that contains root and deletes no role, or returns the reason for refusing it. */
-  setUp({ ifAuthRevision, users, roles, deletedUsers, authEnabled }: SetupChange): RefusalName | undefined {
+  setUp({
+    ifAuthRevision,
+    users,
+    roles,
+    deletedUsers,
+    issuers,
+    authEnabled,
+  }: SetupChange): RefusalName | undefined {
     if (ifAuthRevision !== this.revision) return "recordChanged";
     for (const role of roles)
       this.#roles.set(Buffer.from(role.name).toString(), role.keyPermission.length > 0);
@@ -106,6 +126,9 @@ export class UsersModel {
     }
     this.enabled = authEnabled ?? this.enabled;
     this.#changed();
+    if (issuers === undefined) return undefined;
+    this.issuers = issuers.list.map(({ name }) => name);
+    this.issuersRevision = this.revision;
     return undefined;
   }
 

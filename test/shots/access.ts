@@ -1,6 +1,7 @@
 /** Users, roles and the audit log, and a member that is replaced. */
 import { follow, send, signIn } from "../console/signing-in";
 import { listed, startCluster } from "../tools/cluster";
+import { TestIssuer } from "../tools/issuer";
 import { passwordOf } from "../tools/users";
 import type { Camera } from "./camera";
 
@@ -8,6 +9,7 @@ export async function access(camera: Camera): Promise<void> {
   const cluster = await startCluster({ size: 3, kind: "keelson" });
   const origin = cluster.members[0]!.clientUrl;
   const page = await camera.browser.page([origin]);
+  const provider = new TestIssuer();
   try {
     const { id } = (await listed(cluster.members[0]!)).find(({ name }) => name === "m2")!;
     const ctl = await cluster.etcdctl();
@@ -30,6 +32,22 @@ export async function access(camera: Camera): Promise<void> {
       "Confirm password": passwordOf("root"),
     });
     await ctl.run([`--user=alice:${passwordOf("alice")}`, "put", "/registry/secrets/x", "1"]);
+    const rules = [
+      { group: "web-team", user: "alice" },
+      { email: "carol@example.com", user: "root" },
+    ];
+    await fetch(`${origin}/api/v1/apply`, {
+      method: "POST",
+      headers: {
+        authorization: `Basic ${btoa(`root:${passwordOf("root")}`)}`,
+        "content-type": "application/json",
+      },
+      body: JSON.stringify({
+        setup: {
+          issuers: [{ name: "corp", url: provider.url, audience: "keelson", clientId: "keelson", rules }],
+        },
+      }),
+    });
     await camera.visit(page, origin, {
       "access-users-on": "/ui/users",
       "access-add": "/ui/users/add",
@@ -69,6 +87,7 @@ export async function access(camera: Camera): Promise<void> {
     await signIn(page, origin, "alice");
     await camera.visit(page, origin, { "access-account": "/ui/account", "access-refused": "/ui/users" });
   } finally {
+    provider.stop();
     await page.context().close();
     await cluster.kill();
   }

@@ -103,6 +103,7 @@ test("30 seeds of a virtual minute satisfy every invariant, and the coverage goa
     "migration: repeated steps",
     "migration: parts of batches",
     "migration: refused writes",
+    "users: writes through an issuer",
     "lease: expired",
     "lease: ignored",
     "lease: handedOver",

@@ -6,7 +6,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Caller } from "../../src/api/caller";
 import { PlainCall } from "../../src/api/plain-call";
 import { isRefusal, StoreError } from "../../src/base/errors";
-import { hardeningLevel, usersLevel } from "../../src/base/feature-level";
+import { accountingLevel, hardeningLevel, usersLevel } from "../../src/base/feature-level";
 import type { Member } from "../../src/member/member";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { PutRequestSchema, WatchRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
@@ -74,7 +74,10 @@ export function loggedIn({ state }: Member, user: string): Caller {
 }
 
 /** A whole setup, computed from a member's auth revision. On a member that lags, that is outdated. */
-function drawSetup(rng: Rng, ifAuthRevision: bigint): SetupChange {
+function drawSetup(rng: Rng, { state }: Member): SetupChange {
+  const ifAuthRevision = state.auth.revision;
+  const rules = [{ claim: "group", value: "guests", user: "guest" }];
+  const list = ifAuthRevision % 3n === 0n ? [] : [{ name: `issuer-${ifAuthRevision}`, rules }];
   const user = (name: string, roles: string[]) => ({ name: Buffer.from(name), roles, options: noPassword });
   const guest = [[], [user("guest", [])], [user("guest", ["guest"])]][rng.below(3)]!;
   const everything = { permType: Type.READWRITE, key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
@@ -84,6 +87,7 @@ function drawSetup(rng: Rng, ifAuthRevision: bigint): SetupChange {
     roles: [{ name: Buffer.from("guest"), keyPermission: rng.below(4) === 0 ? [] : [everything] }],
     deletedUsers: guest.length === 0 ? ["guest"] : [],
     ...(rng.below(2) === 0 && { authEnabled: rng.below(3) > 0 }),
+    ...(state.featureLevel >= accountingLevel && ifAuthRevision % 2n === 0n && { issuers: { list } }),
   });
 }
 
@@ -97,6 +101,7 @@ export class Users {
     changes: 0,
     setups: 0,
     "writes of guest": 0,
+    "writes through an issuer": 0,
     "refused writes of guest": 0,
     "ended watches of guest": 0,
   };
@@ -159,7 +164,7 @@ export class Users {
     const caller = loggedIn(member, "root");
     if (setups && member.state.featureLevel >= hardeningLevel && rng.below(3) === 0) {
       try {
-        await member.write({ case: "setup", value: drawSetup(rng, member.state.auth.revision) }, "auth", {
+        await member.write({ case: "setup", value: drawSetup(rng, member) }, "auth", {
           caller,
         });
         this.counts.setups++;
@@ -182,7 +187,17 @@ export class Users {
     const { clock, recorder, truth } = this.#context;
     const { users } = truth;
     const { revision, enabled, guestMayWrite } = users;
-    const call = new PlainCall(loggedIn(member, "guest"));
+    const { auth } = member.state;
+    const names = auth.issuers.map((issuer) => issuer.name);
+    if (auth.revision === revision)
+      claim(
+        Bun.deepEquals([names, auth.issuersRevision], [users.issuers, users.issuersRevision]),
+        () => `${name} has the issuers [${names.join()}] instead of [${users.issuers.join()}]`,
+      );
+    const call = new PlainCall({
+      ...loggedIn(member, "guest"),
+      ...(names.length > 0 && { subject: `${names[0]}:guest` }),
+    });
     if (services === undefined) return;
     // Each value is new, so that the check of the history can tell the writes apart.
     const request = create(PutRequestSchema, { key, value: Buffer.from(`guest ${++this.#written}`) });
@@ -193,6 +208,7 @@ export class Users {
     try {
       ended({ answer: await services.kv.put(request, call) });
       this.counts["writes of guest"]++;
+      if (names.length > 0) this.counts["writes through an issuer"]++;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       ended({ error });

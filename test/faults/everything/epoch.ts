@@ -13,8 +13,9 @@ import type { Journal } from "./journal";
 import { type Members, secureUrl } from "./members";
 import type { Secrets } from "./secrets";
 
-/** The tenant and the operator write below these prefixes. Their requests are not recorded. */
+/** The tenant, the pod and the operator write below these prefixes. Their requests are not recorded. */
 export const tenantPrefix = "tenant/";
+export const podPrefix = "pod/";
 export const operatorPrefix = "operator/";
 /** Each of these keys is written once, and never deleted. */
 const keptPrefix = "kept/";
@@ -145,7 +146,8 @@ export class Epoch {
       { start, log: auditor.log, operations: [...this.#inherited, ...operations] },
       {
         otherCompactions: [{ revision: start.revision, at: 0 }],
-        isUnrecorded: (key) => key.startsWith(tenantPrefix) || key.startsWith(operatorPrefix),
+        isUnrecorded: (key) =>
+          [tenantPrefix, podPrefix, operatorPrefix].some((prefix) => key.startsWith(prefix)),
         problemsMax: 3,
       },
     );

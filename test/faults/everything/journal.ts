@@ -8,6 +8,7 @@ export const checkNames = [
   "members agree",
   "state after a recovery",
   "no access without credentials",
+  "provider tokens",
   "no plain data on members",
   "no plain data in backups",
   "healthy backups restore",

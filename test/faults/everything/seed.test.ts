@@ -13,6 +13,7 @@ test("with every feature on, a cluster keeps its guarantees through a repair, ne
     "acknowledged writes kept",
     "state after a recovery",
     "no access without credentials",
+    "provider tokens",
     "no plain data on members",
     "no plain data in backups",
     "healthy backups restore",

@@ -9,11 +9,12 @@ import type { ClusterMember } from "../../tools/cluster";
 import { GrpcClient } from "../../tools/grpc-client";
 import { Anonymous } from "./checks/anonymous";
 import { PlainData } from "./checks/plain-data";
+import { Pod } from "./checks/pod";
 import { Restorable } from "./checks/restorable";
 import { Tenant, tenantQuota } from "./checks/tenant";
 import { Destinations } from "./destinations";
 import { pick } from "./draw";
-import { allKeys, Epoch, tenantPrefix } from "./epoch";
+import { allKeys, Epoch, podPrefix, tenantPrefix } from "./epoch";
 import type { Journal } from "./journal";
 import { Members, secureUrl } from "./members";
 import { Operator } from "./operator";
@@ -42,6 +43,7 @@ export class World {
   readonly plainData: PlainData;
   readonly restorable: Restorable;
   readonly tenant: Tenant;
+  readonly pod: Pod;
   readonly epochs: Epoch[] = [];
 
   constructor(
@@ -67,6 +69,7 @@ export class World {
     this.plainData = new PlainData(journal, members, operator, destinations, schedule);
     this.restorable = new Restorable(directory, journal, destinations, schedule, this.epochs, rngFor(5));
     this.tenant = new Tenant(journal, members, secrets, rngFor(6));
+    this.pod = new Pod(journal, members, rngFor(7));
   }
 
   get epoch(): Epoch {
@@ -82,11 +85,16 @@ export class World {
     await operator.converged();
     await operator.send("POST", "/apply", {
       setup: {
-        roles: [{ name: "tenant", permissions: [{ prefix: tenantPrefix, access: "readwrite" }] }],
+        roles: [
+          { name: "tenant", permissions: [{ prefix: tenantPrefix, access: "readwrite" }] },
+          { name: "pod", permissions: [{ prefix: podPrefix, access: "readwrite" }] },
+        ],
         users: [
           { name: "root", noPassword: true, roles: ["root"] },
           { name: "tenant", password: secrets.tenantPassword, roles: ["tenant"] },
+          { name: "pod", noPassword: true, roles: ["pod"] },
         ],
+        issuers: [this.pod.issuer],
         quotas: [{ prefix: tenantPrefix, ...tenantQuota }],
         authentication: true,
       },
@@ -130,6 +138,7 @@ export class World {
     this.epochs.push(epoch);
     epoch.startWorkloads(new SeededRng(this.seed).fork(100 + this.epochs.length));
     epoch.addClient(() => this.tenant.run(epoch));
+    epoch.addClient(() => this.pod.run(epoch));
     return start;
   }
 
@@ -142,6 +151,7 @@ export class World {
   /** Runs the checks of the end of a seed. */
   async finish(): Promise<void> {
     await this.restorable.check(pick(this.rng, this.destinations.all), true);
+    await this.pod.checkAccepted();
     await this.closeEpoch();
     const { revision } = this.epoch.recorder;
     const hashOf = async (member: ClusterMember) => {
@@ -169,5 +179,6 @@ export class World {
     await Promise.all([this.journal.end(), ...this.epochs.map(({ auditor }) => auditor.stop())]);
     await this.secrets.close();
     this.destinations.close();
+    this.pod.close();
   }
 }

@@ -1,0 +1,79 @@
+/** A client with an identity provider's short-lived tokens. The provider rotates its keys, and is down at times. */
+import type { SeededRng } from "../../../../src/base/rng";
+import { KV } from "../../../../src/proto/gen/etcd/rpc_pb";
+import type { ClusterMember } from "../../../tools/cluster";
+import { GrpcClient } from "../../../tools/grpc-client";
+import { newSigningKey, TestIssuer } from "../../../tools/issuer";
+import { utf8 } from "../../workloads";
+import { markedValue, pick } from "../draw";
+import { type Epoch, podPrefix } from "../epoch";
+import type { Journal } from "../journal";
+import type { Members } from "../members";
+
+const podKey = `${podPrefix}state`;
+
+export class Pod {
+  readonly #provider = new TestIssuer();
+  /** The entry for the setup. */
+  readonly issuer = {
+    name: "cluster",
+    url: this.#provider.url,
+    audience: "keelson",
+    rules: [{ subject: "alice", user: "pod" }],
+  };
+  #isProviderSteady = false;
+
+  constructor(
+    private readonly journal: Journal,
+    private readonly members: Members,
+    private readonly rng: SeededRng,
+  ) {}
+
+  async run(epoch: Epoch): Promise<void> {
+    const { rng, journal } = this;
+    const provider = this.#provider;
+    for (; !epoch.isStopped; await Bun.sleep(700)) {
+      const member = pick(rng, this.members.serving);
+      if (!member.running || this.#isProviderSteady) continue;
+      if (rng.below(8) === 0) provider.keys = [provider.keys.at(-1)!, newSigningKey()];
+      provider.state = pick(rng, ["up", "up", "up", "down", "hanging"] as const);
+      const valid = provider.token({ exp: Date.now() / 1_000 + 10 });
+      if (await put(member, valid)) journal.count("writes with a provider's token");
+      const [name, token, key] = pick(rng, [
+        ["an expired token", provider.token({ exp: Date.now() / 1_000 - 1 }), podKey],
+        ["a forged token", provider.token({}, newSigningKey(provider.keys.at(-1)!.kid)), podKey],
+        ["another audience", provider.token({ aud: "other" }), podKey],
+        ["a subject without a rule", provider.token({ sub: "bob" }), podKey],
+        ["a key outside the user's prefix", valid, "anonymous"],
+      ] as const);
+      journal.check(
+        "provider tokens",
+        (await put(member, token, key)) ? [`${member.name} accepted ${name}`] : [],
+      );
+    }
+  }
+
+  /** After all faults, every member must still know the issuer. */
+  async checkAccepted(): Promise<void> {
+    this.#isProviderSteady = true;
+    this.#provider.resume();
+    for (const member of this.members.serving)
+      await this.journal.until(`${member.name} accepts a provider's token`, () =>
+        put(member, this.#provider.token()),
+      );
+  }
+
+  close(): void {
+    this.#provider.stop();
+  }
+}
+
+async function put(member: ClusterMember, token: string, key = podKey): Promise<boolean> {
+  const client = new GrpcClient(member.clientUrl);
+  const request = { key: utf8(key), value: utf8(markedValue(key, 100)) };
+  const reply = await client
+    .unary(KV.method.put, request, { timeoutMs: 8_000, metadata: { token } })
+    .catch(() => undefined);
+  client.close();
+  return reply?.ok === true;
+}
