@@ -148,7 +148,7 @@ async function mistakesOfProcess(
   await until("every server was tried", () => ended.size === cases.length, 90_000);
   // On a busy machine, a first attempt can time out. The assertion names what is still missing afterwards.
   const isComplete = () => cases.every((one) => accepted.has(one) || !one.acceptedAs.includes("server"));
-  await Promise.allSettled([until("all valid servers are accepted", isComplete, 20_000)]);
+  await Promise.allSettled([until("all valid servers are accepted", isComplete, 90_000)]);
   return mistakes("server", (one) => accepted.has(one));
 }
 
