@@ -11,7 +11,7 @@ test("keelson init writes every file in this folder, except its source and READM
   );
   expect(present).toContain("helm/templates/statefulset.yaml");
   const forgotten = present.filter((path) => !written.has(path));
-  expect(forgotten.sort()).toEqual(["README.md", "files.test.ts", "files.ts"]);
+  expect(forgotten.sort()).toEqual(["README.md", "files.test.ts", "files.ts", "tls-lines.ts"]);
 });
 
 test("the chart and Compose get the alert rules and the dashboard", () => {
