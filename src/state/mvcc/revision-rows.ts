@@ -75,6 +75,8 @@ export class RevisionRows {
   #longestBytes = 0;
   /** The mean size of the records in the last page. It is used to estimate how many rows the next page should fetch. */
   #pageRowBytes = 1;
+  /** The same for the stored size of the rows that {@link convert} has read last. */
+  #convertedRowBytes = 1;
   readonly #one: Statement;
   readonly #many: Statement;
   readonly #page: Statement;
@@ -459,8 +461,12 @@ export class RevisionRows {
     const replaced: [old: RowValues, stored: Uint8Array][] = [];
     let [reached, bytes, oldBytes, newBytes] = [after, 0, 0, 0];
     try {
-      const rows = this.#pageValues(after, rowsMax, bytesMax).filter(([sequence]) => sequence <= last);
+      const wantedRows = Math.min(rowsMax, Math.ceil(bytesMax / this.#convertedRowBytes));
+      const rows = this.#pageValues(after, wantedRows, Math.max(bytesMax, pageBytesMax)).filter(
+        (row) => row[0] <= last,
+      );
       if (rows.length === 0) reached = last;
+      else this.#convertedRowBytes = rows.reduce((sum, row) => sum + row[4].length, 0) / rows.length;
       for (const row of rows) {
         reached = row[0];
         verify(row, reached);
