@@ -1,6 +1,7 @@
 /**
- * Starts the executable again with settings for the runtime's memory management. The runtime reads them only from the
- * environment, before any of our code runs. The process keeps its id, name, arguments and inherited descriptors.
+ * Starts the executable again with settings for the runtime's memory management and compiler. The runtime reads them
+ * only from the environment, before any of our code runs. The process keeps its id, name, arguments and inherited
+ * descriptors.
  */
 import { ptr } from "bun:ffi";
 import { readdirSync, readlinkSync } from "node:fs";
@@ -36,6 +37,12 @@ export const runtimeSettings: Readonly<Record<string, string>> = {
   // Return freed memory to the system after a second instead of 100 ms. Under load, it is reused within that time.
   MIMALLOC_PURGE_DELAY: "1000",
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "1000",
+  // A write runs through hundreds of functions. Optimize them four times earlier than by default, and use the top tier
+  // four times later: it takes two thirds of the compiler's time, which only a long load earns back.
+  BUN_JSC_thresholdForOptimizeAfterWarmUp: "250",
+  BUN_JSC_thresholdForOptimizeAfterLongWarmUp: "250",
+  BUN_JSC_thresholdForOptimizeSoon: "250",
+  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "256000",
   ...heapGrowthSettings(),
 };
 
