@@ -1,5 +1,5 @@
 /** Signs in to the console through a real identity provider, behind a proxy that chooses the member. */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, setSystemTime, test } from "bun:test";
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -225,4 +225,21 @@ test("the redirect URI has the scheme of a proxy that terminates TLS", async () 
   });
   const uri = new URL(response.headers.get("location")!).searchParams.get("redirect_uri");
   expect(uri).toBe(`${origin.replace("http:", "https:")}/ui/login/mock/callback`);
+});
+
+test("a session ends after 8 hours, even if it is in use", async () => {
+  mockSignsIn({}, {});
+  const visitor = new Visitor(origin);
+  const startMs = Date.now();
+  await visitor.finished("/ui/login/mock");
+  const ended: boolean[] = [];
+  try {
+    for (let step = 1; step <= 20; step++) {
+      setSystemTime(startMs + step * 25 * 60_000);
+      ended.push((await visitor.get("/ui/account")).title === "Sign in");
+    }
+  } finally {
+    setSystemTime();
+  }
+  expect(ended.indexOf(true)).toBe(19);
 });

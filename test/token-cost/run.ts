@@ -14,7 +14,8 @@ import { TestIssuer } from "../tools/issuer";
 import { scratchDir, startKeelson } from "../tools/server";
 import { enableUsers, loggedIn } from "../tools/users";
 
-const gets = 150_000;
+const gets = 40_000;
+const pairsPerRound = 8;
 const microsecondsPerTick = 10_000;
 const requestFile = join(scratchDir("tokens-cost"), "get");
 const key = Buffer.from("bench/key");
@@ -63,12 +64,13 @@ async function microsecondsPerGet(token: string): Promise<number> {
 }
 
 for (const round of ["warm-up", "1", "2", "3"]) {
-  const [simple, provided] = [
-    await microsecondsPerGet(tokens.simple),
-    await microsecondsPerGet(tokens.provider),
-  ];
+  const means = { simple: 0, provider: 0 };
+  // Short runs in alternating order, so that both kinds see the same changes in the machine's load.
+  for (let pair = 0; pair < pairsPerRound; pair++)
+    for (const kind of pair % 2 === 0 ? (["simple", "provider"] as const) : (["provider", "simple"] as const))
+      means[kind] += (await microsecondsPerGet(tokens[kind])) / pairsPerRound;
   console.log(
-    `${round}: simple ${simple.toFixed(1)} µs, provider ${provided.toFixed(1)} µs, ratio ${(provided / simple).toFixed(2)}`,
+    `${round}: simple ${means.simple.toFixed(1)} µs, provider ${means.provider.toFixed(1)} µs, ratio ${(means.provider / means.simple).toFixed(2)}`,
   );
 }
 const metrics = await (await fetch(`${server.url}/metrics`)).text();
