@@ -97,8 +97,9 @@ export function wasRefused(error: unknown, ...names: readonly RefusalName[]): bo
   return error instanceof StoreError && names.some((name) => refusals[name].text === error.message);
 }
 
+/** Some providers put white space after the "{" of the header, so their tokens do not begin with "eyJ". */
 export function isJwt(token: string): boolean {
-  return /^eyJ[\w-]*\.[\w-]+\.[\w-]*$/.test(token);
+  return /^e[wy][\w-]*\.[\w-]+\.[\w-]*$/.test(token);
 }
 
 /** State shared by all retries of one call. */

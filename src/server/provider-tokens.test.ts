@@ -1,6 +1,6 @@
 /** A member accepts an identity provider's tokens in every API, and only for as long as they are valid. */
 import { afterAll, afterEach, beforeAll, describe, expect, setSystemTime, test } from "bun:test";
-import { createHmac, createPublicKey } from "node:crypto";
+import { createHmac, createPublicKey, sign } from "node:crypto";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -253,6 +253,25 @@ test("under load, keys rotate and the provider stops, without a wrong acceptance
   await Promise.all(load);
 });
 
+test("a provider without key ids can replace its key", async () => {
+  const { provider } = await configure();
+  const token = () => provider.token({}, undefined, { kid: undefined });
+  expect(await get(token())).toEqual(accepted);
+  provider.keys = [newSigningKey()];
+  expect(await get(token())).toEqual(accepted);
+});
+
+test("a command sends a token whose header contains white space", async () => {
+  const { provider } = await configure();
+  const { kid, privateKey } = provider.keys[0]!;
+  const header = Buffer.from(JSON.stringify({ alg: "ES256", kid }, null, 2)).toString("base64url");
+  const content = `${header}.${provider.token().split(".")[1]}`;
+  const signature = sign("sha256", Buffer.from(content), { key: privateKey, dsaEncoding: "ieee-p1363" });
+  const token = () => `${content}.${signature.toString("base64url")}`;
+  const command = new CommandClient({ endpoints: [member.url], token });
+  expect(await command.call("range", { key }).finally(() => command.close())).toHaveProperty("header");
+});
+
 test("keys in the setup are used without contacting the issuer, and removing one ends its tokens", async () => {
   const provider = new TestIssuer();
   const keysOf = () => JSON.stringify({ keys: provider.keys.map(({ jwk }) => jwk) });
@@ -267,6 +286,8 @@ test("keys in the setup are used without contacting the issuer, and removing one
 
 test.each<[string, object, object, string]>([
   ["names another issuer", { issuer: "http://127.0.0.1:PORT/other" }, {}, "differs from the url"],
+  ["has an object for its issuer", { issuer: { toString: 1 } }, {}, "differs from the url"],
+  ["has an object for a URL", { jwks_uri: { toString: 1 } }, {}, "no valid jwks_uri"],
   ["has keys without TLS", { jwks_uri: "http://0.0.0.0:PORT/keys" }, {}, "does not use https"],
   ["redirects", { jwks_uri: "http://127.0.0.1:PORT/moved" }, {}, "status 302"],
   [
@@ -387,6 +408,22 @@ describe("open calls", () => {
     setSystemTime(Date.now() + 601_000);
     expect(await ended()).toEqual(Array(3).fill(refusal("tokenExpired")));
     expect(await get(token)).toEqual(rejected);
+  });
+
+  test("end at expiry even if the token was first accepted after the stream had begun", async () => {
+    const { provider, issuer } = await configure({ rules: [] });
+    const token = provider.token({ exp: Date.now() / 1_000 + 600 });
+    const watch = client.stream(Watch.method.watch, as(token));
+    const create = () => {
+      watch.send({ requestUnion: { case: "createRequest", value: { key } } });
+      return watch.next(60_000);
+    };
+    expect(await create()).toMatchObject({ canceled: true });
+    await apply({ ...issuer, rules: [alice] });
+    expect(await get(token)).toEqual(accepted);
+    expect(await create()).toMatchObject({ canceled: false });
+    setSystemTime(Date.now() + 601_000);
+    expect(await watch.ended(60_000)).toEqual(refusal("tokenExpired"));
   });
 
   test.each<[string, (issuer: object, root: string) => Promise<unknown>]>([

@@ -165,6 +165,8 @@ test("a person gets exactly the permissions of the mapped user, until the rule i
   await page.reload();
   expect(await page.locator("h1").innerText()).toBe("Sign in");
   await apply(rules);
+  await page.goto(`${origin}/ui/account`);
+  expect(await page.locator("h1").innerText()).toBe("Sign in");
   expect(browser.incidents.found).toEqual([]);
 });
 

@@ -12,8 +12,9 @@ type ClientStream = ServerStream<typeof WatchRequestSchema, typeof WatchResponse
 
 interface OpenStream {
   readonly call: Call;
-  /** Who opened the stream. */
-  readonly opener: Caller;
+  /** The login through an identity provider that the stream ends with. */
+  login?: Caller;
+  stopListening?: () => void;
   /** Who most recently created a watch on the stream. */
   caller: Caller;
   /** Ends the stream with this error. */
@@ -43,7 +44,7 @@ export class WatchService {
     if (this.#backend.requiresLogin !== true) return;
     for (const [watching, open] of this.#open) {
       // The watch was created while authentication was off. Its client may still have sent a certificate or a token.
-      if (open.caller.authRevision === undefined) open.caller = open.call.caller;
+      if (open.caller.authRevision === undefined) open.caller = this.#identify(watching, open);
       const { caller } = open;
       if (caller.kind === "member") continue;
       if (caller.authRevision === undefined || caller.hasBadToken === true) {
@@ -55,6 +56,18 @@ export class WatchService {
         return refusal === undefined ? undefined : reasonOf(refusal);
       });
     }
+  }
+
+  /** Returns the current caller, and ends the stream with its login. A token may be accepted only after a stream began. */
+  #identify(watching: WatchStream, open: OpenStream): Caller {
+    const { caller } = open.call;
+    if (caller.onEnd === undefined || caller === open.login) return caller;
+    open.stopListening?.();
+    open.login = caller;
+    open.stopListening = caller.onEnd(() => {
+      if (this.#backend.requiresLogin === true) endStream(watching, open, caller);
+    });
+    return caller;
   }
 
   /**
@@ -86,20 +99,18 @@ export class WatchService {
     );
     this.streams.set(watching, call);
     let removeStop = () => {};
-    let stopListening: (() => void) | undefined;
+    let open: OpenStream | undefined;
     try {
       await new Promise<void>((_resolve, reject) => {
         call.onCancel(() => reject(refuse(backend.stopping ? "stopped" : "watchCanceled")));
         removeStop = backend.onStop(() => reject(refuse("stopped")));
-        const open = { call, opener: call.caller, caller: nobody, fail: reject, overQuota };
-        stopListening = open.opener.onEnd?.(() => {
-          if (backend.requiresLogin === true) endStream(watching, open, open.opener);
-        });
+        open = { call, caller: nobody, fail: reject, overQuota };
+        this.#identify(watching, open);
         this.#read(stream, watching, open).catch(reject);
       });
     } finally {
       removeStop();
-      stopListening?.();
+      open?.stopListening?.();
       this.streams.delete(watching);
       this.#open.delete(watching);
       watching.close();
@@ -129,8 +140,8 @@ export class WatchService {
     const { call } = open;
     switch (requestUnion.case) {
       case "createRequest": {
-        if (open.opener.hasExpired === true && this.#backend.requiresLogin === true)
-          return endStream(watching, open, open.opener);
+        if (open.login?.hasExpired === true && this.#backend.requiresLogin === true)
+          return endStream(watching, open, open.login);
         const request = requestUnion.value;
         const refusal = request.startRevision < 0n ? undefined : this.#backend.refusal?.(request, call);
         if (refusal !== undefined) return watching.reject(reasonOf(refusal));
@@ -143,7 +154,7 @@ export class WatchService {
         watching.client ||= clientOf(call.caller.user, call.remote);
         if (!this.#backend.hub.hasCapacity(watching, request))
           return watching.reject(reasonOf(refuse("tooManyWatchers")));
-        open.caller = call.caller;
+        open.caller = this.#identify(watching, open);
         watching.owner = { caller: open.caller, remote: call.remote };
         this.#open.set(watching, open);
         return watching.create(request);

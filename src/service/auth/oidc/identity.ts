@@ -60,6 +60,6 @@ export function subjectOf({ issuer, sub, email }: Identity): string {
   return `${issuer}:${sub}${email === undefined || email === sub ? "" : ` <${email}>`}`;
 }
 
-export function ruleText({ claim, value, user }: Rule): string {
+export function ruleText({ claim, value, user }: Pick<Rule, "claim" | "value" | "user">): string {
   return `${claim} ${JSON.stringify(value)} as ${JSON.stringify(user)}`;
 }

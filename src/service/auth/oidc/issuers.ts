@@ -133,9 +133,14 @@ export class Issuers {
     return issuer && ruleFor(issuer, identity)?.user;
   }
 
-  /** A fingerprint of the settings with which a console session began. Undefined if the identity is not this user now. */
+  /**
+   * A fingerprint of the settings and the rule with which a console session began, so that adding a removed rule again
+   * does not revive its sessions. Undefined if the identity is not this user now.
+   */
   stampOf(user: string, identity: Identity): string | undefined {
-    return this.#mapped(identity) === user ? meaningOf(this.#named(identity.issuer)!, true) : undefined;
+    const issuer = this.#named(identity.issuer);
+    const rule = issuer && ruleFor(issuer, identity);
+    return rule?.user === user ? `${rule.addedAfter} ${meaningOf(issuer!, true)}` : undefined;
   }
 
   /** The identity without the groups that do not decide its user. */

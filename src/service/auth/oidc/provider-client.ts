@@ -36,7 +36,7 @@ export class ProviderClient {
 
   /** Returns a URL from the discovery document, if it may be used. */
   endpoint(document: Claims, name: string): URL {
-    const url = URL.parse(String(document[name]));
+    const url = typeof document[name] === "string" ? URL.parse(document[name]) : null;
     if (url === null) throw new ProviderError(`the discovery document has no valid ${name}`);
     const isLocal = isLoopbackHost(new URL(this.issuer.url).hostname) && isLoopbackHost(url.hostname);
     if (url.protocol === "https:" || (url.protocol === "http:" && isLocal)) return url;

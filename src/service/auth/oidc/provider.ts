@@ -73,10 +73,10 @@ export class Provider {
   }
 
   /** The keys that may have signed a token with this key id. Throws a StoreError if no keys have ever been fetched. */
-  async keysFor(kid: unknown): Promise<[string, Claims][]> {
+  async keysFor(kid: unknown, mayBeOutdated: boolean): Promise<[string, Claims][]> {
     const matching = () =>
       [...(this.#keys ?? [])].filter(([, key]) => kid === undefined || (key["kid"] ?? kid) === kid);
-    if (matching().length === 0 && this.issuer.keys === undefined) await this.#demand();
+    if ((mayBeOutdated || matching().length === 0) && this.issuer.keys === undefined) await this.#demand();
     if (this.#keys === undefined) throw refuse("issuerUnreachable");
     return matching();
   }
@@ -148,7 +148,7 @@ export class Provider {
       const url = new URL(`${issuer.url.replace(/\/$/, "")}/.well-known/openid-configuration`);
       const document = await client.metadata(url);
       if (document["issuer"] !== issuer.url) {
-        const named = JSON.stringify(String(document["issuer"]).slice(0, 200));
+        const named = JSON.stringify(document["issuer"] ?? null).slice(0, 200);
         throw new ProviderError(
           `the discovery document names the issuer ${named}, which differs from the url`,
         );
@@ -165,7 +165,7 @@ export class Provider {
 function keysIn({ keys }: Claims): Map<string, Claims> {
   if (!Array.isArray(keys)) throw new ProviderError("its jwks_uri did not return a JSON Web Key Set");
   const usable = (keys as (Claims | null)[]).filter(
-    (key): key is Claims => ["RSA", "EC", "OKP"].includes(String(key?.["kty"])) && key?.["use"] !== "enc",
+    (key): key is Claims => ["RSA", "EC", "OKP"].includes(key?.["kty"] as string) && key?.["use"] !== "enc",
   );
   return new Map(
     usable

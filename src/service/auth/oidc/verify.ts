@@ -18,11 +18,16 @@ export interface Verified {
 }
 
 /** Only the provider's keys are used: `jku`, `jwk` and `x5u` in the token are ignored. Throws a {@link Rejection}. */
-export async function verifyToken(token: string, provider: Provider, audience: string): Promise<Verified> {
+export async function verifyToken(
+  token: string,
+  provider: Provider,
+  audience: string,
+  isRetry = false,
+): Promise<Verified> {
   const { alg, kid } = partOf(token, 0) ?? {};
   if (typeof alg !== "string" || !algorithms.includes(alg))
     throw new Rejection("the signature algorithm is not allowed", { alg });
-  const keys = await provider.keysFor(kid);
+  const keys = await provider.keysFor(kid, isRetry);
   if (keys.length === 0) throw new Rejection("the key id is unknown", { kid });
   const options = {
     algorithms,
@@ -45,6 +50,9 @@ export async function verifyToken(token: string, provider: Provider, audience: s
         throw new Rejection(`the claim ${claim} is missing or invalid`, { [claim]: payload[claim] });
     }
   }
+  // Without key ids, a failed signature is the only sign that the provider has replaced its key.
+  if (!isRetry && keys.every(([, jwk]) => kid === undefined || jwk["kid"] !== kid))
+    return verifyToken(token, provider, audience, true);
   throw new Rejection("the signature is invalid", { kid });
 }
 

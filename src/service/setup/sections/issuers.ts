@@ -53,8 +53,8 @@ export const issuers = section({
     const { issuers: stored } = plan.member.state.auth;
     const changesBefore = plan.changes.length;
     const list = wanted.map((one) => {
-      const issuer = issuerOf(one, plan);
       const before = stored.find(({ name }) => name === one.name);
+      const issuer = issuerOf(one, before, plan);
       plan.put({ kind: "issuer", name: one.name }, before !== undefined, detailsOf(before, issuer));
       return issuer;
     });
@@ -172,7 +172,12 @@ function readKey(field: Field): object {
   return key;
 }
 
-function issuerOf({ rules, ...settings }: Wanted, { member, command }: Plan): Issuer {
+function issuerOf(
+  { rules, ...settings }: Wanted,
+  before: Issuer | undefined,
+  { member, command }: Plan,
+): Issuer {
+  const kept = new Map(before?.rules.map((rule) => [ruleText(rule), rule]));
   const added = new Set(command.users.map(({ name }) => Buffer.from(name).toString()));
   return create(IssuerSchema, {
     ...settings,
@@ -185,7 +190,8 @@ function issuerOf({ rules, ...settings }: Wanted, { member, command }: Plan): Is
           `issuer "${settings.name}": user ${JSON.stringify(user)} does not exist; add it to "users"`,
         );
       const [claim, value] = Object.entries(match)[0]!;
-      return { claim, value, user };
+      const rule = { claim, value, user, addedAfter: member.state.auth.revision };
+      return kept.get(ruleText(rule)) ?? rule;
     }),
   });
 }
