@@ -72,6 +72,11 @@ function deriveCa(secret: Uint8Array, kind: CaKind): CertificatePair {
   return makeCertificate({ commonName, uses: ["authority"], ...always }, undefined, p256KeyOf(scalar));
 }
 
+/** Whether a CA was derived from a secret, which need not be a current one. */
+export function isDerivedCa({ commonName }: { readonly commonName: string }): boolean {
+  return /^Keelson (?:client|peer) CA [\da-f]{16}$/.test(commonName);
+}
+
 function p256KeyOf(scalar: bigint): string {
   const d = Buffer.from(scalar.toString(16).padStart(64, "0"), "hex");
   const curve = createECDH("prime256v1");

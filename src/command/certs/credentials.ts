@@ -2,9 +2,14 @@
 import { randomBytes } from "node:crypto";
 import { renameSync } from "node:fs";
 import { join } from "node:path";
-import { type CaSecrets, clientCaBundle, issueClientCertificate } from "../../base/crypto/secret-ca";
+import {
+  type CaSecrets,
+  clientCaBundle,
+  isDerivedCa,
+  issueClientCertificate,
+} from "../../base/crypto/secret-ca";
 import { shellQuoted } from "../../base/text/shell-words";
-import { readPem } from "../../client/tls";
+import { certificatesPem, readCas } from "../../client/x509/pem";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import { inDays } from "../../config/flag-units";
@@ -72,9 +77,8 @@ export const credentialsCommand = command({
       keyFile: join(dir, `${name}.key`),
       until: new Date(Date.now() + days * 86_400_000).toISOString(),
     }));
-    const ownCa = ownCaFile === undefined ? "" : readPem(ownCaFile);
     write([
-      { path: caFile, text: clientCaBundle(secrets) + ownCa, replace: true },
+      { path: caFile, text: caFileText(secrets, ownCaFile), replace: true },
       ...clients.flatMap((client) => clientFiles(client, secrets, days)),
     ]);
     for (const name of names) if ((await userOf(remote, name)) === undefined) say(missingUserWarning(name));
@@ -105,6 +109,12 @@ async function clientUrlsOf(remote: Remote, say: (line: string) => void): Promis
     }
     await Bun.sleep(retryMs);
   }
+}
+
+/** `--cacert` is often an earlier ca.crt. Its derived CAs are dropped, or clients would keep trusting a removed secret. */
+export function caFileText(secrets: CaSecrets, ownCaFile: string | undefined): string {
+  const own = ownCaFile === undefined ? [] : readCas(ownCaFile).filter((ca) => !isDerivedCa(ca));
+  return clientCaBundle(secrets) + certificatesPem(own);
 }
 
 function clientFiles(client: Written["clients"][number], secrets: CaSecrets, days: number): Output[] {
@@ -155,7 +165,7 @@ function linesOf({ endpoints, caFile, passwordFile, clients }: Written): string[
     `Kubernetes API server${clients.length === 0 ? " (--client NAME issues the certificate)" : ""}:`,
     `  --etcd-servers=${all} --etcd-cafile=${ca} --etcd-certfile=${shellQuoted(certFile)} --etcd-keyfile=${shellQuoted(keyFile)}`,
     "Console:",
-    `  ${first}/ui/`,
+    `  ${endpoints[0]}/ui/`,
     "  A browser that imports the CA trusts anyone who has the cluster secret, for any site.",
   ];
 }
