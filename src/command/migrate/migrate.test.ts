@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { runCaptured } from "../framework/test-support";
-import { migrateCommand } from "./migrate";
+import { migrateCommand, targetFlagsOf } from "./migrate";
 
 test.each([
   ["", "specify --from, --to, --from-data-dir or --to-etcd"],
@@ -18,4 +18,17 @@ test.each([
     words.split(" ").filter(Boolean),
   );
   expect([code, error.split("\n")]).toEqual([2, [expect.stringContaining(said), ""]]);
+});
+
+test("the cluster secret is the target's with --from or --release, and otherwise the source's", () => {
+  const secrets = [{ from: "etcd" }, { release: true }, {}].map(
+    (flags) => targetFlagsOf({ ...flags, to: "db", clusterSecretFile: "secret" }, {}).clusterSecretFile,
+  );
+  expect(secrets).toEqual(["secret", "secret", ""]);
+});
+
+test("with the cluster secret in the environment, the source's certificate is not sent to the target", () => {
+  const environment = { KEELSON_SECURE: "true", KEELSON_CLUSTER_SECRET_FILE: "secret" };
+  const flags = { from: "etcd", to: "db", cert: "etcd.crt", key: "etcd.key" };
+  expect(targetFlagsOf(flags, environment)).toMatchObject({ clusterSecretFile: "secret", cert: "", key: "" });
 });

@@ -7,7 +7,14 @@ import type { ClientOptions } from "../../client/grpc-client";
 import { systemDisk } from "../../storage/disk";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
-import { type ConnectionFlags, connectionFlags, endpointDefault, readConnection } from "../connection-flags";
+import type { Environment } from "../../config/parse";
+import {
+  type ConnectionFlags,
+  connectionFlags,
+  endpointDefault,
+  readConnection,
+  variableOf,
+} from "../connection-flags";
 import { type CallWith, command } from "../framework/command-line";
 import { directory, file, flag, inGroup, textAs } from "../framework/flag";
 import { withProgress } from "../framework/progress";
@@ -169,8 +176,11 @@ async function connectionOf(
   }
 }
 
-function targetFlagsOf(flags: Flags): ConnectionFlags {
-  const clusterSecretFile = flags.from === undefined ? "" : flags.clusterSecretFile;
+export function targetFlagsOf(flags: Partial<Flags>, environment: Environment): ConnectionFlags {
+  const isOfSource = flags.from === undefined && flags.release !== true;
+  const clusterSecretFile = isOfSource
+    ? ""
+    : (flags.clusterSecretFile ?? variableOf("cluster-secret-file", environment)?.text);
   // The source's certificate would take precedence over the secret.
   const shared = clusterSecretFile ? { cacert: "", cert: "", key: "", certsDir: "" } : flags;
   const {
@@ -209,7 +219,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
     say,
   );
   // `user: ""` avoids a second password prompt. Without --to-user, the target reuses `from.login` below.
-  const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }), say);
+  const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }, process.env), say);
   const ended = new AbortController();
   let isTold = flags.cutOver === true;
   for (const signal of ["SIGINT", "SIGTERM"])
@@ -267,7 +277,7 @@ async function release(call: MigrateCall): Promise<void> {
   const { flags, say } = call;
   using store = new Store(
     "--to",
-    await connectionOf("--to", targetFlagsOf(flags), say),
+    await connectionOf("--to", targetFlagsOf(flags, process.env), say),
     new AbortController().signal,
   );
   printFacts(flags, await releaseTarget(store, displayOf(call)));
