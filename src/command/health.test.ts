@@ -188,3 +188,12 @@ test("KEELSON_ENDPOINTS selects the target, except next to a member, which does 
   expect((await check([], environment, { argv, environment })).text).toStartWith(`http://${address}`);
   expect(parseCommandLine([], environment)).toMatchObject({ kind: "server", warnings: [] });
 });
+
+test("a cluster secret in the environment is a client's credential, unless a member's settings come with it", async () => {
+  const secretFile = join(directory, "missing.secret");
+  const environment = { KEELSON_SECURE: "true", KEELSON_CLUSTER_SECRET_FILE: secretFile };
+  // The file is read before the default endpoint is dialed.
+  expect((await check([], environment)).text).toContain(`--cluster-secret-file ${secretFile}: ENOENT`);
+  const ofMember = { KEELSON_PEERS: "127.0.0.1", KEELSON_LISTEN_METRICS_URLS: listens("127.0.0.1") };
+  expect((await check([], { ...environment, ...ofMember })).text).toBe(`http://${address} is healthy\n`);
+});

@@ -86,9 +86,13 @@ async function membersToAsk(
   // list all members.
   const isOwn = () => serverFlags.length > 0 || findServer() !== undefined;
   const variable = variableOf("endpoints", environment);
+  // A member's environment also has its peers or its configuration file. An operator's shell has only the secret.
+  const hasOnlySecret =
+    variableOf("cluster-secret-file", environment) !== undefined &&
+    !["PEERS", "CONFIG_FILE"].some((name) => environment[`KEELSON_${name}`] || environment[`ETCD_${name}`]);
   const fallback =
     variable ??
-    (flags.certsDir || flags.clusterSecretFile
+    (flags.certsDir || flags.clusterSecretFile || hasOnlySecret
       ? { text: endpointDefault, shownAs: "--endpoints" }
       : undefined);
   const named = givenEndpoints(call) ?? (fallback === undefined || isOwn() ? undefined : fallback);

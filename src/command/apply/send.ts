@@ -87,7 +87,7 @@ function loginFromFile({ users = [] }: Setup, given: Login | undefined): Login |
 function refusalOf({ status, text, problem }: RestResponse<unknown>, { dryRun }: ApplyRequest): string {
   const { detail, fix, outcome } = problem ?? {};
   if (text.startsWith("Client sent an HTTP request to an HTTPS"))
-    return "the server requires TLS; pass --certs-dir or --cacert";
+    return "the server requires TLS; pass --cluster-secret-file, --certs-dir or --cacert";
   if (status === 404 || typeof detail !== "string")
     return `HTTP ${status}: this endpoint does not serve the REST API of Keelson 0.3.0 or later`;
   if (status === 401) return `${detail} Pass --user with the current password, or --token-file.`;

@@ -141,7 +141,7 @@ export function groupedByCause(lines: readonly string[]): string[] {
 export function refusalOf({ status, text, problem }: RestResponse<unknown>): string {
   const { detail, type } = problem ?? {};
   if (text.startsWith("Client sent an HTTP request to an HTTPS"))
-    return "the server requires TLS; use an https:// endpoint and pass --certs-dir or --cacert";
+    return "the server requires TLS; use an https:// endpoint and pass --cluster-secret-file, --certs-dir or --cacert";
   if (typeof detail !== "string")
     return `not a Keelson REST endpoint (HTTP ${status}); for etcd, use keelson ctl endpoint status`;
   if (type === "urn:keelson:problem:not-found")
