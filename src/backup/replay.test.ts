@@ -107,6 +107,20 @@ test("a backlog is split into segments, and points outside the archive are rejec
   await expect(restored(cluster, {})).rejects.toThrow("a segment of the archived log is missing");
 });
 
+test("the error for a point outside a series names the series that were not searched", async () => {
+  const cluster = new TestCluster();
+  const timeMs = cluster.nowMs - 1;
+  await cluster.elect(archiving).tick();
+  const contents = await cluster.contents();
+  const own = contents.backups[0]!;
+  const point = { timeMs, series: own.series };
+  expect(() => planRestore("d", contents, point)).toThrow(/before the oldest backup, [^;]*$/);
+  const backups = [own, { ...own, series: "0000aaaa", takenAtMs: timeMs }];
+  expect(() => planRestore("d", { ...contents, backups }, point)).toThrow(
+    `only series ${own.series} was searched, but the destination also contains series 0000aaaa`,
+  );
+});
+
 test("replayed writes are authorized against the backup's users and auth revision", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect(archiving);

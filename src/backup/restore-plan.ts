@@ -111,8 +111,10 @@ export function planRestore(destination: string, contents: Contents, point: Rest
     const missing = orphans.map((file) => `the snapshot file for ${file} is missing`);
     return withoutUnusable(destination, plan, [...problems, ...missing]);
   }
-  if (plans.length === 0)
-    throw new BackupError("missing", whyNot(destination, { ...contents, backups }, point));
+  if (plans.length === 0) {
+    const reason = whyNot(destination, { ...contents, backups }, point);
+    throw new BackupError("missing", reason + unsearchedSeries(contents, series));
+  }
   const choices = plans.map(
     ({ backup }) => `${backup.series} (${described(backup.revision, backup.takenAtMs)})`,
   );
@@ -268,6 +270,14 @@ function whyNot(destination: string, contents: Contents, point: RestorePoint): s
         `from ${described(span.fromRevision, span.fromMs)} to ${described(span.untilRevision, span.untilMs)}`,
     );
   return `${failure}: it is ${isAfter ? "after the end of" : "not covered by"} the archived log, which extends ${ranges.join(", and ")}`;
+}
+
+/** After a recovery, the earlier points are in the previous series, which the user may not know about. */
+function unsearchedSeries({ backups }: Contents, searched: string | undefined): string {
+  if (searched === undefined) return "";
+  const others = new Set(backups.map(({ series }) => series).filter((series) => series !== searched));
+  if (others.size === 0) return "";
+  return `; only series ${searched} was searched, but the destination also contains series ${[...others].join(", ")}`;
 }
 
 /** Like `formatTime`, with milliseconds, for a point that users may copy in order to restore exactly to it. */

@@ -268,6 +268,11 @@ test("backups are scheduled, verified and restored to a compacted point in time"
     "after the end of",
   );
   expect(await fails(`restore --to-time ${time} --yes`)).toContain("no identity was provided");
+  const preview = await ok(`restore --to-time ${time} --identity ${keyFile} --dry-run`);
+  const [, revision] = /^Source: .* \(revision (\d+)\)$/m.exec(preview)!;
+  expect(await ok(`restore --to-revision ${revision} --identity ${keyFile} --dry-run`)).toContain(
+    `${destination}, revision ${revision}\n`,
+  );
   expect(await ok(`restore --to-time ${time} --identity ${keyFile} --yes`)).toContain(
     "keelson restore --confirm",
   );

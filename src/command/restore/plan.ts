@@ -115,7 +115,10 @@ export function planLines(plan: Plan): string[] {
     rows,
     plainScreen,
   );
-  const revision = preview.origin === "history" ? "" : ` (revision ${preview.holds!.revision})`;
+  const namesRevision =
+    preview.origin === "history" ||
+    new RegExp(`\\brevision ${preview.holds!.revision}\\b`).test(preview.source);
+  const revision = namesRevision ? "" : ` (revision ${preview.holds!.revision})`;
   return [
     ...factLines([
       ["Source", preview.source + revision],
