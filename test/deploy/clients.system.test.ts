@@ -164,6 +164,13 @@ async function runClientExamples({ cwd, env, start, curl }: Cluster): Promise<vo
   await curl(`-X DELETE ${key}`);
   expect(await example.output()).toBe(documented);
 
+  // The Python library picks a random member to log in. Its first pick here is one that refuses connections.
+  const pickLastFirst =
+    "import random\npicks = [-1]\nrandom.choice = lambda of: of[picks.pop() if picks else 0]\n";
+  const memberDown = manualBlock("client: Python").replace('"db-3"', '"localhost"');
+  writeFileSync(join(cwd, "member_down.py"), pickLastFirst + memberDown);
+  expect(await start("python3 member_down.py").output()).toBe(documented);
+
   // The generator skips what it does not understand, and only prints a warning.
   const generator = start(manualBlock("generate a client"));
   expect((await generator.output()) + generator.stderr).not.toMatch(/warning|error/i);
