@@ -4,7 +4,7 @@ import { isSecure } from "../client/connect";
 import { connectionProblem } from "../client/connection-problem";
 import { fetchMember } from "../client/direct-fetch";
 import type { ClientTls } from "../client/tls";
-import { parseClientEndpoints } from "../config/client-endpoints";
+import { hasOnlySecret, parseClientEndpoints } from "../config/client-endpoints";
 import { ClientTlsSettings } from "../config/client-tls";
 import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
 import type { Environment } from "../config/parse";
@@ -86,13 +86,9 @@ async function membersToAsk(
   // list all members.
   const isOwn = () => serverFlags.length > 0 || findServer() !== undefined;
   const variable = variableOf("endpoints", environment);
-  // A member's environment also has its peers or its configuration file. An operator's shell has only the secret.
-  const hasOnlySecret =
-    variableOf("cluster-secret-file", environment) !== undefined &&
-    !["PEERS", "CONFIG_FILE"].some((name) => environment[`KEELSON_${name}`] || environment[`ETCD_${name}`]);
   const fallback =
     variable ??
-    (flags.certsDir || flags.clusterSecretFile || hasOnlySecret
+    (flags.certsDir || flags.clusterSecretFile || hasOnlySecret(environment)
       ? { text: endpointDefault, shownAs: "--endpoints" }
       : undefined);
   const named = givenEndpoints(call) ?? (fallback === undefined || isOwn() ? undefined : fallback);

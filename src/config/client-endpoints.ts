@@ -47,3 +47,9 @@ export function secretFileVariable(
   const text = environment[shownAs];
   return text && /^(?:1|t|true)$/i.test(environment["KEELSON_SECURE"] ?? "") ? { text, shownAs } : undefined;
 }
+
+/** Whether the secret is exported in an operator's shell. A member's environment also has its peers or its configuration file. */
+export function hasOnlySecret(environment: Readonly<Record<string, string | undefined>>): boolean {
+  const isSet = (name: string) => environment[`KEELSON_${name}`] || environment[`ETCD_${name}`];
+  return secretFileVariable(environment) !== undefined && !isSet("PEERS") && !isSet("CONFIG_FILE");
+}

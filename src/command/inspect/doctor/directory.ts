@@ -27,6 +27,7 @@ import { checkReach, logExists } from "../../../storage/wal/open-log";
 import { type Scan, scanLog } from "../../../storage/wal/recovery";
 import { keelsonVersion } from "../../../base/version";
 import { BadUsage } from "../../../config/bad-usage";
+import { hasOnlySecret } from "../../../config/client-endpoints";
 import { parseCommandLine } from "../../../config/parse";
 import { complain, isTerminal } from "../../framework/output";
 import { keysToRead } from "../../key-flags";
@@ -240,10 +241,13 @@ export async function examineDirectory(
     `^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replaceAll("-", "_")).join("|")})$`,
     "i",
   );
-  const parsed = parseCommandLine(
-    serverFlags,
-    Object.fromEntries(Object.entries(process.env).filter(([name]) => !replaced.test(name))),
+  const environment = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !replaced.test(name)),
   );
+  // As the settings of a member, a command's credential would be refused for the lack of --peers.
+  const credential = !hasSettings &&
+    hasOnlySecret(environment) && { KEELSON_SECURE: undefined, KEELSON_CLUSTER_SECRET_FILE: undefined };
+  const parsed = parseCommandLine(serverFlags, { ...environment, ...credential });
   if (parsed.kind !== "server")
     throw new BadUsage(
       "line" in parsed ? parsed.line.replace(/^keelson: /, "") : "these settings do not start a member",
