@@ -49,7 +49,7 @@ async function newMasterKey(path: string) {
   const keyId = await localMasterKey(material, path).currentId();
   const lines = [
     `Created key ${keyId} in ${path}. Pass the file to either --cluster-secret-file or --encryption-key-file.`,
-    "Keep a copy elsewhere: without its master key, an encrypted data directory cannot be read.",
+    "If you use it for encryption, keep a copy elsewhere: without it, the data directory cannot be read.",
   ];
   return { text: `${material.toHex()}\n`, json: { kind: "master-key", keyId }, lines };
 }

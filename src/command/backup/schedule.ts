@@ -27,7 +27,7 @@ export function scheduleLines(schedule: BackupScheduleJson, withDestinations = t
     ["Retention", texts.keep],
     ["Log archive", texts.logInterval],
     ["Alarm", texts.maxAge],
-    ["Encrypted to", schedule.recipients?.join(", ") || "Not encrypted"],
+    ["Recipients", schedule.recipients?.join(", ") || "None (not encrypted)"],
   ]);
 }
 
