@@ -65,33 +65,30 @@ test("a cluster of 0.3.0 with its own certificates moves by rolling restarts, wi
   await writer.expectNothingLost();
 });
 
-test.skipIf(!isLongRun)(
-  "a cluster of 0.3.0 without TLS moves with one restart of each member, and gets authentication",
-  async () => {
-    cluster = await newSecureCluster({ size: 3, flags: quickFlags });
-    const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-    for (const member of cluster.members) launchReleased(member, cluster.plainFlags(member));
-    for (const member of cluster.members)
-      await until("it is ready", async () => (await readiness(member)) === "ok");
+test("a cluster of 0.3.0 without TLS moves with one restart of each member, and gets authentication", async () => {
+  cluster = await newSecureCluster({ size: 3, flags: quickFlags });
+  const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+  for (const member of cluster.members) launchReleased(member, cluster.plainFlags(member));
+  for (const member of cluster.members)
+    await until("it is ready", async () => (await readiness(member)) === "ok");
 
-    await m1.stop();
-    await cluster.launch(m1);
-    await logs(m1, "the peer does not use TLS; start it with --secure");
-    await until(
-      "the others write",
-      async () => (await fetch(`${m2.clientUrl}/api/v1/kv/old`, { method: "PUT", body: "x" })).ok,
-    );
-    expect((await ask(m1, "/api/v1/kv/old?serializable=true")).status).toBe(503);
-    for (const member of [m2, m3]) {
-      await member.stop();
-      await cluster.launch(member);
-    }
-    await cluster.voters();
-    expect((await ask(m1, "/api/v1/kv/old")).status).toBe(401);
-    expect(await cluster.succeeds("ctl get old")).toBe("old\nx\n");
-    await until(
-      "all peer URLs are https",
-      async () => !(await cluster.succeeds("ctl member list")).includes("http://"),
-    );
-  },
-);
+  await m1.stop();
+  await cluster.launch(m1);
+  await logs(m1, "the peer does not use TLS; start it with --secure");
+  await until(
+    "the others write",
+    async () => (await fetch(`${m2.clientUrl}/api/v1/kv/old`, { method: "PUT", body: "x" })).ok,
+  );
+  expect((await ask(m1, "/api/v1/kv/old?serializable=true")).status).toBe(503);
+  for (const member of [m2, m3]) {
+    await member.stop();
+    await cluster.launch(member);
+  }
+  await cluster.voters();
+  expect((await ask(m1, "/api/v1/kv/old")).status).toBe(401);
+  expect(await cluster.succeeds("ctl get old")).toBe("old\nx\n");
+  await until(
+    "all peer URLs are https",
+    async () => !(await cluster.succeeds("ctl member list")).includes("http://"),
+  );
+});
