@@ -73,7 +73,7 @@ test("the npm package has the sources, and neither tests nor their support", () 
   const packed = new Set(files.map(({ path }) => path));
   expect([...packed].filter(isTestFile)).toEqual([]);
   const needed = filesIn("src/**/*").filter(
-    (path) => !isTestFile(path) && !/^src\/(?:build\.ts|release\/)/.test(path),
+    (path) => !isTestFile(path) && !/^src\/(?:build\.ts|reference\/|release\/)/.test(path),
   );
   expect(needed).toContain("src/main.ts");
   expect(needed.filter((path) => !packed.has(path))).toEqual([]);
