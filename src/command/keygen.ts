@@ -49,7 +49,8 @@ async function newMasterKey(path: string) {
   const keyId = await localMasterKey(material, path).currentId();
   const lines = [
     `Created key ${keyId} in ${path}. Pass the file to either --cluster-secret-file or --encryption-key-file.`,
-    "If you use it for encryption, keep a copy elsewhere: without it, the data directory cannot be read.",
+    "Keep it private, and store a copy outside the cluster. A cluster secret grants root access.",
+    "A master key is required to read the data directory.",
   ];
   return { text: `${material.toHex()}\n`, json: { kind: "master-key", keyId }, lines };
 }
@@ -57,7 +58,7 @@ async function newMasterKey(path: string) {
 function newIdentity(path: string) {
   const { recipient, text } = generateIdentity();
   const lines = [
-    `Created an age identity in ${path}. Pass its public key to --backup-recipient:`,
+    `Created an age identity in ${path}. Add its public key to the recipients of the backup schedule:`,
     `  ${recipient}`,
     "Store the file outside the cluster: without it, the backups cannot be restored.",
   ];

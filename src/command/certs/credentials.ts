@@ -153,7 +153,7 @@ function linesOf({ endpoints, caFile, passwordFile, clients }: Written): string[
   const { certFile = "NAME.crt", keyFile = "NAME.key" } = clients[0] ?? {};
   return [
     `CA certificate: ${caFile}`,
-    `Root password:  ${passwordFile ?? "unchanged; --reset-password generates a new one"}`,
+    `Root password:  ${passwordFile ?? "unchanged, so no file was written; --reset-password generates a new one"}`,
     ...clients.map(
       ({ name, certFile: file, until }) => `Client ${name}: ${file}, valid until ${until.slice(0, 10)}`,
     ),

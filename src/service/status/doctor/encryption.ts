@@ -29,7 +29,7 @@ export function judgeBackupEncryption(isDirectoryEncrypted: boolean, schedule: S
     warn(
       check,
       text,
-      "The retention policy will delete these files. To delete them sooner, lower --backup-keep.",
+      "The retention policy will delete these files. To delete them sooner, reduce the retention of the backup schedule.",
     ),
   ];
 }

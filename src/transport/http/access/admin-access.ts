@@ -62,7 +62,7 @@ export function certificateNameOf(visitor: Omit<Visitor, "remoteAddress">): stri
 
 function noUser(detail: string, cause?: StoreError): Problem {
   return new Problem("unauthorized", detail, {
-    fix: "Use HTTP Basic authentication (curl -u USER), or send a bearer token from /v3/auth/authenticate.",
+    fix: "Send a valid user name and password (curl -u USER), or a bearer token from /v3/auth/authenticate.",
     headers: { "www-authenticate": 'Bearer realm="keelson"' },
     ...(cause !== undefined && { cause }),
   });
