@@ -4,7 +4,8 @@
  */
 import { expect, test } from "bun:test";
 import { availableParallelism } from "node:os";
-import { plantedBugs } from "./planted-bugs";
+import { drawOptions, type SimulationOptions } from "./options";
+import { grantsLeases, plantedBugs, restoresOften } from "./planted-bugs";
 import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
 import { regressions } from "./regressions";
@@ -15,7 +16,8 @@ const workers = availableParallelism();
 async function run(seeds: readonly SeedRequest[], planted?: string): Promise<SeedResult[]> {
   const results: SeedResult[] = [];
   await runPool({
-    workers,
+    // A planted bug is usually found in the first seed, and every process must compile the code again.
+    workers: planted === undefined ? Math.min(workers, seeds.length) : 1,
     seeds,
     ...(planted === undefined ? {} : { planted }),
     done: (result) => {
@@ -38,6 +40,20 @@ function numbered(count: number, options: Omit<SeedRequest, "seed">): SeedReques
 /** Any change to the product shifts what a seed does, so a search for a rare event may go on to this seed. */
 const lastSearchedSeed = 400;
 
+/** What a seed needs for the goals that start with these words. The search skips other seeds. */
+const goalNeeds: Record<string, (options: SimulationOptions) => boolean> = {
+  "backup: restored after an online restore": (options) => options.backups && restoresOften(options),
+  "backup:": ({ backups }) => backups,
+  "restore:": restoresOften,
+  "users:": ({ users, setups }) => users && setups,
+  "lease:": grantsLeases,
+};
+
+function mayReach(goal: string, { seed, seconds }: SeedRequest): boolean {
+  const needs = Object.entries(goalNeeds).find(([start]) => goal.startsWith(start))?.[1];
+  return needs?.(drawOptions(seed, seconds)) ?? true;
+}
+
 /** Returns the failures of further seeds, and the goals that neither they nor `results` reach. */
 async function searchGoals(
   goals: readonly string[],
@@ -50,7 +66,10 @@ async function searchGoals(
   if (unreached().length > 0)
     await runPool({
       workers,
-      seeds: numbered(lastSearchedSeed, options).slice(results.length),
+      seeds: numbered(lastSearchedSeed, options)
+        .values()
+        .drop(results.length)
+        .filter((seed) => unreached().some((goal) => mayReach(goal, seed))),
       done: (result) => {
         all.push(result);
         return unreached().length > 0;

@@ -18,11 +18,11 @@ export interface PlantedBug {
   readonly patches: readonly { readonly file: string; readonly find: string; readonly replace: string }[];
 }
 
-function grantsLeases({ workload }: SimulationOptions): boolean {
+export function grantsLeases({ workload }: SimulationOptions): boolean {
   return workload.weights.leaseGrant > 0;
 }
 
-function restoresOften({ faults, voters }: SimulationOptions): boolean {
+export function restoresOften({ faults, voters }: SimulationOptions): boolean {
   return (faults.restore ?? Infinity) <= 6_000 && faults.upgrade === undefined && voters > 1;
 }
 
