@@ -137,7 +137,8 @@ test("only tokens of the mapped account and for this audience are accepted", asy
   await curl(readFileSync(file("token"), "utf8"), "/kv/web/a", "-XPUT", "-d1");
   const ctl = (name: string, ...words: string[]) =>
     run(...keelson("ctl", ...words, `--token-file=${file(name)}`));
-  expect(await ctl("token", "get", "web/a")).toBe("web/a\n1\n");
+  const example = manualBlock("token of a pod").replace("web/index", "web/a").trim().split(" ");
+  expect(await run(...keelson(...example.slice(1, -1), file("token")))).toBe("web/a\n1\n");
   expect(await ctl("token", "history", "web/a")).toContain(
     "web (kubernetes:system:serviceaccount:default:web)",
   );

@@ -87,6 +87,8 @@ test("the commands of managed mode work for a cluster of one, and those of its r
     ...manualBlock("managed start")
       .match(/^keelson (?:keygen|--peers) .*/gm)!
       .map((line) => line.replace("db-1,db-2,db-3", "localhost")),
+    manualBlock("credentials for a client"),
+    "[ -s credentials/web.crt ]",
     // `keelson status` exits with 1 for a cluster without redundancy.
     manualBlock("production connect")
       .replace(/db-1\S+/, "localhost:2379")

@@ -31,6 +31,7 @@ const samples: Values = {
   "image.digest": `sha256:${"0".repeat(64)}`,
   "auth.roles": [{ name: "x" }],
   "auth.users": [{ name: "x", noPassword: true }],
+  "auth.issuers": [{ name: "x", url: "https://x", audience: "x", rules: [] }],
   quotas: [{ prefix: "x", keys: 1 }],
   "encryption.kmsEndpoint": "unix:///@x",
   "encryption.oldKmsEndpoint": "unix:///@x",
