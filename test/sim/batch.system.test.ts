@@ -38,7 +38,7 @@ function numbered(count: number, options: Omit<SeedRequest, "seed">): SeedReques
 }
 
 /** Any change to the product shifts what a seed does, so a search for a rare event may go on to this seed. */
-const lastSearchedSeed = 400;
+const lastSearchedSeed = 1_000;
 
 /** What a seed needs for the goals that start with these words. The search skips other seeds. */
 const goalNeeds: Record<string, (options: SimulationOptions) => boolean> = {
