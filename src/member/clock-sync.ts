@@ -183,7 +183,8 @@ export class ClockSync {
       return;
     }
     const offsetMs = majorityMs ?? ownMs;
-    const open = this.#keepOpen(offsetMs);
+    // Without a majority, the clock that is furthest behind may be the right one.
+    const open = this.#keepOpen(offsetMs, majorityMs ?? Math.min(...all));
     open.majorityOffsetMs = majorityMs;
     const lastedMs = clock.monotonicMs() - open.sinceMs;
     const isDue =
@@ -212,10 +213,10 @@ export class ClockSync {
   }
 
   /** Opens a jump, or changes the offset of the open one. Its uncertain period never shrinks. */
-  #keepOpen(offsetMs: number): OpenJump {
+  #keepOpen(offsetMs: number, lowestOffsetMs = offsetMs): OpenJump {
     const before = this.#open?.jump;
     if (before === undefined || !isNear(before.offsetMs, offsetMs)) {
-      const next = this.#jumpBy(offsetMs);
+      const next = this.#jumpBy(lowestOffsetMs);
       const fromMs = Math.min(next.fromMs, before?.fromMs ?? Infinity);
       const fromRevision = Math.min(next.fromRevision, before?.fromRevision ?? Infinity);
       this.#open = { jump: { fromMs, fromRevision, offsetMs }, sinceMs: this.#parts.clock.monotonicMs() };
