@@ -20,7 +20,7 @@ const apacheReference = "The text of the Apache License 2.0 is in the file LICEN
 
 const read = (...path: string[]): string => readFileSync(join(repositoryDirectory, ...path), "utf8").trim();
 
-/** Notices that a package has outside its license file. */
+/** Additional notices that are not in a package's license file. */
 const furtherNotices: Readonly<Record<string, () => string>> = {
   // Lists the libraries inside the runtime, and says how to link it with a modified JavaScriptCore.
   bun: () => read("node_modules/bun-types/docs/project/license.mdx").replace(/^---[^]*?---\s*/, ""),

@@ -43,7 +43,7 @@ class Script {
     return this.stdout;
   }
 
-  /** Waits for a condition, during which the script must keep running. */
+  /** Waits for a condition. The script must not exit in the meantime. */
   until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
     const check = async (): Promise<boolean> => {
       if (this.exitCode !== undefined)

@@ -58,7 +58,7 @@ export function manualPath(keelson: readonly string[] = keelsonCommand()): strin
   return folder;
 }
 
-/** The anchors that the console gives to the sections of a page. */
+/** The section anchors of a page, as the console generates them. */
 export const anchorsOf = (text: string): string[] =>
   Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) =>
     slugOf(heading!),
