@@ -1,5 +1,6 @@
-/** Ends the servers that a test or a tool started and did not stop. */
+/** Signals the servers that a test or a tool started, and ends those that it did not stop. */
 import type { ChildProcess } from "node:child_process";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 
 const running = new Set<ChildProcess>();
 
@@ -7,6 +8,26 @@ const running = new Set<ChildProcess>();
 export function killAtExit(child: ChildProcess): void {
   running.add(child);
   child.once("close", () => running.delete(child));
+}
+
+function hasUnstoppedThreads(pid: number): boolean {
+  try {
+    const threads = readdirSync(`/proc/${pid}/task`);
+    return threads.some((id) => /\) [RSD] /.test(readFileSync(`/proc/${pid}/task/${id}/stat`, "utf8")));
+  } catch {
+    // A thread or the process has ended, or there is no /proc.
+    return existsSync(`/proc/${pid}`);
+  }
+}
+
+/**
+ * SIGSTOP takes effect only when one of the process's threads is next scheduled, and until then the others still
+ * answer requests. So this waits for it, for a limited time because a thread may hang on a frozen disk.
+ */
+export function signalChild(child: ChildProcess, signal: NodeJS.Signals): void {
+  if (!child.kill(signal) || signal !== "SIGSTOP") return;
+  const deadlineMs = performance.now() + 2_000;
+  while (hasUnstoppedThreads(child.pid!) && performance.now() < deadlineMs) Bun.sleepSync(1);
 }
 
 export function killChildren(): void {

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { KmsClient } from "../../src/client/kms-client";
-import { killAtExit } from "./children";
+import { killAtExit, signalChild } from "./children";
 import { cachedTool, runToEnd } from "./install";
 import { scratchDir } from "./server";
 import { until } from "./until";
@@ -72,7 +72,7 @@ export class KmsPlugin {
   }
 
   signal(signal: NodeJS.Signals): void {
-    this.#child?.kill(signal);
+    if (this.#child !== undefined) signalChild(this.#child, signal);
   }
 
   async kill(): Promise<void> {

@@ -7,7 +7,7 @@ import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "n
 import { type AddressInfo, createServer, type Server as NetServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { killAtExit } from "./children";
+import { killAtExit, signalChild } from "./children";
 import { ensureEtcd } from "./etcd";
 import { repositoryDir } from "./install";
 import { lanesMax } from "./scheduler";
@@ -161,7 +161,7 @@ export class Server {
   }
 
   signal(signal: NodeJS.Signals): void {
-    if (this.#exited === undefined) this.#child.kill(signal);
+    if (this.#exited === undefined) signalChild(this.#child, signal);
   }
 
   /** Everything that the process printed so far. */
