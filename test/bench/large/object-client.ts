@@ -49,8 +49,9 @@ function writeHeader(target: Uint8Array, at: number, field: number, bytes: numbe
   return writeVarint(target, at + 1, bytes);
 }
 
-/** The fields of a Compare that follow its key: the target is the mod revision, which must be 0. */
-const keyIsAbsent = Uint8Array.of(2 << 3, Compare_CompareTarget.MOD, 6 << 3, 0);
+/** The fields of a Compare before and after its key, in the order of etcd's Go client: the mod revision must be 0. */
+const compareTarget = Uint8Array.of(2 << 3, Compare_CompareTarget.MOD);
+const compareRevision = Uint8Array.of(6 << 3, 0);
 
 /** What a watcher must see of one call of `write`. */
 export interface Written {
@@ -151,9 +152,11 @@ export class ObjectClient {
       return keyAt + keyBytes;
     };
     const keyFieldBytes = fieldBytes(keyBytes);
-    const targetAt = key(writeHeader(txn, 0, 1, keyFieldBytes + keyIsAbsent.length), 3);
-    txn.set(keyIsAbsent, targetAt);
-    const failureAt = this.#encodePut(index, 0, targetAt + keyIsAbsent.length);
+    const targetAt = writeHeader(txn, 0, 1, compareTarget.length + keyFieldBytes + compareRevision.length);
+    txn.set(compareTarget, targetAt);
+    const revisionAt = key(targetAt + compareTarget.length, 3);
+    txn.set(compareRevision, revisionAt);
+    const failureAt = this.#encodePut(index, 0, revisionAt + compareRevision.length);
     const rangeAt = writeHeader(txn, failureAt, 3, fieldBytes(keyFieldBytes));
     return txn.subarray(0, key(writeHeader(txn, rangeAt, 1, keyFieldBytes), 1));
   }
