@@ -38,11 +38,11 @@ export const runtimeSettings: Readonly<Record<string, string>> = {
   MIMALLOC_PURGE_DELAY: "1000",
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "1000",
   // A write runs through hundreds of functions. Optimize them four times earlier than by default, and use the top tier
-  // four times later: it takes two thirds of the compiler's time, which only a long load earns back.
+  // only after about 100,000 calls: it takes two thirds of the compiler's time, which only a long load earns back.
   BUN_JSC_thresholdForOptimizeAfterWarmUp: "250",
   BUN_JSC_thresholdForOptimizeAfterLongWarmUp: "250",
   BUN_JSC_thresholdForOptimizeSoon: "250",
-  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "256000",
+  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",
   ...heapGrowthSettings(),
 };
 
