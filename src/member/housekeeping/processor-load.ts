@@ -2,9 +2,11 @@
 import type { Clock } from "../../base/ports";
 
 /**
- * The member is busy if its event loop runs, or waits for a processor, for more than this share of the time. A member
- * that waits for its disk or its links stays below it.
+ * The member becomes busy when its event loop runs, or waits for a processor, for more than this share of the time. A
+ * moderate load can reach two thirds, because its batches are small.
  */
+const saturatedShare = 0.8;
+/** It stays busy above this share. A member that waits for its disk or its links falls below it. */
 const busyShare = 0.6;
 /** It stays busy for this long, so that a slow sync in the middle of a load does not count as spare time. */
 const holdMs = 250;
@@ -33,7 +35,7 @@ export class ProcessorLoad {
     this.#excludedMs = 0;
     if (last !== undefined && busyMs !== undefined) {
       const share = (busyMs - last.busyMs - excludedMs) / Math.max(1, atMs - last.atMs - excludedMs);
-      if (share > busyShare) this.#busyUntilMs = atMs + holdMs;
+      if (share > (this.isBusy ? busyShare : saturatedShare)) this.#busyUntilMs = atMs + holdMs;
     }
     this.isBusy = atMs < this.#busyUntilMs;
   }
