@@ -348,7 +348,7 @@ export class StateMachine {
 
   get conversion(): Pick<
     Conversion,
-    "isPending" | "isResizing" | "isResealed" | "progress" | "resealedShare" | "deferredRows"
+    "isPending" | "isResizing" | "isResealed" | "progress" | "resealedShare" | "deferredRows" | "lateBytes"
   > {
     return this.#now.conversion;
   }

@@ -14,7 +14,7 @@ import type { MemberOptions } from "../options";
 const keys = 1_000;
 
 function start(world: World, isBusy: boolean, options: Partial<MemberOptions> = {}): Member {
-  world.busyShare = isBusy ? 1 : 0.5;
+  world.busyShare = isBusy ? 1 : 0.7;
   const bounds = { deferralMarginBytes: 64 * 1024, compressedRunBytesMin: 10_000, ...options.bounds };
   const member = world.start({ compression: true, ...options, bounds });
   world.clock.run(2_000);
@@ -158,6 +158,23 @@ test.each([false, true])(
     expect([member.space.quotaRefusals, member.healer.done.compactions]).toEqual([0, 0]);
   },
 );
+
+test("deferred compression does not reduce the number of objects that fit the quota, also after a restart", () => {
+  const [atOnce, deferred] = [false, true].map((isBusy) => {
+    const world = new World();
+    const options = { quotaBytes: 1024 ** 2 };
+    const first = start(world, isBusy, options);
+    load(world, first, 0, 200);
+    expect(uncompressedRows(first) > 0).toBe(isBusy);
+    world.busyShare = 0;
+    world.clock.run(5_000);
+    world.crash(false);
+    const member = start(world, false, options);
+    expect(() => load(world, member, 200, 10_000)).toThrow(refuse("noSpace"));
+    return member.state.revision;
+  });
+  expect(deferred).toBeGreaterThanOrEqual(atOnce!);
+});
 
 test("the quota still limits incompressible values on a busy member", () => {
   const world = new World();

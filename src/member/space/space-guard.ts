@@ -19,6 +19,12 @@ const reserveShare = 1 / 8;
  * Compression is deferred only below this share.
  */
 const uncompressedShareMax = 1 / 2;
+/**
+ * SQLite fills pages less when it rewrites rows than when it appends them. So the quota is raised by this share of the
+ * uncompressed size of the rows that were compressed late, up to `slackShareMax` of the quota.
+ */
+const lateSlackShare = 1 / 16;
+const slackShareMax = 1 / 8;
 /** Covers what is written between two measurements of the database, and the uncompressed log. */
 const deferralMarginBytes = 64 * 1024 ** 2;
 
@@ -113,11 +119,13 @@ export class SpaceGuard {
   }
 
   #fitsQuota(cost: number): boolean {
-    const { quotaBytes } = this.#options;
-    if (quotaBytes < 0 || this.#usedBytes + this.#admittedBytes + cost <= quotaBytes) return true;
+    const { state, quotaBytes } = this.#options;
+    const limitBytes =
+      quotaBytes + Math.min(lateSlackShare * state.conversion.lateBytes, slackShareMax * quotaBytes);
+    if (quotaBytes < 0 || this.#usedBytes + this.#admittedBytes + cost <= limitBytes) return true;
     // The running estimate may be too pessimistic, so measure again before refusing a write.
     this.measureDatabase();
-    return this.#usedBytes + cost <= quotaBytes;
+    return this.#usedBytes + cost <= limitBytes;
   }
 
   /** Measures the free disk space and updates `#isShort`. If measuring fails, the last measurement is used. */

@@ -34,6 +34,8 @@ const PassShape = Type.Object({
   resizes: Type.Optional(Type.Boolean()),
   /** Rows after this one may be waiting for compression, whatever the form. Independent of the pass. */
   deferredAfter: optional(Type.Integer()),
+  /** See {@link Conversion.lateBytes}. Independent of the pass. */
+  lateBytes: Type.Optional(Type.Integer()),
 });
 type Pass = JsonOf<typeof PassShape>;
 
@@ -65,6 +67,8 @@ export interface ConversionStep {
 export const waitingStep: ConversionStep = { waiting: true, oldBytes: 0, newBytes: 0 };
 
 export class Conversion {
+  /** The uncompressed size of all rows that {@link compressDeferred} has ever rewritten. */
+  lateBytes = 0;
   readonly #store: MvccStore;
   readonly #stored: StoredValue<Pass>;
   readonly #resealing: Resealing;
@@ -80,6 +84,7 @@ export class Conversion {
   *load(): Generator<void, void> {
     const { rows, journal } = this.#store;
     this.#pass = this.#stored.get() ?? noPass;
+    this.lateBytes = this.#pass.lateBytes ?? 0;
     const after = this.#pass.deferredAfter;
     if (after !== undefined) rows.deferred = { after, last: journal.position.nextSequence - 1 };
     yield* rows.dictionaries.load(this.#pass.firstDictionary);
@@ -189,6 +194,7 @@ export class Conversion {
     if (deferred === undefined || pins.oldest < 0) return waitingStep;
     const { reached, oldBytes, newBytes } = rows.convert(deferred.after, deferred.last, rowsMax, bytesMax);
     deferred.after = reached;
+    this.lateBytes += oldBytes;
     if (reached >= deferred.last) rows.deferred = undefined;
     return { waiting: false, oldBytes, newBytes };
   }
@@ -196,7 +202,9 @@ export class Conversion {
   /** Call this before each commit. */
   saveDeferred(): void {
     const deferredAfter = this.#store.rows.deferred?.after;
-    if (deferredAfter !== this.#pass.deferredAfter) this.#save({ ...this.#pass, deferredAfter });
+    const { lateBytes } = this;
+    if (deferredAfter !== this.#pass.deferredAfter || lateBytes !== (this.#pass.lateBytes ?? 0))
+      this.#save({ ...this.#pass, deferredAfter, lateBytes });
   }
 
   #reseal(rowsMax: number, bytesMax: number): ConversionStep {
