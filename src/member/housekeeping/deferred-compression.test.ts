@@ -171,6 +171,8 @@ test("deferred compression does not reduce the number of objects that fit the qu
     world.crash(false);
     const member = start(world, false, options);
     expect(() => load(world, member, 200, 10_000)).toThrow(refuse("noSpace"));
+    // Automatic compaction and the clearing of the alarm use this figure, so it must agree with the refusal.
+    expect(Math.abs(member.space.usedBytes - options.quotaBytes)).toBeLessThan(16 * 1024);
     return member.state.revision;
   });
   expect(deferred).toBeGreaterThanOrEqual(atOnce!);

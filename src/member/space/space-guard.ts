@@ -20,11 +20,11 @@ const reserveShare = 1 / 8;
  */
 const uncompressedShareMax = 1 / 2;
 /**
- * SQLite fills pages less when it rewrites rows than when it appends them. So the quota is raised by this share of the
- * uncompressed size of the rows that were compressed late, up to `slackShareMax` of the quota.
+ * SQLite fills pages less when it rewrites rows than when it appends them. So this share of the uncompressed size of
+ * the rows that were compressed late does not count, up to `slackShareMax` of the database.
  */
 const lateSlackShare = 1 / 16;
-const slackShareMax = 1 / 8;
+const slackShareMax = 1 / 9;
 /** Covers what is written between two measurements of the database, and the uncompressed log. */
 const deferralMarginBytes = 64 * 1024 ** 2;
 
@@ -82,6 +82,8 @@ export class SpaceGuard {
   #admittedBytes = 0;
   /** The part of the database that does not count, because compression is about to remove it. */
   #exemptBytes = 0;
+  /** The part of the database that does not count, because of `lateSlackShare`. */
+  #slackBytes = 0;
   /** The database to which `#exemptBytes` applies. If a snapshot replaces the database, the exemption is recomputed. */
   #compressing: unknown;
   #isShort = false;
@@ -119,13 +121,11 @@ export class SpaceGuard {
   }
 
   #fitsQuota(cost: number): boolean {
-    const { state, quotaBytes } = this.#options;
-    const limitBytes =
-      quotaBytes + Math.min(lateSlackShare * state.conversion.lateBytes, slackShareMax * quotaBytes);
-    if (quotaBytes < 0 || this.#usedBytes + this.#admittedBytes + cost <= limitBytes) return true;
+    const { quotaBytes } = this.#options;
+    if (quotaBytes < 0 || this.#usedBytes + this.#admittedBytes + cost <= quotaBytes) return true;
     // The running estimate may be too pessimistic, so measure again before refusing a write.
     this.measureDatabase();
-    return this.#usedBytes + cost <= limitBytes;
+    return this.#usedBytes + cost <= quotaBytes;
   }
 
   /** Measures the free disk space and updates `#isShort`. If measuring fails, the last measurement is used. */
@@ -171,9 +171,14 @@ export class SpaceGuard {
   measureDatabase(): void {
     // The size of an empty database does not count. Keelson's empty database is three times as large as etcd's, and
     // would alone exceed a small quota such as 50 kB.
-    const bytes = this.#options.state.fileBytes - emptyStateBytes;
+    const { state } = this.#options;
+    const bytes = state.fileBytes - emptyStateBytes;
     this.#updateExemption(bytes);
-    this.#usedBytes = bytes - this.#exemptBytes;
+    const countedBytes = bytes - this.#exemptBytes;
+    this.#slackBytes = Math.floor(
+      Math.min(lateSlackShare * state.conversion.lateBytes, slackShareMax * Math.max(0, countedBytes)),
+    );
+    this.#usedBytes = countedBytes - this.#slackBytes;
     this.#admittedBytes = 0;
   }
 
@@ -221,7 +226,7 @@ export class SpaceGuard {
   /** Whether the database takes less than half of its quota, and less than half of the disk space available to it. */
   get allowsUncompressed(): boolean {
     const { quotaBytes, marginBytes = deferralMarginBytes } = this.#options;
-    const bytes = this.#usedBytes + this.#exemptBytes + this.#admittedBytes + marginBytes;
+    const bytes = this.#usedBytes + this.#exemptBytes + this.#slackBytes + this.#admittedBytes + marginBytes;
     if (this.#isShort || this.#logIsFull || bytes >= this.#spareBytes - this.#writtenBytes) return false;
     return quotaBytes < 0 || bytes < uncompressedShareMax * quotaBytes;
   }
