@@ -69,7 +69,7 @@ export class World {
     this.plainData = new PlainData(journal, members, operator, destinations, schedule);
     this.restorable = new Restorable(directory, journal, destinations, schedule, this.epochs, rngFor(5));
     this.tenant = new Tenant(journal, members, secrets, rngFor(6));
-    this.pod = new Pod(journal, members, rngFor(7));
+    this.pod = new Pod(journal, members, this.anonymous, rngFor(7));
   }
 
   get epoch(): Epoch {

@@ -168,10 +168,16 @@ export class Anonymous {
           succeeded ? [`${name} succeeded at ${member.name}`] : [],
         );
     });
-    const done: Promise<void> = Promise.all(answers).then(() => {
-      client.close();
-      this.#pending.delete(done);
-    });
-    this.#pending.add(done);
+    void this.#track(Promise.all(answers).then(() => client.close()));
+  }
+
+  /** Runs a check that holds only while authentication is enabled. Otherwise members ignore all credentials. */
+  async whileEnabled(check: () => Promise<void>): Promise<void> {
+    if (this.#isEnabled) await this.#track(check());
+  }
+
+  async #track(check: Promise<void>): Promise<void> {
+    this.#pending.add(check);
+    await check.finally(() => this.#pending.delete(check));
   }
 }

@@ -9,6 +9,7 @@ import { markedValue, pick } from "../draw";
 import { type Epoch, podPrefix } from "../epoch";
 import type { Journal } from "../journal";
 import type { Members } from "../members";
+import type { Anonymous } from "./anonymous";
 
 const podKey = `${podPrefix}state`;
 
@@ -26,6 +27,7 @@ export class Pod {
   constructor(
     private readonly journal: Journal,
     private readonly members: Members,
+    private readonly anonymous: Pick<Anonymous, "whileEnabled">,
     private readonly rng: SeededRng,
   ) {}
 
@@ -46,9 +48,11 @@ export class Pod {
         ["a subject without a rule", provider.token({ sub: "bob" }), podKey],
         ["a key outside the user's prefix", valid, "anonymous"],
       ] as const);
-      journal.check(
-        "provider tokens",
-        (await put(member, token, key)) ? [`${member.name} accepted ${name}`] : [],
+      await this.anonymous.whileEnabled(async () =>
+        journal.check(
+          "provider tokens",
+          (await put(member, token, key)) ? [`${member.name} accepted ${name}`] : [],
+        ),
       );
     }
   }
