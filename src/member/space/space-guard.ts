@@ -223,10 +223,15 @@ export class SpaceGuard {
     return this.#usedBytes;
   }
 
+  /** The part of the database that does not count toward the quota because of compression, as last measured. */
+  get uncountedBytes(): number {
+    return this.#exemptBytes + this.#slackBytes;
+  }
+
   /** Whether the database takes less than half of its quota, and less than half of the disk space available to it. */
   get allowsUncompressed(): boolean {
     const { quotaBytes, marginBytes = deferralMarginBytes } = this.#options;
-    const bytes = this.#usedBytes + this.#exemptBytes + this.#slackBytes + this.#admittedBytes + marginBytes;
+    const bytes = this.#usedBytes + this.uncountedBytes + this.#admittedBytes + marginBytes;
     if (this.#isShort || this.#logIsFull || bytes >= this.#spareBytes - this.#writtenBytes) return false;
     return quotaBytes < 0 || bytes < uncompressedShareMax * quotaBytes;
   }

@@ -101,8 +101,9 @@ export class HistoryShare {
   }
 }
 
-interface Sizes {
+export interface Sizes {
   readonly databaseBytes: number;
+  readonly uncountedBytes?: number | undefined;
   readonly quotaBytes?: number | undefined;
   readonly diskFreeBytes?: number | undefined;
   readonly growthBytesPerDay?: number | undefined;
@@ -115,12 +116,13 @@ interface Sizes {
  */
 export function fullIn({
   databaseBytes,
+  uncountedBytes = 0,
   quotaBytes = Infinity,
   diskFreeBytes = Infinity,
   growthBytesPerDay = 0,
   lastingGrowth,
 }: Sizes): { readonly ms: number; readonly limit: "quota" | "disk" } | undefined {
-  const leftBytes = Math.min(quotaBytes - databaseBytes, diskFreeBytes);
+  const leftBytes = Math.min(quotaBytes + uncountedBytes - databaseBytes, diskFreeBytes);
   let ms = leftBytes <= 0 ? 0 : (leftBytes / growthBytesPerDay) * dayMs;
   if (lastingGrowth !== undefined && ms > lastingGrowth.afterMs) {
     const { afterMs, bytesPerDay } = lastingGrowth;

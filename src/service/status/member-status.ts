@@ -73,6 +73,8 @@ export const MemberStatusShape = Type.Object({
   databaseBytesInUse: Type.Number(),
   /** Absent if there is no quota. */
   quotaBytes: Type.Optional(Type.Number()),
+  /** The part of the database that does not count toward the quota. Absent on older releases. */
+  uncountedBytes: Type.Optional(Type.Number()),
   /** Absent if the database does not grow. */
   growthBytesPerDay: Type.Optional(Type.Number()),
   /** The time over which the growth was measured. Absent while it is not known. */
@@ -424,6 +426,7 @@ export class OwnStatus {
       databaseBytes: sizes.totalBytes,
       databaseBytesInUse: sizes.inUseBytes,
       ...present("quotaBytes", options.quotaBytes < 0 ? undefined : options.quotaBytes),
+      uncountedBytes: member.space.uncountedBytes,
       ...present("growthBytesPerDay", this.#growth()?.bytesPerDay || undefined),
       ...present("growthSpanMs", this.#growth()?.spanMs),
       ...present("lastingGrowth", this.#historyShare.lastingGrowth(this.#growth(), options.autoCompaction)),

@@ -3,7 +3,7 @@
 import { fromBinaryString } from "../../../base/bytes";
 import type { Cause, SpaceService } from "../../../service/browse/space";
 import { compactionAdvice, type Deployment, settingName } from "../../../service/status/advice";
-import { fullIn } from "../../../service/status/growth";
+import { fullIn, type Sizes as GrowthSizes } from "../../../service/status/growth";
 import type { MemberStatus } from "../../../service/status/member-status";
 import { Prose } from "../../components/prose";
 import { Bytes } from "../../components/values";
@@ -14,10 +14,7 @@ import { parameter } from "../keys/list-url";
 
 const hourMs = 3_600_000;
 
-type Sizes = Pick<
-  MemberStatus,
-  "databaseBytes" | "quotaBytes" | "diskFreeBytes" | "growthBytesPerDay" | "growthSpanMs" | "lastingGrowth"
->;
+type Sizes = GrowthSizes & Pick<MemberStatus, "growthSpanMs">;
 
 export function spaceHref(prefix: string): string {
   return address("/ui/space", parameter("prefix", fromBinaryString(prefix)));

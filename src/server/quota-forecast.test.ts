@@ -1,0 +1,27 @@
+import { expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { RestHarness } from "../../test/rest/harness";
+import { until } from "../../test/tools/until";
+
+test("the console reports an exhausted quota only when writes are rejected", async () => {
+  const quotaBytes = 4 * 1024 ** 2;
+  const harness = await RestHarness.start([`--quota-backend-bytes=${quotaBytes}`]);
+  try {
+    const { state } = harness.server.member;
+    // As after a long load with deferred compression, which lets the file exceed the quota by an eighth.
+    Object.assign(state.conversion, { lateBytes: 100 * quotaBytes });
+    let keys = 0;
+    const put = async () => (await harness.ask("PUT", `/kv/${keys++}`, { body: randomBytes(8_000) })).status;
+    const page = async () => (await fetch(`${harness.url}/ui/space`)).text();
+    const exhausted = "The database quota is exhausted";
+
+    while (state.fileBytes < 1.05 * quotaBytes) expect(await put()).toBeLessThan(300);
+    await until("the page has the size", async () => /10\d % of the/.test(await page()));
+    expect(await page()).not.toContain(exhausted);
+
+    while ((await put()) < 300);
+    await until("the page reports the quota", async () => (await page()).includes(exhausted));
+  } finally {
+    await harness.stop();
+  }
+});
