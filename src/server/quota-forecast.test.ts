@@ -8,7 +8,7 @@ test("the console reports an exhausted quota only when writes are rejected", asy
   const harness = await RestHarness.start([`--quota-backend-bytes=${quotaBytes}`]);
   try {
     const { state } = harness.server.member;
-    // As after a long load with deferred compression, which lets the file exceed the quota by an eighth.
+    // Pretend that many rows had their compression deferred. The file may then exceed the quota by an eighth.
     Object.assign(state.conversion, { lateBytes: 100 * quotaBytes });
     let keys = 0;
     const put = async () => (await harness.ask("PUT", `/kv/${keys++}`, { body: randomBytes(8_000) })).status;
@@ -19,7 +19,7 @@ test("the console reports an exhausted quota only when writes are rejected", asy
     await until("the page has the size", async () => /10\d % of the/.test(await page()));
     expect(await page()).not.toContain(exhausted);
 
-    while ((await put()) < 300);
+    while ((await put()) < 300) expect(state.fileBytes).toBeLessThan(1.25 * quotaBytes);
     await until("the page reports the quota", async () => (await page()).includes(exhausted));
   } finally {
     await harness.stop();

@@ -223,7 +223,7 @@ export class SpaceGuard {
     return this.#usedBytes;
   }
 
-  /** The part of the database that does not count toward the quota because of compression, as last measured. */
+  /** Bytes that do not count toward the quota: space that compression will free, or has left unused within pages. */
   get uncountedBytes(): number {
     return this.#exemptBytes + this.#slackBytes;
   }

@@ -171,7 +171,7 @@ export class Anonymous {
     void this.#track(Promise.all(answers).then(() => client.close()));
   }
 
-  /** Runs a check that holds only while authentication is enabled. Otherwise members ignore all credentials. */
+  /** Runs `check`, unless authentication is disabled: members then accept any token. `stop` waits for it. */
   async whileEnabled(check: () => Promise<void>): Promise<void> {
     if (this.#isEnabled) await this.#track(check());
   }
