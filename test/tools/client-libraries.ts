@@ -1,22 +1,16 @@
 /** Provides the libraries that the examples of "Client libraries" use. The one for JavaScript is in package.json. */
-import { createHash } from "node:crypto";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { cachedTool, ensureDebianProgram, runToEnd, type Tool } from "./install";
+import { etcdModule, runGo } from "./go";
+import { cachedTool, ensureDebianProgram, entryName, runToEnd, type Tool } from "./install";
 import { manualBlock } from "./manual";
 
 export const pythonPinsFile = join(import.meta.dir, "clients/requirements.txt");
 export const javaPinsFile = join(import.meta.dir, "clients/pom.xml");
-export const goPinsFile = join(import.meta.dir, "etcd/go.mod");
-
-/** A name for the cache that changes with the inputs. */
-function entryName(name: string, ...inputs: string[]): string {
-  return `${name}-${createHash("sha256").update(inputs.join("\0")).digest("hex").slice(0, 12)}`;
-}
+export const goPinsFile = join(etcdModule, "go.mod");
 
 const goExample = manualBlock("client: Go");
 
-/** It is built in etcd's module and with the same options, so Go reuses what it compiled for etcdctl. */
 export const goExampleTool = cachedTool(
   "the Go example",
   "built with go",
@@ -24,10 +18,7 @@ export const goExampleTool = cachedTool(
   (folder) => {
     const [source, program] = [join(folder, "main.go"), join(folder, "example")];
     writeFileSync(source, goExample);
-    runToEnd(["go", "build", "-trimpath", "-o", program, source], {
-      cwd: join(import.meta.dir, "etcd"),
-      env: { CGO_ENABLED: "0" },
-    });
+    runGo(etcdModule, "build", "-o", program, source);
     return program;
   },
 );

@@ -1,5 +1,6 @@
 /** Provides a real etcd, etcdctl and etcdutl as the reference. They are built from Go modules. */
 import { join } from "node:path";
+import { etcdModule, runGo } from "./go";
 import { cachedTool, runToEnd } from "./install";
 
 /** test/tools/etcd/go.mod must have the same version. */
@@ -12,12 +13,8 @@ export const etcdTool = cachedTool(
   "built with go",
   `etcd-${etcdVersion}`,
   (folder) => {
-    for (const [name, goPackage] of Object.entries(goPackages)) {
-      runToEnd(["go", "build", "-trimpath", "-o", join(folder, name), goPackage], {
-        cwd: join(import.meta.dir, "etcd"),
-        env: { CGO_ENABLED: "0" },
-      });
-    }
+    for (const [name, goPackage] of Object.entries(goPackages))
+      runGo(etcdModule, "build", "-o", join(folder, name), goPackage);
     return folder;
   },
 );

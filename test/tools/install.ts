@@ -3,7 +3,8 @@
  * apt. Keelson itself does not need them.
  */
 import { spawnSync } from "node:child_process";
-import { accessSync, constants, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { hash } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
 import { messageOf } from "../../src/base/errors";
@@ -37,40 +38,26 @@ export function runToEnd(
   });
   if (result.status !== 0) {
     const why = result.error ? result.error.message : `exit code ${String(result.status)}`;
-    throw new Error(`${command.join(" ")}: ${why}\n${result.stdout}${result.stderr}`);
+    throw new Error(`${command.join(" ")}: ${why}\n${result.stdout ?? ""}${result.stderr ?? ""}`);
   }
   return result.stdout;
 }
 
-function writable(dir: string): boolean {
-  try {
-    mkdirSync(dir, { recursive: true });
-    accessSync(dir, constants.W_OK);
-    return true;
-  } catch {
-    return false;
-  }
-}
+/** Shared by all clones, so the name of an entry must change with whatever it is made from. */
+export const cacheDir = resolve(process.env["XDG_CACHE_HOME"] || join(homedir(), ".cache"), "keelson");
 
-/** The cache folders: first the one of the repository, which git ignores, then the user's. */
-function cacheDirs(): string[] {
-  const userCache = process.env["XDG_CACHE_HOME"] ?? join(homedir(), ".cache");
-  return [join(repositoryDir, ".cache"), join(userCache, "keelson")];
-}
-
-/** The first cache folder that can be written. */
-function writableCacheDir(): string {
-  const found = cacheDirs().find(writable);
-  if (found === undefined) throw new Error(`none of these folders can be written: ${cacheDirs().join(", ")}`);
-  return found;
+/** A name for the cache that changes with the inputs. */
+export function entryName(name: string, ...inputs: string[]): string {
+  return `${name}-${hash("sha256", inputs.join("\0")).slice(0, 12)}`;
 }
 
 /** Runs `install` while no other test process installs anything. */
 function exclusively<Result>(install: () => Result): Result {
+  mkdirSync(cacheDir, { recursive: true });
   for (;;) {
     let lock: DirectoryLock;
     try {
-      lock = lockDirectory(writableCacheDir());
+      lock = lockDirectory(cacheDir);
     } catch (error) {
       if (!(error instanceof DirectoryLockedError)) throw error;
       Bun.sleepSync(200);
@@ -139,14 +126,12 @@ export function cachedTool(
   entry: string,
   make: (folder: string) => string,
 ): Tool {
-  const find = () =>
-    cacheDirs()
-      .map((dir) => join(dir, entry))
-      .find((path) => existsSync(path));
-  return defineTool({ name, source: `${source}, into .cache/`, find }, () => {
-    const scratch = mkdtempSync(join(writableCacheDir(), "building-"));
+  const path = join(cacheDir, entry);
+  const find = () => (existsSync(path) ? path : undefined);
+  return defineTool({ name, source: `${source}, into ${cacheDir}`, find }, () => {
+    const scratch = mkdtempSync(join(cacheDir, "building-"));
     try {
-      renameSync(make(scratch), join(writableCacheDir(), entry));
+      renameSync(make(scratch), path);
     } finally {
       rmSync(scratch, { recursive: true, force: true });
     }

@@ -5,28 +5,11 @@ import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { KmsClient } from "../../src/client/kms-client";
 import { killAtExit, signalChild } from "./children";
-import { cachedTool, runToEnd } from "./install";
+import { goTool } from "./go";
 import { scratchDir } from "./server";
 import { until } from "./until";
 
-/** test/tools/kms-plugin/go.mod must have the same version. */
-const kmsVersion = "0.34.3";
-/** Increase this when the plugin's source changes, so that a cached build is not used. */
-const sourceRevision = 2;
-
-export const kmsPluginTool = cachedTool(
-  `KMS plugin ${kmsVersion}`,
-  "built with go",
-  `kms-plugin-${kmsVersion}-${sourceRevision}`,
-  (folder) => {
-    const program = join(folder, "kms-plugin");
-    runToEnd(["go", "build", "-trimpath", "-o", program, "."], {
-      cwd: join(import.meta.dir, "kms-plugin"),
-      env: { CGO_ENABLED: "0" },
-    });
-    return program;
-  },
-);
+export const kmsPluginTool = goTool("kms-plugin", join(import.meta.dir, "kms-plugin"), ".");
 
 export class KmsPlugin {
   readonly #stateFile = join(scratchDir("kms"), "state.json");
