@@ -1,13 +1,14 @@
-/** A rolling upgrade from 0.3.0 with managed mode, TLS, users, encryption, compression, a quota and encrypted backups. */
+/** A rolling upgrade with managed mode, TLS, users, encryption, compression, a quota and encrypted backups. */
 import { expect, test } from "bun:test";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { newestLevel } from "../../src/base/feature-level";
-import { ensureReleased } from "../tools/released";
+import { hardeningLevel, newestLevel } from "../../src/base/feature-level";
+import type { OverviewJson } from "../../src/rest/operations/overview";
+import { ensureReleased, releases, testedReleases } from "../tools/released";
 import { freePorts, keelsonCommand, scratchDir, Server } from "../tools/server";
 import { until, untilAnswered } from "../tools/until";
 
-const folder = scratchDir("upgrade");
+let folder: string;
 const at = (name: string): string => join(folder, name);
 const names = ["m1", "m2", "m3"];
 const ports = await freePorts(2 * names.length);
@@ -72,6 +73,7 @@ function untilInSync(position: number): Promise<void> {
 }
 
 async function prepare(release: readonly string[]): Promise<void> {
+  folder = scratchDir("upgrade");
   mkdirSync(at("backups"));
   await succeed(
     release,
@@ -94,72 +96,102 @@ async function prepare(release: readonly string[]): Promise<void> {
   writeFileSync(at("setup.yaml"), JSON.stringify(setup));
 }
 
-test("a cluster of 0.3.0 with every feature upgrades under a writer, and its backups span the upgrade", async () => {
-  const [release, own] = [[ensureReleased("0.3.0")], keelsonCommand()];
-  await prepare(release);
-  const acknowledged: string[] = [];
-  const writing = new AbortController();
-  const write = async (): Promise<void> => {
-    for (let count = 0; !writing.signal.aborted; count++) {
-      const key = `web/${count}`;
-      const put = request("web", count % names.length, `/api/v1/kv/${key}`, {
-        method: "PUT",
-        body: value(key),
-      });
-      if ((await put.catch(() => undefined))?.ok === true) acknowledged.push(key);
-      await Bun.sleep(50);
-    }
-  };
-  const moreWrites = (count = acknowledged.length + 5) =>
-    until("writes succeed", () => acknowledged.length >= count);
-  try {
-    for (const position of names.keys()) launch(release, position);
-    for (const position of names.keys()) await untilInSync(position);
-    await succeed(release, "backup now");
-    const writer = write();
-    await moreWrites();
-    const rollback = JSON.stringify({ key: acknowledged[0], value: "temporary", seconds: 3_600 });
-    const headers = { "content-type": "application/json" };
-    const pending = await request("web", 0, "/api/v1/rollbacks", { method: "POST", headers, body: rollback });
-    expect(pending.status).toBe(201);
+/** A busy machine may make the cluster slow. That verdict takes precedence over a risk, which is then among the reasons. */
+async function expectHealthyOrSlow(program: readonly string[]): Promise<void> {
+  const { code, output } = await run(program, "status -w json");
+  const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
+  const slowness = /latency on|stalls repeatedly|is CPU-bound|round-trip time|^One client|is still verifying/;
+  const reasons = verdict.reasons.filter(
+    (reason) => reason !== verdict.slowness?.fix && !slowness.test(reason),
+  );
+  expect({ kind: verdict.kind, code, reasons, endpointProblems }, verdict.sentence).toEqual({
+    ...(verdict.kind === "slow" ? { kind: "slow", code: 1 } : { kind: "healthy", code: 0 }),
+    reasons: [],
+    endpointProblems: [],
+  });
+}
 
-    for (const [position, name] of names.entries()) {
-      const isSafe = async () => (await run(own, `status --safe-to-stop ${name}`)).code === 0;
-      await until(`it is safe to stop ${name}`, isSafe);
-      await servers[position]!.stop();
-      launch(own, position);
-      await untilInSync(position);
+const withTheseFeatures = testedReleases.filter(
+  (version) => releases[version].featureLevel >= hardeningLevel,
+);
+
+test.each(withTheseFeatures)(
+  "a cluster of %s with every feature upgrades under a writer, and its backups span the upgrade",
+  async (version) => {
+    const [release, own] = [[ensureReleased(version)], keelsonCommand()];
+    await prepare(release);
+    const acknowledged: string[] = [];
+    const writing = new AbortController();
+    const write = async (): Promise<void> => {
+      for (let count = 0; !writing.signal.aborted; count++) {
+        const key = `web/${count}`;
+        const put = request("web", count % names.length, `/api/v1/kv/${key}`, {
+          method: "PUT",
+          body: value(key),
+        });
+        if ((await put.catch(() => undefined))?.ok === true) acknowledged.push(key);
+        await Bun.sleep(50);
+      }
+    };
+    const moreWrites = (count = acknowledged.length + 5) =>
+      until("writes succeed", () => acknowledged.length >= count);
+    try {
+      for (const position of names.keys()) launch(release, position);
+      for (const position of names.keys()) await untilInSync(position);
+      await succeed(release, "backup now");
+      const writer = write();
       await moreWrites();
-    }
-    const raised = `"featureLevel":${newestLevel},"msg":"all members know a newer feature level`;
-    await until("the level is raised", () => servers.every((server) => server.log().includes(raised)));
-    await succeed(own, `rollback now ${acknowledged[0]}`);
-    await moreWrites();
-    writing.abort();
-    await writer;
+      const rollback = JSON.stringify({ key: acknowledged[0], value: "temporary", seconds: 3_600 });
+      const headers = { "content-type": "application/json" };
+      const pending = await request("web", 0, "/api/v1/rollbacks", {
+        method: "POST",
+        headers,
+        body: rollback,
+      });
+      expect(pending.status).toBe(201);
 
-    const expected = Object.fromEntries(acknowledged.map((key) => [key, value(key)]));
-    for (const position of names.keys()) {
-      const response = await request("web", position, "/api/v1/keys?prefix=web/&limit=1000");
-      const { keys } = (await response.json()) as { keys: { key: string; value: string }[] };
-      expect(Object.fromEntries(keys.map(({ key, value: stored }) => [key, stored]))).toMatchObject(expected);
-      const status = async (path: string, init: RequestInit) =>
-        (await request("web", position, path, init)).status;
-      expect([
-        await status("/api/v1/kv/other", { method: "PUT", body: "x" }),
-        await status("/api/v1/kv/web/small/key", { method: "PUT", body: "x".repeat(200) }),
-        await status("/api/v1/keys?prefix=web/", { method: "DELETE" }),
-      ]).toEqual([403, 429, 409]);
-    }
-    expect((await run(own, "status")).output).toMatch(/Encryption +encrypted on (all|m1, m2, m3)/);
+      for (const [position, name] of names.entries()) {
+        const isSafe = async () => (await run(own, `status --safe-to-stop ${name}`)).code === 0;
+        await until(`it is safe to stop ${name}`, isSafe);
+        await servers[position]!.stop();
+        launch(own, position);
+        await untilInSync(position);
+        await moreWrites();
+      }
+      const raised = `"featureLevel":${newestLevel},"msg":"all members know a newer feature level`;
+      if (releases[version].featureLevel < newestLevel)
+        await until("the level is raised", () => servers.every((server) => server.log().includes(raised)));
+      await succeed(own, `rollback now ${acknowledged[0]}`);
+      await moreWrites();
+      writing.abort();
+      await writer;
 
-    // The only backup is that of 0.3.0, so this replays the log that both releases archived.
-    await succeed(own, "backup verify --identity identity.txt");
-    await succeed(own, "snapshot fetch backups restored.db --identity identity.txt");
-    const restored = await succeed(own, "sql restored.db -w json", "SELECT key FROM keys");
-    expect(acknowledged.filter((key) => !restored.includes(`"${key}"`))).toEqual([]);
-  } finally {
-    writing.abort();
-    await Promise.all(servers.map((server) => server.kill()));
-  }
-});
+      const expected = Object.fromEntries(acknowledged.map((key) => [key, value(key)]));
+      for (const position of names.keys()) {
+        const response = await request("web", position, "/api/v1/keys?prefix=web/&limit=1000");
+        const { keys } = (await response.json()) as { keys: { key: string; value: string }[] };
+        expect(Object.fromEntries(keys.map(({ key, value: stored }) => [key, stored]))).toMatchObject(
+          expected,
+        );
+        const status = async (path: string, init: RequestInit) =>
+          (await request("web", position, path, init)).status;
+        expect([
+          await status("/api/v1/kv/other", { method: "PUT", body: "x" }),
+          await status("/api/v1/kv/web/small/key", { method: "PUT", body: "x".repeat(200) }),
+          await status("/api/v1/keys?prefix=web/", { method: "DELETE" }),
+        ]).toEqual([403, 429, 409]);
+      }
+      await expectHealthyOrSlow(own);
+      expect((await run(own, "status")).output).toMatch(/Encryption +encrypted on (all|m1, m2, m3)/);
+
+      // The only backup is that of the release, so this replays the log that both builds archived.
+      await succeed(own, "backup verify --identity identity.txt");
+      await succeed(own, "snapshot fetch backups restored.db --identity identity.txt");
+      const restored = await succeed(own, "sql restored.db -w json", "SELECT key FROM keys");
+      expect(acknowledged.filter((key) => !restored.includes(`"${key}"`))).toEqual([]);
+    } finally {
+      writing.abort();
+      await Promise.all(servers.map((server) => server.kill()));
+    }
+  },
+);

@@ -13,7 +13,7 @@ import { buildExecutable } from "../tools/executable";
 import { GrpcClient, statusOfReply } from "../tools/grpc-client";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { startKeelson } from "../tools/server";
-import { ensureReleased, type Release, releases } from "../tools/released";
+import { ensureReleased, type Release, releases, testedReleases } from "../tools/released";
 import { until } from "../tools/until";
 
 /** Longer than by default: what waits for processors of a busy machine is not what is measured here. */
@@ -110,13 +110,15 @@ const upgradeFrom = (release: Release): Scenario => ({
       await next(leader, "own");
     })();
     const worst = await slowestWrite(run, run.members, replacing);
-    await refusedFromNowOn(run, first!);
+    // Without a new feature level, the way back stays open.
+    if (releaseLevel === newestLevel) await replace(run, first!, "release");
+    else await refusedFromNowOn(run, first!);
     run.note(`the slowest write took ${worst.toFixed(0)} ms`);
     run.require(worst <= heldMsMax, `writes were held up for ${worst.toFixed(0)} ms`);
   },
 });
 
-test.each(Object.keys(releases) as Release[])(
+test.each(testedReleases)(
   "a rolling upgrade from %s loses nothing and stalls no client for longer than an election",
   async (release) => {
     builds.release = ensureReleased(release);
@@ -134,7 +136,7 @@ test.each(Object.keys(releases) as Release[])(
   },
 );
 
-test("every earlier release refuses a directory with users, also after a kill", async () => {
+test("every release with a lower feature level refuses a directory with users, also after a kill", async () => {
   startWith("own");
   const server = await startKeelson();
   const ctl = (words: string) =>
@@ -143,6 +145,7 @@ test("every earlier release refuses a directory with users, also after a kill", 
     ctl(words);
   await server.kill();
   for (const release of Object.keys(releases) as Release[]) {
+    if (releases[release].featureLevel === newestLevel) continue;
     const started = startKeelson({ executable: ensureReleased(release), dataDir: server.dataDir });
     await expect(started).rejects.toThrow(/start (the|a) newer/);
   }

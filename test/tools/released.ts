@@ -5,15 +5,20 @@
 import { readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { cachedTool, repositoryDir, runToEnd, type Tool } from "./install";
+import { isFullLevel } from "./level";
 
 /** Commit and newest feature level of each release. 0.2.0 prints its version as 0.1.0. */
 export const releases = {
   "0.1.0": { commit: "488421baa35f010216ac05e2df90f7da92ad182b", featureLevel: 1 },
   "0.2.0": { commit: "2c1b7407e2fbf306d428a589ae7b2d737a3f5424", featureLevel: 4 },
   "0.3.0": { commit: "a00bda2d99efb68e639b509ec8690feca6508e39", featureLevel: 5 },
+  "0.4.0": { commit: "4649ff37ce6fa2b68f40b966fdffd7e0a7c1c983", featureLevel: 6 },
 } as const;
 
 export type Release = keyof typeof releases;
+
+/** The releases that the upgrade tests start from: the last one, or at the full level all. */
+export const testedReleases = (Object.keys(releases) as Release[]).slice(isFullLevel ? 0 : -1);
 
 interface Lockfile {
   readonly packages: Readonly<Record<string, { readonly version?: string; readonly dev?: boolean }>>;
