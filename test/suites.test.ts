@@ -1,12 +1,23 @@
-/** The two test commands, and what stays out of the npm package. */
+/** The test commands and levels, and what stays out of the npm package. */
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
+import { fullOnlyPaths } from "./tools/full-only";
 import { repositoryDir, runToEnd } from "./tools/install";
+import { pageText } from "./tools/manual";
 import { quickPath } from "./tools/requirements";
 import { scratchDir } from "./tools/server";
-import { exclusiveFiles, isTestFile, runtimePaths, slowPaths, testFiles } from "./tools/suites";
+import {
+  exclusiveFiles,
+  isTestFile,
+  partNames,
+  partPaths,
+  runtimePaths,
+  slowPaths,
+  suiteOf,
+  testFiles,
+} from "./tools/suites";
 
 const filesIn = (pattern: string): string[] => [...new Glob(pattern).scanSync(repositoryDir)].sort();
 
@@ -18,19 +29,89 @@ function runBun(args: readonly string[], env: Record<string, string> = {}) {
   return { stdout: stdout.toString(), stderr: stderr.toString(), exitCode };
 }
 
-test("every file that bun test would run belongs to exactly one command", () => {
+test("every file that bun test would run belongs to exactly one part of the full level", () => {
   const all = filesIn("{bin,src,test,web}/**/*").filter((path) =>
     /[._](?:test|spec)\.[cm]?[jt]sx?$/.test(path),
   );
   expect(all).toContain("test/suites.test.ts");
-  expect([...testFiles("quick"), ...testFiles("system")].sort()).toEqual(all);
+  expect(partNames.flatMap((part) => testFiles("full", [part])).sort()).toEqual(all);
 });
 
-test("the scheduler's lists name system tests that exist", () => {
-  const unknown = [...exclusiveFiles, ...runtimePaths, ...slowPaths].filter(
-    (path) => testFiles("system", [path]).length === 0,
-  );
-  expect(unknown).toEqual([]);
+/** For each subject of `src/README.md`, one of its system tests. */
+const subjectTests = {
+  "Keys, transactions": "differential/differential",
+  "Import, export, copy, undo": "rest/import-export",
+  "Decoding and diffs of values": "terminal/kubernetes-objects",
+  Watches: "rest/watch",
+  "Leases, locks, elections": "compat/services",
+  "Authentication, audit": "compat/identity",
+  "Single sign-on": "compat/single-sign-on",
+  "Declarative setup": "terminal/apply",
+  TLS: "compat/tls",
+  Membership: "compat/bootstrap",
+  "Managed mode": "faults/managed-repair",
+  "Rolling restarts, leader priority": "rest/rolling-restart",
+  "Compaction, defragmentation": "compat/etcdctl",
+  "Database quota, full disks": "faults/disk",
+  "Quotas of prefixes and users": "rest/quotas",
+  "Fair scheduling": "faults/overload",
+  "Idempotent writes": "rest/repeated",
+  "Moments, rollbacks, protected prefixes": "rest/safeguards",
+  "Times and writers of revisions": "compat/identity",
+  "Saved key index, scrub": "faults/saved-index",
+  "Snapshots between members": "faults/catch-up",
+  "Snapshots for users": "compat/snapshot-both-ways",
+  Restore: "rest/restore",
+  Backups: "compat/backups",
+  "Restore on an empty start": "faults/disaster",
+  "Encryption at rest": "compat/encryption-at-rest",
+  Migration: "compat/migration/running",
+  "Health, status": "rest/status",
+  Doctor: "rest/diagnosis",
+  "Cluster label": "console/label",
+  Jobs: "console/job-browser",
+  "Deployment files": "deploy/compose/compose.system",
+  "Kinds of stored data": "compat/upgrade-all-features",
+};
+
+test("CI has a system test of every subject, a browser, faults, an upgrade and a robustness run", () => {
+  const table = /^## Subjects$[^#]*/m.exec(pageText("src/README.md"))![0];
+  const subjects = Array.from(table.matchAll(/^\| (.+?) +\|/gm), ([, subject]) => subject!).slice(2);
+  expect(Object.keys(subjectTests)).toEqual(subjects);
+  const others = [
+    "console/keys-browser",
+    "faults/scenarios",
+    "compat/upgrade",
+    "conformance/robustness/short",
+  ];
+  const inCi = testFiles("system");
+  const required = [...Object.values(subjectTests), ...others].map((name) => `test/${name}.test.ts`);
+  expect(required.filter((file) => !inCi.includes(file))).toEqual([]);
+});
+
+test("the scheduled workflow runs every part, and a release waits for it", () => {
+  const workflow = (name: string) => Bun.YAML.parse(pageText(`.github/workflows/${name}.yml`));
+  expect(workflow("full")).toMatchObject({
+    on: { schedule: expect.any(Array) },
+    jobs: { part: { strategy: { matrix: { part: partNames } } } },
+  });
+  expect(workflow("release")).toMatchObject({
+    jobs: { full: { uses: "./.github/workflows/full.yml" }, publish: { needs: ["test", "full"] } },
+  });
+});
+
+test("the lists of paths name system tests that exist", () => {
+  const files = testFiles("full").filter((file) => suiteOf(file) !== "quick");
+  const lists = [exclusiveFiles, fullOnlyPaths, runtimePaths, slowPaths, ...Object.values(partPaths)];
+  expect(lists.flat().filter((path) => !files.some((file) => file.startsWith(path)))).toEqual([]);
+});
+
+test.each(["robustness", "kubernetes"])("without Go, the part %s fails and names it", (part) => {
+  const env = { PATH: quickPath(), XDG_CACHE_HOME: scratchDir("cache"), KEELSON_BINARY: "" };
+  const { stdout, stderr, exitCode } = runBun(["test/run.ts", "--full", part], env);
+  expect(stdout + stderr).toContain("go is not on the PATH: install it and try again");
+  expect(stdout).toMatch(/\n0 passed, [1-9] failed\n$/);
+  expect(exitCode).toBe(1);
 });
 
 test("a quick test fails if it asks for root or a tool, even one that is installed", () => {
@@ -59,7 +140,8 @@ test("an argument selects files", () => {
 });
 
 test.each([
-  ["test/compat", "matches only system tests: npm run test:system test/compat"],
+  ["test/rest/kv", "matches tests of another command: npm run test:system test/rest/kv"],
+  ["sim/batch", "matches tests of another command: npm run test:full sim/batch"],
   ["no-such-file", "matches no test file"],
 ])("npm test %s fails, and says why", (filter, reason) => {
   const { stdout, exitCode } = runBun(["test/run.ts", filter]);

@@ -12,8 +12,11 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
 
+  full:
+    uses: ./.github/workflows/full.yml
+
   publish:
-    needs: test
+    needs: [test, full]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

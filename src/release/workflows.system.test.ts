@@ -24,6 +24,7 @@ test("the workflows call the checks, the test commands and the release scripts",
     "release:files",
     "release:images",
     "test",
+    "test:full",
     "test:newest-bun",
     "test:system",
   ]);

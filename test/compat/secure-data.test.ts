@@ -4,8 +4,9 @@ import { cpSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { servedDuring } from "../tools/anonymous-requests";
 import type { ClusterMember } from "../tools/cluster";
-import { ask, isLongRun, newSecureCluster, quickFlags } from "../tools/secure-cluster";
+import { ask, newSecureCluster, quickFlags } from "../tools/secure-cluster";
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../tools/server";
+import { isFullLevel } from "../tools/level";
 
 const folder = scratchDir("secure-data");
 const [snapshot, backups] = [join(folder, "open.db"), join(folder, "backups")];
@@ -52,7 +53,7 @@ const origins: Record<string, (member: ClusterMember) => Promise<string[]>> = {
     return [];
   },
   // A forced member first listens for its peers for 10 s.
-  ...(isLongRun && { "a forced recovery": copied("keelson", "--force-new-cluster-on=m1") }),
+  ...(isFullLevel && { "a forced recovery": copied("keelson", "--force-new-cluster-on=m1") }),
   "etcd's data directory": copied("etcd"),
 };
 

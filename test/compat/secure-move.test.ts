@@ -7,16 +7,9 @@ import { TestCa } from "../../src/transport/tls/test-support";
 import type { ClusterMember } from "../tools/cluster";
 import { readiness } from "../tools/managed-cluster";
 import { ensureReleased } from "../tools/released";
-import {
-  ask,
-  isLongRun,
-  logs,
-  newSecureCluster,
-  quickFlags,
-  type SecureCluster,
-  Writer,
-} from "../tools/secure-cluster";
+import { ask, logs, newSecureCluster, quickFlags, type SecureCluster, Writer } from "../tools/secure-cluster";
 import { scratchDir, Server } from "../tools/server";
+import { isFullLevel } from "../tools/level";
 import { until } from "../tools/until";
 
 let cluster: SecureCluster;
@@ -58,7 +51,7 @@ test("a cluster of 0.3.0 with its own certificates moves by rolling restarts, wi
   await cluster.succeeds("credentials", `--dir=${join(folder, "out")}`, `--cacert=${ca.caFile}`);
   await restartWith(...cas);
   cluster.probeTls = cluster.rootTls;
-  if (isLongRun) {
+  if (isFullLevel) {
     await restartWith();
     expect((await ask(cluster.members[0]!, "/api/v1/members")).status).toBe(401);
   }

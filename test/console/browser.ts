@@ -35,7 +35,8 @@ export class TestBrowser {
 
   /** Chromium trusts the CAs in the certificate database of `home`. */
   static async launch(home?: string): Promise<TestBrowser> {
-    const args = ["--no-sandbox", "--disable-dev-shm-usage", "--font-render-hinting=none"];
+    // Without the zygote, Chromium waits for its renderers, so that their CPU time counts for the test file.
+    const args = ["--no-sandbox", "--no-zygote", "--disable-dev-shm-usage", "--font-render-hinting=none"];
     const env = home === undefined ? {} : { env: { HOME: home } };
     return new TestBrowser(await chromium.launch({ executablePath: ensureChromium(), args, ...env }));
   }

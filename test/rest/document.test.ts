@@ -10,6 +10,7 @@ import Ajv, { type ValidateFunction } from "ajv";
 import { SeededRng } from "../../src/base/rng";
 import { operations } from "../../src/rest/operations/all";
 import { scratchDir } from "../tools/server";
+import { isFullLevel } from "../tools/level";
 import { type Asked, type AskOptions, at, RestHarness } from "./harness";
 
 interface Parameter {
@@ -515,7 +516,7 @@ async function takeSnapshot(): Promise<string> {
 }
 
 test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", async () => {
-  const requests = Number(process.env["KEELSON_REST_WALK"] ?? 20_000);
+  const requests = Number(process.env["KEELSON_REST_WALK"] ?? (isFullLevel ? 20_000 : 4_000));
   const rng = new SeededRng(Number(process.env["KEELSON_REST_SEED"] ?? 4));
   const all = routes();
   const statuses = new Map<string, Set<number>>();

@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { scratchDir } from "../tools/server";
-import { runtimePaths, testFiles } from "../tools/suites";
+import { runtimePaths } from "../tools/suites";
 
 const folder = scratchDir("bun");
 const manifest = { dependencies: { bun: "latest" }, allowScripts: { bun: true } };
@@ -19,21 +19,11 @@ console.log(`Testing on Bun ${version}; ${Bun.version} is pinned.`);
 const executable = join(folder, "keelson");
 console.log(runToEnd([bun, "src/build.ts", "--outfile", executable]));
 
-function passes(...args: readonly string[]): boolean {
-  return Bun.spawnSync([bun, "test/run.ts", ...args], {
-    cwd: repositoryDir,
-    env: { ...process.env, KEELSON_BINARY: executable },
-    stdio: ["ignore", "inherit", "inherit"],
-  }).success;
-}
-
-const filters = process.argv.slice(2);
-const quick = testFiles("quick", filters);
-const system = testFiles("system", filters.length === 0 ? runtimePaths : filters);
-const results = [
-  ...(quick.length > 0 ? [passes(...quick)] : []),
-  ...(system.length > 0 ? [passes("--system", ...system)] : []),
-];
-const hasPassed = results.length > 0 && !results.includes(false);
+const filters = process.argv.length > 2 ? process.argv.slice(2) : ["quick", ...runtimePaths];
+const { success: hasPassed } = Bun.spawnSync([bun, "test/run.ts", "--full", ...filters], {
+  cwd: repositoryDir,
+  env: { ...process.env, KEELSON_BINARY: executable },
+  stdio: ["ignore", "inherit", "inherit"],
+});
 console.log(`Bun ${version}: ${hasPassed ? "passed" : "FAILED"}`);
 process.exit(hasPassed ? 0 : 1);

@@ -1,41 +1,11 @@
-/**
- * The simulator's runs in CI: 30 seeds of a virtual minute, the seeds that failed in
- * the past, and some planted bugs.
- */
+/** The simulator's runs at the full level: 130 seeds of a virtual minute, the coverage goals, and some planted bugs. */
 import { expect, test } from "bun:test";
-import { availableParallelism } from "node:os";
+import { failures, numbered, run, workers } from "./batch";
 import { drawOptions, type SimulationOptions } from "./options";
 import { grantsLeases, plantedBugs, restoresOften } from "./planted-bugs";
 import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
-import { regressions } from "./regressions";
 import type { SeedRequest } from "./worker";
-
-const workers = availableParallelism();
-
-async function run(seeds: readonly SeedRequest[], planted?: string): Promise<SeedResult[]> {
-  const results: SeedResult[] = [];
-  await runPool({
-    // A planted bug is usually found in the first seed, and every process must compile the code again.
-    workers: planted === undefined ? Math.min(workers, seeds.length) : 1,
-    seeds,
-    ...(planted === undefined ? {} : { planted }),
-    done: (result) => {
-      results.push(result);
-      // With a planted bug, the first failed seed is enough.
-      return planted === undefined || result.ok;
-    },
-  });
-  return results;
-}
-
-function failures(results: readonly SeedResult[]): string[] {
-  return results.filter(({ ok }) => !ok).map(({ seed, violation }) => `seed ${seed}: ${violation}`);
-}
-
-function numbered(count: number, options: Omit<SeedRequest, "seed">): SeedRequest[] {
-  return Array.from({ length: count }, (_, i) => ({ seed: i + 1, ...options }));
-}
 
 /** Any change to the product shifts what a seed does, so a search for a rare event may go on to this seed. */
 const lastSearchedSeed = 1_000;
@@ -78,8 +48,8 @@ async function searchGoals(
   return [...failures(all), ...unreached()];
 }
 
-test("30 seeds of a virtual minute satisfy every invariant, and the coverage goals are reached", async () => {
-  const results = await run(numbered(30, { seconds: 60 }));
+test("100 seeds of a virtual minute satisfy every invariant, and the coverage goals are reached", async () => {
+  const results = await run(numbered(100, { seconds: 60 }));
   expect(failures(results)).toEqual([]);
   // If one of these never happened, the simulator's options would be wrong.
   const goals = [
@@ -134,8 +104,8 @@ test("30 seeds of a virtual minute satisfy every invariant, and the coverage goa
   expect(await searchGoals(goals, results, { seconds: 60 })).toEqual([]);
 });
 
-test("12 seeds in managed mode reproducibly satisfy every invariant, and the coverage goals are reached", async () => {
-  const seeds = numbered(12, { seconds: 60, managed: true });
+test("30 seeds in managed mode reproducibly satisfy every invariant, and the coverage goals are reached", async () => {
+  const seeds = numbered(30, { seconds: 60, managed: true });
   const results = await run(seeds.map((seed, at) => ({ ...seed, twice: at < 3 })));
   expect(failures(results)).toEqual([]);
   expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
@@ -154,21 +124,6 @@ test("12 seeds in managed mode reproducibly satisfy every invariant, and the cov
     "deaths at a disk operation",
   ];
   expect(await searchGoals(goals, results, { seconds: 60, managed: true })).toEqual([]);
-});
-
-test("members that defer compression satisfy every invariant, also across restarts", async () => {
-  const results = await run([206, 216, 221].map((seed) => ({ seed, seconds: 30 })));
-  expect(failures(results)).toEqual([]);
-  expect(results.some(({ counts }) => (counts["rows: start with deferred rows"] ?? 0) > 0)).toBe(true);
-});
-
-test("the same seeds have the same traces in another process", async () => {
-  const results = await run(numbered(6, { seconds: 10, twice: true }));
-  expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
-});
-
-test.each(regressions())("seed $seed: $name", async ({ seed, seconds, without }) => {
-  expect(failures(await run([{ seed, seconds, without }]))).toEqual([]);
 });
 
 /** These are found fast. `bun run sim -- --planted` tests all of them. */

@@ -77,8 +77,7 @@ export async function runPool({ workers, planted, seeds, done }: PoolOptions): P
     const child = spawn(
       process.execPath,
       [join(import.meta.dir, "worker.ts"), ...(planted === undefined ? [] : [planted])],
-      // The compiler's top tier costs a quarter of a short batch's processor time, and competes with the other workers.
-      { stdio: ["pipe", "pipe", "pipe"], env: { BUN_JSC_useFTLJIT: "0", ...process.env } },
+      { stdio: ["pipe", "pipe", "pipe"] },
     );
     let complaints = "";
     child.stderr.on("data", (chunk: Buffer) => {

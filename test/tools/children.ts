@@ -1,5 +1,6 @@
 /** Signals the servers that a test or a tool started, and ends those that it did not stop. */
 import type { ChildProcess } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 
 const running = new Set<ChildProcess>();
@@ -30,8 +31,12 @@ export function signalChild(child: ChildProcess, signal: NodeJS.Signals): void {
   while (hasUnstoppedThreads(child.pid!) && performance.now() < deadlineMs) Bun.sleepSync(1);
 }
 
-export function killChildren(): void {
-  for (const child of running) child.kill("SIGKILL");
+/** Waits briefly for the exits, because only then does the CPU time of a child count for this process. */
+export async function killChildren(): Promise<void> {
+  const killed = [...running].filter((child) => child.kill("SIGKILL"));
+  await Promise.allSettled(
+    killed.map((child) => once(child, "exit", { signal: AbortSignal.timeout(1_000) })),
+  );
 }
 
-process.on("exit", killChildren);
+process.on("exit", () => void killChildren());

@@ -36,6 +36,8 @@ export function runToEnd(
     encoding: "utf8",
     maxBuffer: 256 * 1024 ** 2,
   });
+  if (result.error && !program.includes("/") && Bun.which(program) === null)
+    throw new Error(`${program} is not on the PATH: install it and try again`);
   if (result.status !== 0) {
     const why = result.error ? result.error.message : `exit code ${String(result.status)}`;
     throw new Error(`${command.join(" ")}: ${why}\n${result.stdout ?? ""}${result.stderr ?? ""}`);

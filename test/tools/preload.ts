@@ -5,13 +5,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { killChildren } from "./children";
+import { isFullLevel } from "./level";
 
 // No test may use this machine's AWS credentials, or ask a cloud metadata service for some. Tests use mocks on loopback.
 for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
 // The timeout only detects hangs, so it is generous and the same for all tests.
-setDefaultTimeout(1000 * Number(process.env["TEST_TIMEOUT_SECONDS"] ?? 600));
+setDefaultTimeout(1000 * Number(process.env["TEST_TIMEOUT_SECONDS"] ?? (isFullLevel ? 1_500 : 600)));
 
 // A fixed seed makes property tests reproducible.
 fc.configureGlobal({ seed: Number(process.env["KEELSON_PROPERTY_SEED"] ?? 1) });

@@ -9,6 +9,7 @@ import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./in
 import { kmsPluginTool } from "./kms";
 import { apiServerTool, controllerManagerTool, helmTool } from "./kubernetes";
 import { releaseTools } from "./released";
+import { robustnessTool } from "./robustness";
 import { minioTool } from "./s3";
 import { scratchDir } from "./server";
 import { tokenClientTool } from "./token-client";
@@ -39,6 +40,7 @@ const systemTools: readonly Tool[] = [
   ageKeygenTool,
   kmsPluginTool,
   tokenClientTool,
+  robustnessTool,
   apiServerTool,
   controllerManagerTool,
   helmTool,

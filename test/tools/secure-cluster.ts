@@ -11,9 +11,6 @@ import { until, untilAnswered } from "./until";
 
 export const urlOf = ({ clientPort }: ClusterMember): string => `https://127.0.0.1:${clientPort}`;
 
-/** Adds the cases that take long. */
-export const isLongRun = process.env["KEELSON_LONG_SECURE"] === "1";
-
 export const quickFlags = ["--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4"];
 
 /** Waits until the member has logged `text`. */

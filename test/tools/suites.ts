@@ -1,20 +1,69 @@
-/** Divides the test files between `npm test` and `npm run test:system`, by their name and place. */
+/** Divides the test files between the test commands, and between the parts of `npm run test:full`. */
 import { Glob } from "bun";
+import { fullOnlyPaths } from "./full-only";
 import { repositoryDir } from "./install";
 
-export type Suite = "quick" | "system";
+/** CI runs "quick" and "system". "full" has those, and all other tests. */
+export type Suite = "quick" | "system" | "full";
 
 export const suiteCommands: Readonly<Record<Suite, string>> = {
   quick: "npm test",
   system: "npm run test:system",
+  full: "npm run test:full",
 };
 
-const systemFolders = ["compat", "console", "differential", "faults", "fuzz", "rest", "terminal"];
+const systemFolders = [
+  "compat",
+  "conformance",
+  "console",
+  "differential",
+  "faults",
+  "fuzz",
+  "rest",
+  "terminal",
+];
 
+export function startsWithAny(file: string, paths: readonly string[]): boolean {
+  return paths.some((path) => file.startsWith(path));
+}
+
+/** The smallest suite that has the file. */
 export function suiteOf(file: string): Suite {
   const isSystem =
     /\.system\.test\.tsx?$/.test(file) || systemFolders.some((folder) => file.startsWith(`test/${folder}/`));
-  return isSystem ? "system" : "quick";
+  if (!isSystem) return "quick";
+  return startsWithAny(file, fullOnlyPaths) ? "full" : "system";
+}
+
+/** The system tests of each part. A part takes less than 30 minutes on two cores. */
+export const partPaths: Readonly<Record<string, readonly string[]>> = {
+  simulator: ["test/sim/"],
+  compat: ["test/compat/"],
+  console: ["test/console/"],
+  faults: ["test/faults/", "test/fuzz/"],
+  deploy: ["test/deploy/"],
+  interfaces: [
+    "src/",
+    "test/bench/",
+    "test/differential/",
+    "test/fixtures/",
+    "test/manual-",
+    "test/rest/",
+    "test/terminal/",
+  ],
+  robustness: ["test/conformance/robustness/"],
+  kubernetes: ["test/conformance/kubernetes/"],
+};
+
+export const partNames: readonly string[] = ["quick", ...Object.keys(partPaths)];
+
+function partOf(file: string): string | undefined {
+  if (suiteOf(file) === "quick") return "quick";
+  return Object.keys(partPaths).find((part) => startsWithAny(file, partPaths[part]!));
+}
+
+export function isPart(suite: Suite, filter: string): boolean {
+  return suite === "full" && partNames.includes(filter);
 }
 
 /** Whether a path belongs to a test or its support, which are neither in the npm package nor in the executable. */
@@ -22,20 +71,27 @@ export function isTestFile(path: string): boolean {
   return /^test\/|\.test\.|(?:^|\/)(?:test-support|testdata)\b/.test(path);
 }
 
-/** Returns the test files of a suite. If there are `filters`, a path must contain one of them. */
+/** Returns the test files of a suite. If there are `filters`, one must name the file's part or occur in its path. */
 export function testFiles(suite: Suite, filters: readonly string[] = []): string[] {
   return [...new Glob("{src,test}/**/*.test.{ts,tsx}").scanSync(repositoryDir)]
-    .filter((file) => suiteOf(file) === suite)
-    .filter((file) => filters.length === 0 || filters.some((filter) => file.includes(filter)))
+    .filter((file) => suite === "full" || suiteOf(file) === suite)
+    .filter(
+      (file) =>
+        filters.length === 0 ||
+        filters.some((filter) => (isPart(suite, filter) ? partOf(file) === filter : file.includes(filter))),
+    )
     .sort();
 }
 
-/** These need a minimum of requests per second, or check deadlines under load, so nothing runs beside them. */
+/** These need a minimum of requests per second, check deadlines under load or use every core, so nothing runs beside them. */
 export const exclusiveFiles: readonly string[] = [
+  "test/conformance/kubernetes/storage.test.ts",
+  "test/conformance/robustness/matrix.test.ts",
   "test/faults/overload.test.ts",
   "test/faults/scenarios.test.ts",
   "test/faults/stop.test.ts",
   "test/faults/strangers.test.ts",
+  "test/sim/batch.system.test.ts",
 ];
 
 /** The system tests of protocols and limits, which `npm run test:newest-bun` runs after the quick tests. */

@@ -17,7 +17,12 @@ export interface TestProcess {
   readonly quiet?: boolean;
 }
 
-export async function runTestProcess({ name, files, flags, env, quiet }: TestProcess): Promise<Tally> {
+interface TestResult extends Tally {
+  /** Of the process, and of the descendants whose parents waited for them. */
+  readonly cpuSeconds: number;
+}
+
+export async function runTestProcess({ name, files, flags, env, quiet }: TestProcess): Promise<TestResult> {
   // A short name, because the path of a Unix socket has at most 104 bytes.
   const scratch = mkdtempSync(join(tmpdir(), "keelson-"));
   // Some tests run programs as another user.
@@ -29,7 +34,7 @@ export async function runTestProcess({ name, files, flags, env, quiet }: TestPro
   // A file, because a process that a test leaves behind would keep a pipe open.
   const log = join(scratch, "output.log");
   const output = quiet ? openSync(log, "a") : "inherit";
-  const code = await Bun.spawn(
+  const child = Bun.spawn(
     [process.execPath, "test", ...flags, "--reporter=junit", `--reporter-outfile=${report}`, ...paths],
     {
       cwd: repositoryDir,
@@ -41,7 +46,8 @@ export async function runTestProcess({ name, files, flags, env, quiet }: TestPro
       },
       stdio: ["ignore", output, output],
     },
-  ).exited;
+  );
+  const code = await child.exited;
   if (output !== "inherit") closeSync(output);
 
   const tally = existsSync(report) ? tallyOf(readFileSync(report, "utf8")) : emptyTally();
@@ -64,5 +70,5 @@ export async function runTestProcess({ name, files, flags, env, quiet }: TestPro
       refuse(`left files that cannot be removed: ${String(error)}`),
     );
   }
-  return tally;
+  return { ...tally, cpuSeconds: Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1e6 };
 }

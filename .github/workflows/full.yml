@@ -1,0 +1,44 @@
+# All tests, in parts that run side by side. See test/README.md.
+name: Full test
+
+on:
+  schedule:
+    - cron: "43 2 * * *"
+  workflow_call:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+env:
+  CI: "true"
+
+jobs:
+  part:
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [quick, simulator, compat, console, faults, deploy, interfaces, robustness, kubernetes]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # The tests install Debian's packages, mount small file systems and create network namespaces.
+    container:
+      image: node:22-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests build the earlier releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: test/tools/etcd/go.mod
+          cache-dependency-path: test/tools/etcd/go.sum
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: npm ci
+      - run: npm run test:full -- ${{ matrix.part }}

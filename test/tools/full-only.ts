@@ -1,0 +1,45 @@
+/**
+ * Beginnings of the paths of the system tests that CI leaves to `npm run test:full`. Choose them by the CPU time that the
+ * runner prints. `test/suites.test.ts` checks that every feature keeps a system test in CI.
+ */
+export const fullOnlyPaths: readonly string[] = [
+  // Searches and matrices
+  "test/compat/certificates/matrix",
+  "test/conformance/kubernetes/",
+  "test/conformance/robustness/matrix",
+  "test/rest/round-trip",
+  "test/sim/batch",
+  "test/terminal/etcdctl",
+
+  // Releases before the last one
+  "test/compat/managed-upgrade",
+  "test/compat/migration/runbooks",
+  "test/compat/mixed-writers",
+  "test/compat/secure-move",
+
+  // Deployments
+  "test/compat/manual-clusters",
+  "test/compat/migration/kubeadm",
+  "test/deploy/chart/scenario",
+  "test/deploy/clients",
+  "test/deploy/journey/",
+  "test/deploy/machines/",
+
+  // axe, and long sessions in a browser
+  "test/console/activity",
+  "test/console/every-page",
+  "test/console/executable",
+  "test/console/growth",
+  "test/console/jobs",
+  "test/console/key-tools",
+  "test/console/snapshot-browser",
+  "test/console/without-scripts",
+
+  // Longer tests of features that also have shorter ones
+  "test/bench/profiles",
+  "test/compat/join",
+  "test/compat/rolling",
+  "test/compat/three",
+  "test/faults/restore.",
+  "test/rest/backup-commands",
+];
