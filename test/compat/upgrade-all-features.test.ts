@@ -165,6 +165,10 @@ test.each(withTheseFeatures)(
       await moreWrites();
       writing.abort();
       await writer;
+      const encrypted = /Encryption +encrypted on (all|m1, m2, m3)/;
+      await until("all members are encrypted", async () => encrypted.test((await run(own, "status")).output));
+      // Before the refusals below, which the status reports as an exhausted quota.
+      await expectHealthyOrSlow(own);
 
       const expected = Object.fromEntries(acknowledged.map((key) => [key, value(key)]));
       for (const position of names.keys()) {
@@ -181,8 +185,6 @@ test.each(withTheseFeatures)(
           await status("/api/v1/keys?prefix=web/", { method: "DELETE" }),
         ]).toEqual([403, 429, 409]);
       }
-      await expectHealthyOrSlow(own);
-      expect((await run(own, "status")).output).toMatch(/Encryption +encrypted on (all|m1, m2, m3)/);
 
       // The only backup is that of the release, so this replays the log that both builds archived.
       await succeed(own, "backup verify --identity identity.txt");
