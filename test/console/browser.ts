@@ -57,8 +57,11 @@ export class TestBrowser {
     return page;
   }
 
-  close(): Promise<void> {
-    return this.browser.close();
+  async close(): Promise<void> {
+    // Chromium does not wait for the renderers that are left at its exit, so their CPU time would not be counted.
+    await Promise.all(this.browser.contexts().map((context) => context.close()));
+    await Bun.sleep(500);
+    await this.browser.close();
   }
 }
 
