@@ -1,7 +1,7 @@
 /**
- * `npm test`; with `--system`, `npm run test:system`; and with `--full`, `npm run test:full`. Other arguments select
- * the files whose path contains one of them, or parts of the full level. The last line is "N passed, N failed", after
- * a list of the failures.
+ * `npm test`, and with `--system`, `--full` or `--conformance` the other test commands. Other arguments select the files
+ * whose path contains one of them, or parts of the full level. The last line is "N passed, N failed", after a list of
+ * the failures.
  */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
@@ -23,11 +23,16 @@ import {
 import { runTestProcess } from "./tools/test-process";
 
 const { values, positionals: filters } = parseArgs({
-  options: { system: { type: "boolean" }, full: { type: "boolean" }, plan: { type: "boolean" } },
+  options: {
+    system: { type: "boolean" },
+    full: { type: "boolean" },
+    conformance: { type: "boolean" },
+    plan: { type: "boolean" },
+  },
   allowPositionals: true,
 });
-const suite: Suite = values.full ? "full" : values.system ? "system" : "quick";
-const level = values.full ? "full" : "ci";
+const suite: Suite = (["conformance", "full", "system"] as const).find((name) => values[name]) ?? "quick";
+const level = values.full || values.conformance ? "full" : "ci";
 /** A few selected files should not wait for a build, or for tools that they do not need. */
 const selectsPaths = filters.some((filter) => !isPart(suite, filter));
 
@@ -79,13 +84,15 @@ function reportOtherSuites(filter: string): void {
     console.log(
       `"${filter}" matches no test file${values.full ? ` and no part: ${partNames.join(", ")}` : ""}`,
     );
-  if (values.full) return;
+  if (level === "full" && isSelected) return;
   for (const other of new Set(matched.map(suiteOf)))
     if (other !== suite)
       console.log(`"${filter}" matches tests of another command: ${suiteCommands[other]} ${filter}`);
 }
 
 const files = testFiles(suite, filters);
+// A filter that selects nothing must not look like a success.
+const unmatched = filters.filter((filter) => testFiles(suite, [filter]).length === 0).length;
 const { quick = [], system = [] } = Object.groupBy(files, (file) =>
   suiteOf(file) === "quick" ? "quick" : "system",
 );
@@ -93,8 +100,9 @@ const { quick = [], system = [] } = Object.groupBy(files, (file) =>
 const needsTools = system.some((file) => !startsWithAny(file, ["test/sim/", "test/conformance/"]));
 if (needsTools) console.log(`${systemPlan()}\n`);
 if (values.plan) {
-  console.log(files.join("\n"));
-  process.exit(0);
+  for (const file of files) console.log(file);
+  for (const filter of filters) reportOtherSuites(filter);
+  process.exit(unmatched === 0 ? 0 : 1);
 }
 if (needsTools && !selectsPaths) installSystemTools();
 
@@ -104,7 +112,6 @@ if (system.length > 0) addTally(total, await runSystem(system));
 for (const failure of total.failures) console.log(`\nFAILED ${failure}`);
 console.log(`\n${files.length} files in ${process.uptime().toFixed(0)} s`);
 for (const filter of filters) reportOtherSuites(filter);
-// A filter that selects nothing must not look like a success.
-total.failed += filters.filter((filter) => testFiles(suite, [filter]).length === 0).length;
+total.failed += unmatched;
 console.log(`${total.passed} passed, ${total.failed} failed`);
 process.exit(total.failed === 0 ? 0 : 1);

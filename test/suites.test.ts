@@ -54,7 +54,7 @@ const subjectTests = {
   "Compaction, defragmentation": "compat/etcdctl",
   "Database quota, full disks": "faults/disk",
   "Quotas of prefixes and users": "rest/quotas",
-  "Fair scheduling": "faults/overload",
+  "Fair scheduling": "faults/fair-scheduling",
   "Idempotent writes": "rest/repeated",
   "Moments, rollbacks, protected prefixes": "rest/safeguards",
   "Times and writers of revisions": "compat/identity",
@@ -147,6 +147,17 @@ test.each([
   const { stdout, exitCode } = runBun(["test/run.ts", filter]);
   expect(stdout).toEndWith(`${reason}\n0 passed, 1 failed\n`);
   expect(exitCode).toBe(1);
+});
+
+test("--plan lists the selected files, and fails for an unknown part", () => {
+  const plan = (...args: string[]) => runBun(["test/run.ts", "--plan", ...args]);
+  const stdout = "test/conformance/kubernetes/storage.test.ts\n";
+  for (const command of ["--full", "--conformance"])
+    expect(plan(command, "kubernetes")).toMatchObject({ stdout, exitCode: 0 });
+  expect(plan("--full", "simulater")).toMatchObject({
+    stdout: expect.stringContaining("quick, simulator"),
+    exitCode: 1,
+  });
 });
 
 test("the npm package has the sources, and neither tests nor their support", () => {

@@ -1,6 +1,6 @@
 /** Provides a real etcd, etcdctl and etcdutl as the reference. They are built from Go modules. */
 import { join } from "node:path";
-import { etcdModule, runGo } from "./go";
+import { etcdModule, goEntryName, runGo } from "./go";
 import { cachedTool, runToEnd } from "./install";
 
 /** test/tools/etcd/go.mod must have the same version. */
@@ -11,7 +11,7 @@ const goPackages = { etcd: "./server", etcdctl: "./etcdctl", etcdutl: "go.etcd.i
 export const etcdTool = cachedTool(
   `etcd ${etcdVersion}`,
   "built with go",
-  `etcd-${etcdVersion}`,
+  goEntryName(`etcd-${etcdVersion}`, etcdModule, "server", "etcdctl"),
   (folder) => {
     for (const [name, goPackage] of Object.entries(goPackages))
       runGo(etcdModule, "build", "-o", join(folder, name), goPackage);

@@ -1,6 +1,6 @@
 /**
  * Beginnings of the paths of the system tests that CI leaves to `npm run test:full`. Choose them by the CPU time that the
- * runner prints. `test/suites.test.ts` checks that every feature keeps a system test in CI.
+ * runner prints. `test/suites.test.ts` checks that every subject keeps a system test in CI.
  */
 export const fullOnlyPaths: readonly string[] = [
   // Searches and matrices
@@ -9,11 +9,9 @@ export const fullOnlyPaths: readonly string[] = [
   "test/conformance/robustness/matrix",
   "test/rest/round-trip",
   "test/sim/batch",
-  "test/terminal/etcdctl",
 
-  // Releases before the last one
+  // Upgrades from older releases
   "test/compat/managed-upgrade",
-  "test/compat/migration/runbooks",
   "test/compat/mixed-writers",
   "test/compat/secure-move",
 
@@ -38,8 +36,7 @@ export const fullOnlyPaths: readonly string[] = [
   // Longer tests of features that also have shorter ones
   "test/bench/profiles",
   "test/compat/join",
-  "test/compat/rolling",
+  "test/compat/migration/runbooks",
   "test/compat/three",
   "test/faults/restore.",
-  "test/rest/backup-commands",
 ];

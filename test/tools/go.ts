@@ -1,6 +1,7 @@
 /** Builds tools with Go. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { Glob } from "bun";
 import { cachedTool, entryName, runToEnd, type Tool } from "./install";
 
 /** Pins etcd, its client and its robustness tests. */
@@ -12,13 +13,15 @@ export function runGo(cwd: string, ...args: readonly string[]): string {
   return runToEnd(["go", ...args], { cwd, env, timeoutMs: 1_800_000 });
 }
 
+/** A name for the cache that changes with the module's versions and with the sources in `folders`. */
+export function goEntryName(name: string, module: string, ...folders: readonly string[]): string {
+  const sources = folders.flatMap((folder) => [...new Glob(join(folder, "*.go")).scanSync(module)].sort());
+  return entryName(name, ...["go.mod", ...sources].map((file) => readFileSync(join(module, file), "utf8")));
+}
+
 /** The program whose sources are in `folder` of `module`. */
 export function goTool(name: string, module: string, folder: string): Tool {
-  const sources = readdirSync(join(module, folder))
-    .filter((file) => file.endsWith(".go"))
-    .map((file) => join(folder, file));
-  const inputs = ["go.mod", ...sources.sort()].map((file) => readFileSync(join(module, file), "utf8"));
-  return cachedTool(name, "built with go", entryName(name, ...inputs), (scratch) => {
+  return cachedTool(name, "built with go", goEntryName(name, module, folder), (scratch) => {
     runGo(module, "build", "-o", join(scratch, name), `./${folder}`);
     return join(scratch, name);
   });

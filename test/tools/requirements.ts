@@ -67,7 +67,9 @@ export function systemPlan(): string {
   const missing = systemTools.filter((tool) => tool.find() === undefined);
   const present = systemTools.filter((tool) => !missing.includes(tool));
   return [
-    missing.length === 0 ? "Nothing has to be installed." : "Will be installed if a selected test needs it:",
+    missing.length === 0
+      ? "Nothing has to be installed."
+      : "Will be installed (if you select files by path, only what they need):",
     ...missing.map(({ name, source }) => `  ${name.padEnd(32)}${source}`),
     `Already installed: ${present.map(({ name }) => name).join(", ") || "nothing"}`,
     "",

@@ -3,13 +3,14 @@ import { Glob } from "bun";
 import { fullOnlyPaths } from "./full-only";
 import { repositoryDir } from "./install";
 
-/** CI runs "quick" and "system". "full" has those, and all other tests. */
-export type Suite = "quick" | "system" | "full";
+/** CI runs "quick" and "system". "full" has those, and all other tests, including "conformance". */
+export type Suite = "quick" | "system" | "full" | "conformance";
 
 export const suiteCommands: Readonly<Record<Suite, string>> = {
   quick: "npm test",
   system: "npm run test:system",
   full: "npm run test:full",
+  conformance: "npm run conformance",
 };
 
 const systemFolders = [
@@ -27,12 +28,17 @@ export function startsWithAny(file: string, paths: readonly string[]): boolean {
   return paths.some((path) => file.startsWith(path));
 }
 
-/** The smallest suite that has the file. */
+/** The suite of CI that has the file, or else "full". */
 export function suiteOf(file: string): Suite {
   const isSystem =
     /\.system\.test\.tsx?$/.test(file) || systemFolders.some((folder) => file.startsWith(`test/${folder}/`));
   if (!isSystem) return "quick";
   return startsWithAny(file, fullOnlyPaths) ? "full" : "system";
+}
+
+function isInSuite(file: string, suite: Suite): boolean {
+  if (suite === "conformance") return file.startsWith("test/conformance/");
+  return suite === "full" || suiteOf(file) === suite;
 }
 
 /** The system tests of each part. A part takes less than 30 minutes on two cores. */
@@ -74,7 +80,7 @@ export function isTestFile(path: string): boolean {
 /** Returns the test files of a suite. If there are `filters`, one must name the file's part or occur in its path. */
 export function testFiles(suite: Suite, filters: readonly string[] = []): string[] {
   return [...new Glob("{src,test}/**/*.test.{ts,tsx}").scanSync(repositoryDir)]
-    .filter((file) => suite === "full" || suiteOf(file) === suite)
+    .filter((file) => isInSuite(file, suite))
     .filter(
       (file) =>
         filters.length === 0 ||

@@ -1,7 +1,7 @@
 /** Kubernetes' own tests of its storage layer. Each one that needs a store starts a Keelson. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { Glob } from "bun";
 import { buildExecutable } from "../../tools/executable";
 import { scratchDir } from "../../tools/server";
@@ -18,7 +18,7 @@ const expected = {
 
 // Outside the tests, because the first build can outlast their timeout.
 const module = storageTestsTool.ensure();
-const executable = process.env["KEELSON_BINARY"] || buildExecutable();
+const executable = resolve(process.env["KEELSON_BINARY"] || buildExecutable());
 
 function answeredRequests(metrics: string): number {
   return metrics

@@ -44,7 +44,10 @@ function replaceEmbeddedEtcd(copy: string): void {
 export const storageTestsTool = cachedTool(
   "Kubernetes' storage tests",
   "built with go",
-  entryName("kubernetes-storage-tests", checksum, ...packages, readFileSync(adapter, "utf8")),
+  entryName(
+    "kubernetes-storage-tests",
+    ...[import.meta.path, adapter].map((file) => readFileSync(file, "utf8")),
+  ),
   (scratch) => {
     const copy = copyModule(scratch);
     replaceEmbeddedEtcd(copy);

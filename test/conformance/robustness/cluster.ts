@@ -86,6 +86,10 @@ export class FaultyCluster extends ManagedCluster {
     }
     for (const member of this.members) await this.launch(member);
     await this.voters();
+    for (const { name, server } of this.members)
+      await eventually(`${name} is encrypted`, async () =>
+        server!.log().includes("the data directory is encrypted"),
+      );
     // The archive starts with the first backup.
     await untilBackedUp(this.members[0]!.clientUrl);
   }
