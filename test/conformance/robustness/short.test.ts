@@ -22,12 +22,21 @@ test("etcd's traffic with a killed leader passes all three validations", async (
   expectSuccess(await validate(history));
 });
 
-test("with ten log entries removed, the validations of watches and serializable reads fail", async () => {
-  // These precede the fault, so their clients know the outcome, and linearization does not depend on them.
-  const validation = await validate({ ...copyOfHistory(), requests: history.requests.toSpliced(100, 10) });
-  expect(validation.results.watch).toStartWith("Failure");
-  expect(validation.results.serializable).toStartWith("Failure");
-  expect(() => expectSuccess(validation)).toThrow();
+/** The entries precede the fault, so their clients know the outcome, and linearization does not depend on them. */
+const withoutTenEntries = () => history.requests.toSpliced(100, 10);
+
+test("with ten log entries removed, the run fails", async () => {
+  const run = validate({ ...copyOfHistory(), requests: withoutTenEntries() }).then(expectSuccess);
+  // etcd panics if the first watch that it checks goes beyond the end of the log.
+  await expect(run).rejects.toThrow(/Failure|panic: requested revision \d+, higher than observed/);
+});
+
+test("the validations of watches and of serializable reads each notice the removed entries", async () => {
+  // Later writes, which no client has seen, prevent that panic.
+  const later = history.requests.map(() => ({ put: { key: btoa("later") } }));
+  const { results } = await validate({ ...copyOfHistory(), requests: [...withoutTenEntries(), ...later] });
+  expect(results.watch).toStartWith("Failure");
+  expect(results.serializable).toStartWith("Failure");
 });
 
 test("with responses at a wrong revision, linearization fails, and the other validations count as skipped", async () => {
