@@ -78,12 +78,7 @@ test("CI has a system test of every subject, a browser, faults, an upgrade and a
   const table = /^## Subjects$[^#]*/m.exec(pageText("src/README.md"))![0];
   const subjects = Array.from(table.matchAll(/^\| (.+?) +\|/gm), ([, subject]) => subject!).slice(2);
   expect(Object.keys(subjectTests)).toEqual(subjects);
-  const others = [
-    "console/keys-browser",
-    "faults/scenarios",
-    "compat/upgrade",
-    "conformance/robustness/short",
-  ];
+  const others = ["console/cluster", "faults/scenarios", "compat/upgrade", "conformance/robustness/short"];
   const inCi = testFiles("system");
   const required = [...Object.values(subjectTests), ...others].map((name) => `test/${name}.test.ts`);
   expect(required.filter((file) => !inCi.includes(file))).toEqual([]);

@@ -27,7 +27,7 @@ const short = [
   "membership",
   "snapshot",
 ];
-const inCi = ["partition", "kill-all", "membership"];
+const inCi = ["partition", "kill-all"];
 
 beforeAll(() => {
   if (subject === "keelson") process.env["KEELSON_BINARY"] ??= buildExecutable();

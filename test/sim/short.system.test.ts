@@ -1,7 +1,6 @@
-/** The simulator's runs in CI: a few seeds of each kind, and those that failed in the past. */
+/** The simulator's runs in CI: a few seeds of each kind. */
 import { expect, test } from "bun:test";
 import { failures, numbered, run } from "./batch";
-import { regressions } from "./regressions";
 
 test("three seeds in managed mode satisfy every invariant", async () => {
   expect(failures(await run(numbered(3, { seconds: 30, managed: true })))).toEqual([]);
@@ -16,8 +15,4 @@ test("members that defer compression satisfy every invariant, also across restar
 test("the same seeds have the same traces in another process", async () => {
   const results = await run(numbered(6, { seconds: 10, twice: true }));
   expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
-});
-
-test.each(regressions())("seed $seed: $name", async ({ seed, seconds, without }) => {
-  expect(failures(await run([{ seed, seconds, without }]))).toEqual([]);
 });

@@ -19,6 +19,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/compat/manual-clusters",
   "test/compat/migration/kubeadm",
   "test/deploy/chart/scenario",
+  "test/deploy/chart/values",
   "test/deploy/clients",
   "test/deploy/journey/",
   "test/deploy/machines/",
@@ -30,13 +31,18 @@ export const fullOnlyPaths: readonly string[] = [
   "test/console/growth",
   "test/console/jobs",
   "test/console/key-tools",
+  "test/console/keys-browser",
   "test/console/snapshot-browser",
+  "test/console/space",
+  "test/console/users",
   "test/console/without-scripts",
 
   // Longer tests of features that also have shorter ones
   "test/bench/profiles",
   "test/compat/join",
   "test/compat/migration/runbooks",
+  "test/compat/secure-clocks",
   "test/compat/three",
+  "test/faults/overload",
   "test/faults/restore.",
 ];
