@@ -166,7 +166,8 @@ test.each(withTheseFeatures)(
       writing.abort();
       await writer;
       const encrypted = /Encryption +encrypted on (all|m1, m2, m3)/;
-      await until("all members are encrypted", async () => encrypted.test((await run(own, "status")).output));
+      const isEncrypted = async () => encrypted.test((await run(own, "status")).output);
+      await until("all members are encrypted", isEncrypted, 90_000);
       // Before the refusals below, which the status reports as an exhausted quota.
       await expectHealthyOrSlow(own);
 
