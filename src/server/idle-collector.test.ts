@@ -59,5 +59,6 @@ test("a full collection runs only after a load that grew the heap, and only when
   expect(collectionsAfter(twice(5), "full")).toEqual([]);
   expect(collectionsAfter(twice(5), "full", grownOnce)).toEqual([26]);
   expect(collectionsAfter(twice(5), "full", (at) => at)).toEqual([26, 81]);
+  expect(collectionsAfter(twice(5), "full", (at) => (at < 10 ? 100 : 115))).toEqual([26]);
   expect(collectionsAfter(twice(15), "full", grownOnce)).toEqual([]);
 });

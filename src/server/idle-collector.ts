@@ -40,7 +40,7 @@ const forgetting = 0.99;
  * The second collection is a full one if the heap has grown by this factor since the last full one. A full collection
  * visits every key, which is too costly to repeat after each burst of reads.
  */
-const fullGrowth = 1.25;
+const fullGrowth = 1.1;
 /** A full collection pauses requests for about 10 ms, so it is forced only while CPU usage is below this fraction. */
 const quietShare = 0.08;
 /** The runtime does not report the end of a collection. It is assumed to be over after this many checks. */
