@@ -96,7 +96,7 @@ async function prepare(release: readonly string[]): Promise<void> {
   writeFileSync(at("setup.yaml"), JSON.stringify(setup));
 }
 
-/** A busy machine may make the cluster slow. That verdict takes precedence over a risk, which is then among the reasons. */
+/** Accepts "slow", which a busy machine can cause. It overrides "at-risk", so the reasons are checked too. */
 async function expectHealthyOrSlow(program: readonly string[]): Promise<void> {
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
@@ -168,7 +168,7 @@ test.each(withTheseFeatures)(
       const encrypted = /Encryption +encrypted on (all|m1, m2, m3)/;
       const isEncrypted = async () => encrypted.test((await run(own, "status")).output);
       await until("all members are encrypted", isEncrypted, 90_000);
-      // Before the refusals below, which the status reports as an exhausted quota.
+      // Check this first: after the rejected writes below, the status reports an exhausted quota.
       await expectHealthyOrSlow(own);
 
       const expected = Object.fromEntries(acknowledged.map((key) => [key, value(key)]));

@@ -110,7 +110,7 @@ const upgradeFrom = (release: Release): Scenario => ({
       await next(leader, "own");
     })();
     const worst = await slowestWrite(run, run.members, replacing);
-    // Without a new feature level, the way back stays open.
+    // If the feature level is unchanged, a member can still be downgraded.
     if (releaseLevel === newestLevel) await replace(run, first!, "release");
     else await refusedFromNowOn(run, first!);
     run.note(`the slowest write took ${worst.toFixed(0)} ms`);

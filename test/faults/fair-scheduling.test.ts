@@ -1,4 +1,4 @@
-/** Fair scheduling on a real process, shown by the order of the responses. */
+/** Tests fair scheduling on a real server by checking the order of responses. */
 import { expect, test } from "bun:test";
 import { KV, RangeRequest_SortOrder, RangeRequest_SortTarget } from "../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient } from "../tools/grpc-client";

@@ -31,7 +31,7 @@ export function signalChild(child: ChildProcess, signal: NodeJS.Signals): void {
   while (hasUnstoppedThreads(child.pid!) && performance.now() < deadlineMs) Bun.sleepSync(1);
 }
 
-/** Waits briefly for the exits, because only then does the CPU time of a child count for this process. */
+/** Kills all children and waits up to 1 s, because resource usage includes only reaped children. */
 export async function killChildren(): Promise<void> {
   const killed = [...running].filter((child) => child.kill("SIGKILL"));
   await Promise.allSettled(

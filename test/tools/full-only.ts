@@ -1,5 +1,5 @@
 /**
- * Beginnings of the paths of the system tests that CI leaves to `npm run test:full`. Choose them by the CPU time that the
+ * Path prefixes of the system tests that run only in `npm run test:full`. Choose them by the CPU time that the
  * runner prints. `test/suites.test.ts` checks that every subject keeps a system test in CI.
  */
 export const fullOnlyPaths: readonly string[] = [

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Glob } from "bun";
 import { cachedTool, entryName, runToEnd, type Tool } from "./install";
 
-/** Pins etcd, its client and its robustness tests. */
+/** The Go module that pins the versions of etcd, its client and its robustness tests. */
 export const etcdModule = join(import.meta.dir, "etcd");
 
 /** All builds have the same options, so that Go reuses the packages that it has compiled. */
@@ -13,13 +13,13 @@ export function runGo(cwd: string, ...args: readonly string[]): string {
   return runToEnd(["go", ...args], { cwd, env, timeoutMs: 1_800_000 });
 }
 
-/** A name for the cache that changes with the module's versions and with the sources in `folders`. */
+/** Returns a cache key derived from go.mod and the Go sources in `folders`. */
 export function goEntryName(name: string, module: string, ...folders: readonly string[]): string {
   const sources = folders.flatMap((folder) => [...new Glob(join(folder, "*.go")).scanSync(module)].sort());
   return entryName(name, ...["go.mod", ...sources].map((file) => readFileSync(join(module, file), "utf8")));
 }
 
-/** The program whose sources are in `folder` of `module`. */
+/** Defines a cached tool that is built from the Go package `folder` in `module`. */
 export function goTool(name: string, module: string, folder: string): Tool {
   return cachedTool(name, "built with go", goEntryName(name, module, folder), (scratch) => {
     runGo(module, "build", "-o", join(scratch, name), `./${folder}`);

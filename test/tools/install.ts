@@ -45,10 +45,10 @@ export function runToEnd(
   return result.stdout;
 }
 
-/** Shared by all clones, so the name of an entry must change with whatever it is made from. */
+/** The tool cache. All clones share it, so a cache key must cover all inputs of its entry. */
 export const cacheDir = resolve(process.env["XDG_CACHE_HOME"] || join(homedir(), ".cache"), "keelson");
 
-/** A name for the cache that changes with the inputs. */
+/** Returns a cache key: `name`, followed by a hash of the inputs. */
 export function entryName(name: string, ...inputs: string[]): string {
   return `${name}-${hash("sha256", inputs.join("\0")).slice(0, 12)}`;
 }

@@ -1,2 +1,2 @@
-/** Set by `npm run test:full`. A file that also runs in CI then adds its slow cases. */
+/** True in `npm run test:full`. Test files use it to enable cases that are too slow for CI. */
 export const isFullLevel = process.env["TEST_LEVEL"] === "full";

@@ -17,7 +17,7 @@ export const releases = {
 
 export type Release = keyof typeof releases;
 
-/** The releases that the upgrade tests start from: the last one, or at the full level all. */
+/** Releases to test upgrades from: only the latest in CI, and all of them in `npm run test:full`. */
 export const testedReleases = (Object.keys(releases) as Release[]).slice(isFullLevel ? 0 : -1);
 
 interface Lockfile {

@@ -28,7 +28,7 @@ export function startsWithAny(file: string, paths: readonly string[]): boolean {
   return paths.some((path) => file.startsWith(path));
 }
 
-/** The suite of CI that has the file, or else "full". */
+/** Returns the CI suite that runs the file, or "full" if CI does not run it. */
 export function suiteOf(file: string): Suite {
   const isSystem =
     /\.system\.test\.tsx?$/.test(file) || systemFolders.some((folder) => file.startsWith(`test/${folder}/`));

@@ -18,7 +18,7 @@ export interface TestProcess {
 }
 
 interface TestResult extends Tally {
-  /** Of the process, and of the descendants whose parents waited for them. */
+  /** CPU time of the test process and its reaped descendants. */
   readonly cpuSeconds: number;
 }
 

@@ -1,4 +1,4 @@
-/** Kubernetes' own tests of its storage layer. Each one that needs a store starts a Keelson. */
+/** Runs Kubernetes' storage tests against Keelson instead of an embedded etcd. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -7,7 +7,7 @@ import { buildExecutable } from "../../tools/executable";
 import { scratchDir } from "../../tools/server";
 import { packages, storageTestsTool } from "./suite";
 
-/** Tests and subtests, how many of them Kubernetes itself skips, and the servers that they start. */
+/** Expected counts per package. `passed` and `skipped` include subtests; `servers` counts Keelson processes. */
 const expected = {
   "pkg/storage/etcd3": { passed: 509, skipped: 0, servers: 101 },
   "pkg/storage/cacher": { passed: 645, skipped: 4, servers: 63 },
@@ -16,7 +16,7 @@ const expected = {
   "pkg/registry/generic/registry": { passed: 100, skipped: 0, servers: 65 },
 };
 
-// Outside the tests, because the first build can outlast their timeout.
+// Built when this file loads, because the first build can exceed the test timeout.
 const module = storageTestsTool.ensure();
 const executable = resolve(process.env["KEELSON_BINARY"] || buildExecutable());
 

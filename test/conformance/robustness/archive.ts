@@ -5,7 +5,7 @@ import { fromBinary, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { decodeSegment, folderOf, parseSegmentName } from "../../../src/backup/segment";
 import { CommandSchema } from "../../../src/proto/gen/keelson/command_pb";
 
-/** An InternalRaftRequest of etcd. */
+/** etcd's InternalRaftRequest message in protobuf JSON form. */
 export type PersistedRequest = JsonObject;
 
 function requestsOf(entry: Uint8Array): PersistedRequest[] {
@@ -21,7 +21,7 @@ function requestsOf(entry: Uint8Array): PersistedRequest[] {
     case "leaseRevoke":
       return [{ leaseRevoke: { ID: String(operation.value.id) } }];
     default:
-      // If any other entry changed a key, the validation would miss its revision and fail.
+      // Other entries do not modify keys under this traffic. If one did, validation would fail.
       return [];
   }
 }
@@ -32,7 +32,7 @@ export async function archivedRequests(backupDir: string): Promise<PersistedRequ
   const series = allSeries[0]!;
   const folder = join(backupDir, folderOf(series));
   const entries = new Map<number, Uint8Array>();
-  // The names start with the first index. Segments of two leaders may overlap.
+  // File names sort by first log index. Segments may overlap after a leader change.
   for (const name of readdirSync(folder).sort()) {
     const segment = parseSegmentName(series, name);
     if (segment === undefined) continue;

@@ -9,10 +9,10 @@ import { ManagedCluster } from "../../tools/managed-cluster";
 import { keelsonCommand } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
 
-/** Only detects hangs. */
+/** This timeout detects hangs; it is not a performance threshold. */
 const waitMsMax = 90_000;
 
-/** Polls rarely, because the traffic needs the processor. */
+/** Waits until the condition holds. Polls every 100 ms to leave CPU time for the traffic. */
 export function eventually(what: string, holds: () => Promise<boolean>): Promise<void> {
   return untilAnswered(what, () => Bun.sleep(100).then(holds), waitMsMax);
 }
@@ -33,7 +33,7 @@ export async function statusOf(
   return { id: header.member_id, revision: Number(header.revision), isLeader: leader === header.member_id };
 }
 
-/** Waits until each member has applied `count` more revisions than any of them has now. */
+/** Waits until all members are `count` revisions past the current highest revision. */
 export async function moreWrites(members: readonly ClusterMember[], count = 100): Promise<void> {
   let goal: number | undefined;
   await eventually(`${members.map(({ name }) => name).join(", ")} apply ${count} more writes`, async () => {
@@ -74,7 +74,7 @@ export class FaultyCluster extends ManagedCluster {
     ];
   }
 
-  /** Writes no key, because etcd's model starts at revision 1. */
+  /** Starts the cluster without writing any key, because etcd's model starts at revision 1. */
   async start(): Promise<void> {
     mkdirSync(this.backupDir);
     runToEnd([...keelsonCommand(), "keygen", this.#keyFile]);

@@ -1,4 +1,4 @@
-/** The faults of a run. Each lasts until it has had its effect, so that a slow machine tests as much as a fast one. */
+/** Fault injection. Faults wait for an effect, such as a new leader, so they also work on a slow machine. */
 import { expect } from "bun:test";
 import type { ClusterMember } from "../../tools/cluster";
 import { eventually, type FaultyCluster, moreWrites, statusOf } from "./cluster";
@@ -43,7 +43,7 @@ async function pause(target: Target): Promise<void> {
   target.victim.server!.signal("SIGCONT");
 }
 
-/** Clients still reach the victim. */
+/** Partitions the victim from its peers, but not from clients. */
 async function isolate(target: Target): Promise<void> {
   const { cluster, victim, others } = target;
   cluster.network.part(

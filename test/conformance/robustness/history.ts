@@ -16,7 +16,7 @@ import { type FaultName, faults } from "./faults";
 export const trafficNames = ["etcd", "lease", "kubernetes"] as const;
 
 export interface History {
-  /** Has the members' data and logs, and in `clients` what each client saw. */
+  /** Contains the members' data and logs. The client reports are in the subdirectory `clients`. */
   readonly directory: string;
   readonly requests: readonly PersistedRequest[];
 }
@@ -27,7 +27,7 @@ interface Validation {
   readonly counts: Record<"succeeded" | "failed" | "persisted" | "watchEvents" | "readsAtRevision", number>;
 }
 
-// Outside the tests, because the first build can outlast their timeout.
+// Built when this file loads, because the first build can exceed the test timeout.
 const program = robustnessTool.ensure();
 
 /** Runs the Go program, and closes its input after `meanwhile`. Returns its output. */

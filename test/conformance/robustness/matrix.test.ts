@@ -1,4 +1,4 @@
-/** Each kind of etcd's traffic under each fault. */
+/** Runs every combination of traffic type and fault. */
 import { test } from "bun:test";
 import { type FaultName, faults } from "./faults";
 import { expectSuccess, record, trafficNames, validate } from "./history";

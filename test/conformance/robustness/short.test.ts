@@ -1,4 +1,4 @@
-/** One run, and the proof that each validation fails if the history of that run is falsified. */
+/** Validates one run, then corrupts its history to check that each validation can fail. */
 import { beforeAll, expect, test } from "bun:test";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Each kind of traffic has the rate that it has in etcd's own scenarios.
+// The request rates match etcd's own scenarios.
 var workloads = map[string]struct {
 	traffic.Traffic
 	load *traffic.KeyValue

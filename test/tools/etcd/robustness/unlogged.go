@@ -13,7 +13,7 @@ import (
 // dropUnloggedFailures removes failed writes that the log does not contain. etcd's validation does that only for a
 // write that was sent once. Each retry that remains can double its search, and a starting member rejects many.
 //
-// This cannot hide a fault: the model allows a failed write to have no effect, and removing it requires that.
+// This only makes the check stricter: the history must be valid without any effect of the removed writes.
 func dropUnloggedFailures(reports []report.ClientReport, persisted []model.EtcdRequest) {
 	unexplained := map[string]int{}
 	for _, request := range persisted {

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// validateHistory prints the result of each validation as JSON, and how much there was to validate.
+// validateHistory prints the validation results and operation counts as JSON.
 func validateHistory(logger *zap.Logger, historyDir, requestsFile string) {
 	reports := must(report.LoadClientReports(historyDir))
 	config := validate.Config{ExpectRevisionUnique: must(report.LoadTrafficDetail(historyDir)).ExpectUniqueRevision}
@@ -50,7 +50,7 @@ func validateHistory(logger *zap.Logger, historyDir, requestsFile string) {
 	}))
 }
 
-// describe names a validation that did not run, for which etcd's Result.Error reports no error.
+// describe returns "Skipped" for a validation that did not run. etcd's Result.Error treats that as success.
 func describe(result validate.Result) string {
 	if result.Status == validate.Unknown {
 		return "Skipped"
