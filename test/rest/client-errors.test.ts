@@ -29,10 +29,15 @@ const get = (path: string, headers = asRoot) => fetch(member.url + path, { heade
 const read = async (agent: string, more = {}) =>
   (await get("/api/v1/kv/app/a", { "user-agent": agent, ...more })).status;
 const overview = async () => (await (await get("/api/v1/overview")).json()) as OverviewJson;
-const errors = async () =>
-  ((await (await get("/api/v1/activity?window=15m")).json()) as ActivityJson).errors!.map(
-    ({ cause, user = "", agent = "" }) => `${cause} ${user}/${agent}`,
-  );
+
+/** Waits until the activity lists these errors. One read is not enough, because a report is cached for a few seconds. */
+function untilListed(...wanted: string[]): Promise<void> {
+  return until(`the activity lists ${wanted.join(", ")}`, async () => {
+    const { errors } = (await (await get("/api/v1/activity?window=15m")).json()) as ActivityJson;
+    const listed = errors!.map(({ cause, user = "", agent = "" }) => `${cause} ${user}/${agent}`);
+    return new Set(listed).isSupersetOf(new Set(wanted));
+  });
+}
 
 /** Repeats `traffic` until `holds`. */
 function during(what: string, traffic: () => Promise<unknown>, holds: () => Promise<boolean>): Promise<void> {
@@ -83,7 +88,7 @@ test("when the only client gets 401, the verdict says so and names the client", 
   expect(canWrite(found)).toBe(true);
   const { methods } = (await (await get("/api/v1/activity")).json()) as ActivityJson;
   expect(methods.find(({ method }) => method === "REST rejected")?.requests).toBeGreaterThan(4);
-  expect(await errors()).toContain("no-credentials /legacy/1");
+  await untilListed("no-credentials /legacy/1");
   expect(await (await get("/metrics")).text()).toMatch(
     /keelson_client_errors_total\{cause="no-credentials"\} [1-9]/,
   );
@@ -103,7 +108,7 @@ test("bad logins beside a working client are counted, but change neither the ver
   });
   expect((await overview()).verdict.kind).not.toBe("degraded");
   for (const probe of ["/health", "/livez", "/readyz"]) expect((await get(probe, {})).status).toBe(200);
-  expect(await errors()).toEqual(expect.arrayContaining(["bad-credentials /guesser/1", "bad-credentials /"]));
+  await untilListed("bad-credentials /guesser/1", "bad-credentials /");
 });
 
 test("errors of gRPC, the gateway and TLS handshakes have their causes; a user sees only its own", async () => {
@@ -113,12 +118,7 @@ test("errors of gRPC, the gateway and TLS handshakes have their causes; a user s
   await fetch(`${member.url}/v3/kv/range`, { method: "POST", headers: { "user-agent": "gateway/1" }, body });
   const handshake = connect({ host: "127.0.0.1", port: Number(new URL(member.url).port) });
   await new Promise((resolve) => handshake.on("error", resolve));
-  const wanted = ["permission-denied app/", "no-credentials /gateway/1", "tls /"];
-  await during(
-    "all are listed",
-    async () => {},
-    async () => new Set(await errors()).isSupersetOf(new Set(wanted)),
-  );
+  await untilListed("permission-denied app/", "no-credentials /gateway/1", "tls /");
   const own = await get("/api/v1/activity?window=15m", { authorization: `Bearer ${asApp.metadata.token}` });
   expect(((await own.json()) as ActivityJson).errors).toMatchObject([
     { cause: "permission-denied", count: 1 },
