@@ -63,13 +63,15 @@ async function openTerminal(name: keyof typeof shells, columns: number) {
   };
   tmux("new-session", "-d", "-x", String(columns), "-y", "50", shells[name][0]);
   await type("", /[#$%>]$/);
-  // The screen must not be empty here. Otherwise `anew` could assume that its own `clear` has finished, and type too
-  // early.
   await type(`${shells[name][1]}; clear; echo ready\r`, /^ready\n>$/);
+  let screens = 0;
   return {
     type,
     async anew(keys: string, wanted: RegExp) {
-      await type("\x15clear\r", /^>$/);
+      // An empty prompt does not prove that `clear` has finished, because Ctrl-U leaves one too. The terminal would
+      // echo keys that arrive before the shell reads again, so each screen starts with its own number.
+      screens += 1;
+      await type(`\x15clear; echo ${screens}\r`, new RegExp(`^${screens}\n>$`));
       await type(keys, wanted);
     },
     isColoured: () => /\[\d+m/.test(tmux("capture-pane", "-pe")),
@@ -81,7 +83,7 @@ test.each(
   (["bash", "zsh", "fish"] as const).flatMap((name) => [80, 200].map((columns) => [name, columns] as const)),
 )("completion in %s at %d columns", async (name, columns) => {
   using terminal = await openTerminal(name, columns);
-  await terminal.anew("keelson ct\tge\tap\t", /^> keelson ctl get app\/$/);
+  await terminal.anew("keelson ct\tge\tap\t", /^\d+\n> keelson ctl get app\/$/);
   await terminal.type("\t", /colour +\S*deep\/ +\S*size/);
   await terminal.anew(
     "keelson ctl lease \t",
@@ -93,9 +95,9 @@ test.each(
   await terminal.anew(`keelson ctl member remove ${member.slice(0, 8)}\t`, new RegExp(`remove ${member}$`));
   await terminal.anew(
     "keelson snapshot rest\tback\t--bump\t",
-    /^> keelson snapshot restore backup.db --bump-revision$/,
+    /^\d+\n> keelson snapshot restore backup.db --bump-revision$/,
   );
-  await terminal.anew("keelson --quota-b\t", /^> keelson --quota-backend-bytes$/);
+  await terminal.anew("keelson --quota-b\t", /^\d+\n> keelson --quota-backend-bytes$/);
 });
 
 test("completion offers no control characters, asks for no password, and narrows many keys down", async () => {
