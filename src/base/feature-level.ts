@@ -26,6 +26,8 @@ export const readsWithTermLevel = 4;
 export const hardeningLevel = 5;
 /** The level of release 0.4.0. `state/README.md` lists the commands that are applied differently from this level on. */
 export const accountingLevel = 6;
+/** From this level, members keep a digest of the applied entries, and compare it and their stored state. */
+export const digestLevel = 7;
 
 /**
  * The format number that a database gets once its cluster has reached `hardeningLevel`. The schema is that of format 2.
@@ -35,7 +37,7 @@ export const accountingLevel = 6;
 export const hardeningFormat = 3;
 
 /** The newest level that this build knows. */
-export const newestLevel = 6;
+export const newestLevel = 7;
 
 /**
  * The feature levels that a member can work with: from its cluster's current level to the newest it knows.

@@ -83,6 +83,8 @@ export class Member {
   /** What writes, copies or replaces the database. */
   readonly storage: Omit<StorageParts, "applier" | "database" | "logScrub">;
   readonly health: Pick<HealthParts, "damage" | "consistency" | "stalls">;
+  readonly conditions: Core["conditions"];
+  readonly fence: Core["fence"];
   readonly hub: WatchHub;
   readonly scheduler: Scheduler;
   readonly leases: Lessor;
@@ -112,6 +114,8 @@ export class Member {
     this.state = core.state;
     this.view = core.view;
     this.raft = core.raft;
+    this.conditions = core.conditions;
+    this.fence = core.fence;
     this.#hasData = isSeeded(core.state);
     this.requestTimeoutMs = core.requestTimeoutMs;
     this.headers = new Headers(this.clusterId, this.id, () => core.view.term);

@@ -1,4 +1,5 @@
 /** The parts that every subject builds on: the stored data, Raft with its loop, time, and the member's lifecycle. */
+import { Conditions } from "../../base/domain/condition";
 import type { MemberId } from "../../base/ids";
 import type { Raft } from "../../consensus/raft";
 import type { Peers, Ports } from "../ports";
@@ -7,6 +8,7 @@ import { isDamage } from "../../state/database/damage";
 import type { AuthResult } from "../../state/results";
 import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";
+import { Fence } from "../agreement/fence";
 import { consensusOf } from "../consensus-of";
 import type { MemberData } from "../data-directory";
 import { Lifecycle } from "../lifecycle";
@@ -47,6 +49,8 @@ export interface Core {
   readonly scheduler: Scheduler;
   readonly timers: Timers;
   readonly lifecycle: Lifecycle;
+  readonly conditions: Conditions;
+  readonly fence: Fence;
   readonly authListeners: Set<AuthListener>;
   readonly report: MemberEvents["log"];
   readonly warn: (message: string, fields?: Record<string, unknown>) => void;
@@ -99,6 +103,8 @@ export function assembleCore(
     scheduler,
     timers,
     lifecycle,
+    conditions: new Conditions(),
+    fence: new Fence(),
     authListeners: new Set(),
     report: (level, message, fields) => events.log(level, message, fields),
     warn: (message, fields) => events.log("warn", message, fields),
