@@ -15,6 +15,10 @@ export const ConditionShape = Type.Object({
   ageMs: Type.Optional(Type.Number()),
   /** Set if a check should have produced evidence by now. Otherwise "not-checked" does not change the verdict. */
   isOverdue: Type.Optional(Type.Boolean()),
+  /** Set if a failure is only a warning: it is listed everywhere, but does not change the verdict. */
+  isAdvisory: Type.Optional(Type.Boolean()),
+  /** What root sees instead. Only these texts may name users, roles, issuers, keys or backup destinations. */
+  forRoot: Type.Optional(Type.Object({ text: Type.String(), remedy: Type.Optional(Type.String()) })),
 });
 export type Condition = Readonly<Static<typeof ConditionShape>>;
 
@@ -39,10 +43,20 @@ export function overdue(name: string, text: string, remedy: string, ageMs?: numb
 /** The conditions of one member. */
 export class Conditions {
   readonly #sources: (() => Condition | undefined)[] = [];
+  readonly #checks: (() => Promise<void>)[] = [];
 
-  /** `source` is called for every status, so it must not do I/O. It returns undefined if another member reports. */
-  add(source: () => Condition | undefined): void {
+  /**
+   * `source` is called for every status, so it must not do I/O. It returns undefined if another member reports.
+   * `recheck` renews the evidence when somebody asks whether a member can be stopped.
+   */
+  add(source: () => Condition | undefined, recheck?: () => Promise<void>): void {
     this.#sources.push(source);
+    if (recheck !== undefined) this.#checks.push(recheck);
+  }
+
+  /** Does not resolve while a disk hangs, so the caller needs a timeout. */
+  async recheck(): Promise<void> {
+    await Promise.all(this.#checks.map((check) => check()));
   }
 
   list(): Condition[] {

@@ -127,6 +127,24 @@ export const OverviewMemberShape = named("OverviewMember", {
   ),
 });
 
+const ConditionShape = named("Condition", {
+  name: Type.String({ description: "Name of the condition, such as scrub. More may be added." }),
+  member: Type.Optional(HexId),
+  memberName: Type.Optional(
+    Type.String({ description: "Omitted if the condition concerns the whole cluster." }),
+  ),
+  state: oneOf(["verified", "failed", "not-checked"] as const),
+  text: Type.String({ description: "The result. Callers with the root role may get more detail." }),
+  remedy: Type.Optional(Type.String()),
+  verifiedAt: Type.Optional(Time),
+  overdue: Type.Optional(
+    Type.Boolean({ description: "True if the check should have produced a result by now." }),
+  ),
+  advisory: Type.Optional(
+    Type.Boolean({ description: "True for a warning, which does not change the verdict." }),
+  ),
+});
+
 const OverviewShape = named("Overview", {
   clusterId: HexId,
   label: Type.Optional(LabelShape),
@@ -181,6 +199,12 @@ const OverviewShape = named("Overview", {
       }),
     ),
   }),
+  conditions: Type.Optional(
+    Type.Array(ConditionShape, {
+      description:
+        "The results of all checks. The cluster is not healthy while one has failed or is overdue, unless it is advisory.",
+    }),
+  ),
   members: Type.Array(OverviewMemberShape),
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"] as const), member: HexId })),
   deployment: Type.Optional(oneOf(deployments)),

@@ -31,10 +31,22 @@ import { idOf } from "../../member/managed/facts";
 import { type Deployment, deploymentOf } from "./advice";
 import { type LastBackup, lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
 import { type ManagedState, managedStateOf, recordOf, type Wait } from "../managed/state";
-import { freshMs, type MemberView } from "./member-state";
+import { freshMs, isFresh, type MemberView } from "./member-state";
+import { type ClusterCondition, listed } from "./conditions/list";
 import { judge, type Verdict } from "./verdict";
 
-type Host = MemberWith<"cluster" | "health" | "hub" | "membership" | "quotas" | "state" | "storage" | "time">;
+type Host = MemberWith<
+  | "cluster"
+  | "conditions"
+  | "fence"
+  | "health"
+  | "hub"
+  | "membership"
+  | "quotas"
+  | "state"
+  | "storage"
+  | "time"
+>;
 
 export type { MemberView };
 
@@ -50,6 +62,7 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
   readonly verdict: Verdict;
+  readonly conditions: readonly ClusterCondition[];
   readonly lastBackup: LastBackup | undefined;
   /** Whether a scheduled backup is overdue. Undefined if there is no backup schedule. */
   readonly backupOverdue: boolean | undefined;
@@ -234,8 +247,17 @@ export class ClusterStatus {
       sight.seesAll && ageMs <= freshMs ? status?.quotas : undefined,
     );
     const quotas = quotaFindingsOf(quotaStatuses);
+    const wallMs = this.#clock.wallMs();
+    const conditions = members
+      .filter(isFresh)
+      .flatMap((member) =>
+        (member.status?.conditions ?? []).map((one) =>
+          listed(one, member, wallMs - member.ageMs!, sight.seesAll),
+        ),
+      );
     const verdict = judge(
       {
+        conditions,
         self,
         managed,
         deployment: this.#deployment,
@@ -289,6 +311,7 @@ export class ClusterStatus {
       members,
       alarms,
       verdict: { ...verdict, reasons: [...verdict.reasons, ...quotaReasons(quotas)] },
+      conditions,
       quotas: sight.seesAll ? quotas : undefined,
       lastBackup,
       backupOverdue,

@@ -1,6 +1,7 @@
 /** The status that a member reports about itself, for the console and the API. */
 import { type Static, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
+import { ConditionShape } from "../../base/domain/condition";
 import { hex16, type MemberId } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
@@ -29,7 +30,9 @@ import { byBusyTime } from "./activity/tally";
 import { comparableSettings, type Setting } from "./settings";
 import { type Pace, PaceShape } from "./slowness";
 
-type Host = MemberWith<"cluster" | "health" | "hub" | "membership" | "quotas" | "state" | "storage">;
+type Host = MemberWith<
+  "cluster" | "conditions" | "fence" | "health" | "hub" | "membership" | "quotas" | "state" | "storage"
+>;
 
 /** Which protections are on. The console warns if one is missing. */
 const PostureShape = Type.Object({
@@ -94,6 +97,10 @@ export const MemberStatusShape = Type.Object({
   ),
   /** The background jobs that are not advancing, each with its reason. Absent on older releases. */
   pausedJobs: Type.Optional(Type.Array(Type.String())),
+  /** Absent on releases up to 0.4.0. */
+  conditions: Type.Optional(Type.Array(ConditionShape)),
+  /** Set if the member is out of service because its data differs from that of the majority. */
+  isFenced: Type.Optional(Type.Boolean()),
   /** Absent on releases without encryption at rest. */
   encryption: Type.Optional(EncryptionShape),
   isDiskFull: Type.Optional(Type.Boolean()),
@@ -437,6 +444,8 @@ export class OwnStatus {
         ...present("progress", member.storage.scrub.share),
       },
       pausedJobs: member.pausedJobs(),
+      conditions: member.conditions.list(),
+      ...(member.fence.reason !== undefined && { isFenced: true }),
       encryption: encryptionReportOf(member.storage.encryption.status()),
       isDiskFull: member.space.isShort || member.isStuck,
       acceptsCertificates: measures.settings.some(

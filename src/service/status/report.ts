@@ -5,6 +5,7 @@ import { type ManagedSummary, managedSummaryOf } from "../managed/state";
 import type { ApiServices } from "../services";
 import type { Deployment } from "./advice";
 import type { ClusterView, MemberView } from "./cluster-status";
+import type { ClusterCondition } from "./conditions/list";
 import type { EncryptionReport } from "./encryption";
 import { isFresh, type MemberRole, type MemberState, roleOf, stateOf } from "./member-state";
 import type { Machine } from "./member-status";
@@ -25,6 +26,7 @@ export interface ClusterReport {
   readonly compactedRevision: string | null;
   readonly compactedAt: string | null;
   readonly verdict: Omit<Verdict, "label" | "reasons"> & { label?: string; reasons: string[] };
+  readonly conditions?: ClusterCondition[];
   readonly members: MemberReport[];
   readonly alarms: ClusterView["alarms"][number][];
   readonly deployment?: Deployment;
@@ -162,6 +164,7 @@ export async function clusterReport(
     compactedRevision: compacted < 0 ? null : String(compacted),
     compactedAt: compactedAtMs === undefined ? null : iso(compactedAtMs),
     verdict: { ...verdict, reasons: [...verdict.reasons] },
+    conditions: [...view.conditions],
     members: view.members.map((member) => memberReportOf(member, view, machines?.get(member.id))),
     alarms: [...view.alarms],
     deployment: view.deployment,

@@ -16,6 +16,7 @@ import {
   totalLossAdvice,
 } from "./advice";
 import { blockedWrites, stallOf } from "./blocked-writes";
+import { type ClusterCondition, grouped, isUnhealthy, sentenceOf } from "./conditions/list";
 import { failingRequests } from "./failing-requests";
 import { downAdvice, lostQuorumAdvice, managedFindings } from "./managed-verdict";
 import { isFresh, lagWarningMs } from "./member-state";
@@ -76,6 +77,7 @@ interface Judged {
   /** The id of the member that makes the verdict. */
   readonly self: string;
   readonly members: readonly JudgedMember[];
+  readonly conditions?: readonly ClusterCondition[];
   readonly backupOverdue?: boolean | undefined;
   readonly backupProblem?: BackupProblem | undefined;
   readonly alarms: readonly JudgedAlarm[];
@@ -180,6 +182,7 @@ function judgeStarted({
   self,
   members,
   alarms,
+  conditions = [],
   backupOverdue,
   backupProblem,
   isMigrationTarget = false,
@@ -248,6 +251,8 @@ function judgeStarted({
   if (backupOverdue === true && backupProblem !== "unrestorable")
     dangers.push("The scheduled backup is overdue.");
   else if (backupProblem !== undefined) dangers.push(backupProblemTexts[backupProblem]);
+  for (const group of grouped(conditions.filter(isUnhealthy)))
+    dangers.push(sentenceOf(group), ...(group[0]!.remedy ? [group[0]!.remedy] : []));
   const damaged = members.filter((member) => isFresh(member) && member.isDamaged === true);
   if (damaged.length > 0) {
     const sentence = `The database of ${named(damaged)} is damaged.`;

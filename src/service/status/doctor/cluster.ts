@@ -4,6 +4,7 @@ import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/l
 import { type Deployment, recoveryAdvice, tlsAdvice } from "../advice";
 import type { ClusterReport, MemberReport as Member } from "../report";
 import { canWrite, named, unreachable } from "../verdict-types";
+import { conditionFindings } from "./conditions";
 import { examineEncryption } from "./encryption";
 import {
   autoCompacting,
@@ -337,5 +338,6 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
     ),
     ...examineEncryption(overview),
     ...issuers(members),
+    ...conditionFindings(overview.conditions ?? []),
   ];
 }
