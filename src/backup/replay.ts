@@ -189,7 +189,7 @@ async function replay(
       lastIndex = index;
       const command = data.length === 0 ? undefined : decodeCommand(data);
       if (cut?.includes(command) === false) continue;
-      state.apply(index, term, command);
+      state.apply(index, term, command, false, data);
       while (state.pending) state.resume();
       while (state.compactionPending) state.compactionStep(sweepRows);
       observe(state);

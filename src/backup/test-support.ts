@@ -126,7 +126,7 @@ export class TestCluster {
       term: this.term,
       data: command ? encodeCommand(command) : new Uint8Array(),
     });
-    this.state.apply(index, this.term, command);
+    this.state.apply(index, this.term, command, true, this.entries.at(-1)!.data);
     while (this.state.pending) this.state.resume();
   }
 

@@ -132,7 +132,7 @@ export class Applier {
     const { entry, command, proposal } = work;
     return this.#finish(
       work,
-      this.#parts.state.apply(entry.index, entry.term, command, proposal !== undefined),
+      this.#parts.state.apply(entry.index, entry.term, command, proposal !== undefined, entry.data),
     );
   }
 
@@ -169,7 +169,7 @@ export class Applier {
       });
     }
     const restore = dueRestore(state.namedRecords, command);
-    if (restore === undefined) return this.#finish(work, state.apply(index, term, command));
+    if (restore === undefined) return this.#start(work);
     this.#long = work;
     // Leases cannot be renewed during the restore, so their expiry is suspended.
     leases.demote();

@@ -7,6 +7,7 @@
  */
 import type { Database } from "bun:sqlite";
 import { assert } from "../base/assert";
+import { emptyBytes } from "../base/bytes";
 import type { ConfigurationChange } from "../consensus/types";
 import type { RefusalName } from "../base/errors";
 import {
@@ -34,6 +35,7 @@ import { type Conversion, type ConversionStep, type ConversionTarget, waitingSte
 import type { SweepStep } from "./mvcc/sweep";
 import { Journal, type JournalReader, type IsDiskFullError } from "./database/position";
 import type { ClusterReader } from "./cluster-table";
+import type { Digest } from "./digest";
 import { KeyReader } from "./key-reader";
 import type { RecordReader } from "./database/named-records";
 import type { Applied, ApplyResult } from "./results";
@@ -81,6 +83,7 @@ export class StateMachine {
   /** The proposal time of the entry being applied, by the proposer's clock. */
   #proposedAtMs = 0;
   #command: Command | undefined;
+  #data: Uint8Array = emptyBytes;
   readonly #recordListeners = new Set<() => void>();
   /** The version of the named records when their listeners were last notified. */
   #recordsVersion: number;
@@ -133,6 +136,8 @@ export class StateMachine {
     loaded.generation.journal.careful = this.#now.journal.careful;
     loaded.generation.moments.bytesMax = this.#now.moments.bytesMax;
     this.#pending = undefined;
+    this.#command = undefined;
+    this.#data = emptyBytes;
     this.#now = loaded.generation;
     this.#context = contextOf(loaded.generation, this.#sliceKeys);
     this.#keys = new KeyReader(loaded.generation, this.#sliceKeys, () => this.pending);
@@ -172,6 +177,14 @@ export class StateMachine {
   get appliedTerm(): Term {
     return this.#now.journal.position.appliedTerm;
   }
+  /** The digest of all applied entries and their outcomes. Undefined below `digestLevel`. */
+  get digest(): string | undefined {
+    return this.#now.digest.text;
+  }
+  /** The current and earlier digests, for comparisons between members. */
+  get digests(): Pick<Digest, "mark" | "compare"> {
+    return this.#now.digest;
+  }
   /** The newest revision that readers see. */
   get revision(): Revision {
     return this.#now.journal.position.revision;
@@ -198,16 +211,24 @@ export class StateMachine {
 
   /**
    * Applies the next entry. `command` is undefined for the empty entry with which a new leader begins its
-   * term. Unless the result `isAwaited`, the key-values of its response are not read.
+   * term. Unless the result `isAwaited`, the key-values of its response are not read. `data` is the encoded
+   * command, without which the digest differs from that of the other members.
    *
    * @throws {UnknownLevelError} for a command of a newer feature level. Nothing has changed then.
    */
-  apply(index: LogIndex, term: Term, command: Command | undefined, isAwaited = true): Applied {
+  apply(
+    index: LogIndex,
+    term: Term,
+    command: Command | undefined,
+    isAwaited = true,
+    data: Uint8Array = emptyBytes,
+  ): Applied {
     this.#expect(index);
     const level = command?.version ?? firstLevel;
     if (level > this.#newestLevel)
       throw new UnknownLevelError(`log entry ${index}`, level, this.#newestLevel);
     this.#command = command;
+    this.#data = data;
     this.#context.isAwaited = isAwaited;
     this.#context.copied.bytes = 0;
     this.#proposedAtMs = Number(command?.proposedAtMs ?? 0n);
@@ -259,9 +280,11 @@ export class StateMachine {
       this.#now.times.written(changes.revision, this.#proposedAtMs, position.compactedRevision);
       this.#now.writers.written(changes.revision, this.#command!);
     }
-    this.#command = undefined;
     position.appliedIndex = index;
     position.appliedTerm = term;
+    this.#now.digest.add(this.#data, this.#command, result);
+    this.#command = undefined;
+    this.#data = emptyBytes;
     if (this.#now.journal.unflushedBytes >= applyCommitBytes) this.flush();
     if (this.#now.namedRecords.version !== this.#recordsVersion) this.#recordsChanged();
     return { pending: false, result, changes };
@@ -284,6 +307,7 @@ export class StateMachine {
     const { journal } = this.#now;
     const guard = this.#guard;
     if (journal.isRedoingWrites || (journal.commitRefused && !guard.mayTry())) return;
+    this.#now.digest.save();
     this.#now.writers.save();
     this.#now.moments.save();
     this.#now.conversion.saveDeferred();

@@ -9,6 +9,7 @@ import { clusterVersionKind, featureLevelKind } from "./cluster-table";
 import { Catalog } from "./database/kinds";
 import { recordRowKind, recordVersionKind } from "./database/named-records";
 import { keyTableKind } from "./database/sealer";
+import { anchorsKind, digestKind } from "./digest";
 import { clockJumpsKind } from "./history/clock-jumps";
 import { writerBlockKind } from "./history/writers";
 import { labelKind } from "./label-record";
@@ -27,6 +28,7 @@ import { rollbackKind, rollbackVersionKind } from "./safeguards/rollback-records
 import { appliedFilesKind } from "./setup";
 
 export const storedKinds = new Catalog([
+  anchorsKind,
   appliedFilesKind,
   authStateKind,
   backupProgressKind,
@@ -35,6 +37,7 @@ export const storedKinds = new Catalog([
   clockJumpsKind,
   clusterVersionKind,
   dictionaryKind,
+  digestKind,
   featureLevelKind,
   issuersKind,
   labelKind,

@@ -70,7 +70,7 @@ function apply(state: StateMachine, { index, term, kind, data }: Entry): void {
       throw new Error(
         "the member stopped during an online restore; start it, and let the restore finish first",
       );
-    state.apply(index, term, command);
+    state.apply(index, term, command, false, data);
   }
   while (state.pending) state.resume();
 }

@@ -6,6 +6,7 @@ import type { Database } from "bun:sqlite";
 import { AuthTable } from "../auth/auth-table";
 import { ClusterTable } from "../cluster-table";
 import { DamagedStateError } from "./damage";
+import { Digest } from "../digest";
 import { StoredResults } from "../idempotency/stored-results";
 import { LeaseTable } from "../lease/lease-table";
 import { Moments } from "../safeguards/moments";
@@ -54,6 +55,7 @@ export class Generation {
   readonly sweep: Sweep;
   readonly conversion: Conversion;
   readonly history: History;
+  readonly digest: Digest;
   /**
    * The number of changes that were replayed on top of the saved key index at load time. Undefined if the index was
    * rebuilt from the rows instead.
@@ -89,6 +91,7 @@ export class Generation {
       new Resealing(this.journal.sealer, settings.rows, this.kept),
     );
     this.history = new MvccHistory(this.store, () => sweep.reached);
+    this.digest = new Digest(this);
   }
 
   /** Log time, the replicated clock. It is the newest timestamp in `times` or `kept`. */
@@ -127,6 +130,7 @@ export class Generation {
     this.auth.load();
     this.namedRecords.load();
     this.moments.load();
+    this.digest.load();
   }
 
   /**

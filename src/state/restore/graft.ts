@@ -67,6 +67,9 @@ export function graftState(
 
   const revision = Math.max(before.revision, position.revision) + revisionGap;
   restored.times.written(revision, atMs, -1);
+  // The digest of the running cluster continues, and is loaded only at its own index.
+  position.appliedIndex = before.appliedIndex;
+  position.appliedTerm = before.appliedTerm;
   restored.loadMetadata();
   if (restore.withUsers) {
     previous.loadMetadata();
@@ -80,6 +83,8 @@ export function graftState(
   position.compactedRevision = revision;
   position.appliedIndex = index;
   position.appliedTerm = term;
+  restored.digest.add(Buffer.from(restore.id));
+  restored.digest.save();
   journal.flushedIndex = 0;
   journal.commit();
 }
