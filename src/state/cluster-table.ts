@@ -32,6 +32,7 @@ import type { SettingsTable, StoredValue } from "./database/settings-table";
 export const clusterVersionKind = declareValue({
   name: "cluster_version",
   codec: textCodec,
+  scope: "replicated",
   restore: "from-cluster",
   rebase: "keep",
   export: "keep",
@@ -56,6 +57,7 @@ export const featureLevelKind = declareValue<StoredLevel>({
       return { level: Number(level), member: BigInt(`0x${member}`) };
     },
   },
+  scope: "replicated",
   restore: "from-cluster",
   rebase: "keep",
   export: "keep",

@@ -26,7 +26,7 @@ export interface HistoryMark {
 /** "forked": the logs have different entries. "different": the same entries had different outcomes. */
 export type Comparison = "same" | "forked" | "different" | "unknown";
 
-const fates = { restore: "from-cluster", rebase: "drop" } as const;
+const fates = { scope: "local", restore: "from-cluster", rebase: "drop" } as const;
 
 /** The applied index and term, and the two hashes. */
 export const digestKind = declareValue({

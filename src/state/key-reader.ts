@@ -1,9 +1,11 @@
 /** Reads the keys of one generation. A partly applied entry is not visible. */
+import { assert } from "../base/assert";
 import { toBinaryString } from "../base/bytes";
 import { refuse } from "../base/errors";
 import type { Revision } from "../base/ids";
 import type { RangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { Generation } from "./database/generation";
+import { StoredScan } from "./database/stored-hashes";
 import type { Writer } from "./history/writers";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
 import { keyRange } from "./mvcc/key-range";
@@ -112,6 +114,12 @@ export class KeyReader {
       this.#bumps,
       pin.release,
     );
+  }
+
+  /** Starts to hash all replicated data as of the applied index. This ends an earlier scan. */
+  scanStored(): StoredScan {
+    assert(!this.isApplying(), "cannot start a scan while an entry is being applied");
+    return new StoredScan(this.generation);
   }
 
   get #bumps(): readonly Revision[] {

@@ -39,6 +39,8 @@ export type Lineage = JsonOf<typeof LineageShape>;
 export const lineageKind = declareValue({
   name: "lineage",
   codec: jsonCodec(LineageShape),
+  // Each member writes it during its own offline restore, and older releases do not write it.
+  scope: "local",
   restore: "from-cluster",
   rebase: "keep",
   export: "keep",

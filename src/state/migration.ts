@@ -44,6 +44,7 @@ const migrationFates = { restore: "drop", rebase: "keep", export: "keep" } as co
 export const migrationSourceKind = declareValue({
   name: "move source",
   codec: bigintCodec,
+  scope: "replicated",
   ...migrationFates,
 });
 
@@ -57,6 +58,7 @@ export const migrationProgressKind = declareValue<Progress>({
       return { step: Number(step), checksum: Number(checksum), parts: Number(parts), bytes: Number(bytes) };
     },
   },
+  scope: "replicated",
   ...migrationFates,
 });
 
@@ -65,6 +67,7 @@ export const migrationPartKind = declareMap({
   prefix: "move part ",
   key: numberCodec,
   codec: bytesCodec,
+  scope: "replicated",
   ...migrationFates,
 });
 

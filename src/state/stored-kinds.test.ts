@@ -42,7 +42,12 @@ const newPath = () => join(root, String(names++));
 const emptyDatabase = () => openStateDatabase(":memory:");
 
 const codec = jsonCodec(Type.Object({ owner: Type.String() }));
-const kept: Fates = { restore: "from-cluster", rebase: "keep", export: "keep" };
+const kept: Fates & { scope: "replicated" } = {
+  scope: "replicated",
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+};
 
 function listed<Declared extends Kind>(kind: Declared): Declared {
   storedKinds.add(kind);
@@ -57,21 +62,25 @@ interface Dummy {
 /** Each function declares a new kind. The names contain the special characters of GLOB. */
 const dummies = {
   value(fates: Fates): Dummy {
-    const kind = listed(declareValue({ name: `dummy ${names++}`, codec, ...fates }));
+    const kind = listed(declareValue({ name: `dummy ${names++}`, codec, scope: "replicated", ...fates }));
     return {
       write: ({ settings }, owner) => settings.value(kind).set({ owner }),
       read: ({ settings }) => settings.value(kind).get()?.owner,
     };
   },
   map(fates: Fates): Dummy {
-    const kind = listed(declareMap({ prefix: `dummy*[${names++}]`, key: textCodec, codec, ...fates }));
+    const kind = listed(
+      declareMap({ prefix: `dummy*[${names++}]`, key: textCodec, codec, scope: "replicated", ...fates }),
+    );
     return {
       write: ({ settings }, owner) => settings.map(kind).set("é", { owner }),
       read: ({ settings }) => settings.map(kind).get("é")?.owner,
     };
   },
   bulk(fates: Fates): Dummy {
-    const kind = listed(declareBulk({ prefix: `~dummy?${names++}:`, key: numberCodec, codec, ...fates }));
+    const kind = listed(
+      declareBulk({ prefix: `~dummy?${names++}:`, key: numberCodec, codec, scope: "replicated", ...fates }),
+    );
     return {
       write: ({ settings }, owner) => settings.bulk(kind).set(7, { owner }),
       read: ({ settings }) => settings.bulk(kind).get(7)?.owner,
@@ -236,7 +245,7 @@ test("a kind that is not listed cannot be used", () => {
 
 test("a kind does not compile without its policies, and is rejected if its rows could belong to another", () => {
   // @ts-expect-error `export` is missing.
-  declareValue({ name: "undecided", codec, restore: "drop", rebase: "drop" });
+  declareValue({ name: "undecided", codec, scope: "replicated", restore: "drop", rebase: "drop" });
   const keyed = { key: textCodec, codec, ...kept };
   for (const kind of [
     declareValue({ name: "auth", codec, ...kept }),

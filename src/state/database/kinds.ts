@@ -29,7 +29,14 @@ export interface Fates {
   readonly export: "keep" | "keep-unless-compacted" | "translate" | "drop";
 }
 
+/**
+ * "replicated" data is equal on all members at one applied index, and a member whose copy differs is fenced
+ * (`stored-hashes.ts`). Data that depends on a member's flags, timing or release must be "local".
+ */
+export type Scope = "replicated" | "local";
+
 interface Declaration<Value> extends Fates {
+  readonly scope: Scope;
   readonly codec: Codec<Value>;
   /**
    * With encryption at rest, the value and the key of a row are encrypted, and all keys are held in memory. Exceptions:
@@ -87,8 +94,16 @@ export function declareBulk<Key, Value>(
   return { ...kind, layout: "bulk" };
 }
 
-export function declareRecords<Value>(kind: Omit<RecordKind<Value>, "layout" | "prefix">): RecordKind<Value> {
-  return { ...kind, layout: "record", prefix: `${recordPrefix}[${JSON.stringify(kind.id)},` };
+/** Named records change only through the log, so they are always replicated. */
+export function declareRecords<Value>(
+  kind: Omit<RecordKind<Value>, "layout" | "prefix" | "scope">,
+): RecordKind<Value> {
+  return {
+    ...kind,
+    layout: "record",
+    scope: "replicated",
+    prefix: `${recordPrefix}[${JSON.stringify(kind.id)},`,
+  };
 }
 
 /** A set of kinds in which no row name belongs to two kinds. */
@@ -141,6 +156,11 @@ function refines(kind: Kind, other: Kind): boolean {
 
 function startOf(kind: Kind): string {
   return kind.layout === "value" ? kind.name : kind.prefix;
+}
+
+/** The name of a kind in hashes and messages, such as "auth user" or "quota record". */
+export function labelOf(kind: Kind): string {
+  return kind.layout === "record" ? `${kind.id} record` : startOf(kind).replaceAll(/^~|[ :]$/g, "");
 }
 
 export function owns(kind: Kind, name: string): boolean {

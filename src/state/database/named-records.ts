@@ -46,6 +46,7 @@ export const recordRowKind = declareMap({
   // JSON escapes the characters that SQLite text cannot hold.
   key: jsonCodec(Type.Tuple([Type.String(), Type.String()])),
   codec: jsonCodec(RowShape),
+  scope: "replicated",
   restore: "from-cluster",
   rebase: "keep",
   export: "keep",
@@ -54,6 +55,7 @@ export const recordRowKind = declareMap({
 export const recordVersionKind = declareValue({
   name: "record_version",
   codec: numberCodec,
+  scope: "replicated",
   restore: "from-cluster",
   rebase: "keep",
   export: "keep",

@@ -47,6 +47,14 @@ type PositionRow = [number, number, number, number, number, number, number, numb
 /** Whether the error of a commit means that the disk has no space now. */
 export type IsDiskFullError = (error: unknown) => boolean;
 
+/** A scan that must see the rows as they were when it started (`stored-hashes.ts`). */
+export interface RowScan {
+  /** Call this before inserting, updating or deleting the rows that `condition` selects with the parameter `value`. */
+  changing(table: string, condition: string, value: string | number | Uint8Array): void;
+  /** Call this before removing a key version. */
+  removing(sequence: number): void;
+}
+
 type Progress = "unflushedBytes" | "flushedIndex" | "flushable" | "commitRefused" | "isRedoingWrites";
 export type JournalReader = Readonly<Pick<Journal, Progress | "sealer">>;
 
@@ -61,6 +69,7 @@ export type JournalReader = Readonly<Pick<Journal, Progress | "sealer">>;
 export class Journal {
   readonly position = new Position();
   readonly sealer: Sealer;
+  scan: RowScan | undefined;
   /** About how many bytes the open transaction has written, including pages that it has rewritten. */
   unflushedBytes = 0;
   /** The last applied entry that is committed to the database. */

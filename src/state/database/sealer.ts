@@ -30,6 +30,7 @@ export const keyTableKind = declareValue({
   name: "data-keys",
   codec: jsonCodec(KeyTableShape),
   encryption: "none",
+  scope: "local",
   restore: "from-snapshot",
   rebase: "keep",
   export: "drop",
@@ -88,6 +89,7 @@ interface SealerHost {
   readonly database: Database;
   readonly position: { readonly rows: RowSum };
   readonly kept: { wrote(statement: () => void): void } | undefined;
+  readonly scan: { changing(table: string, condition: string, value: string): void } | undefined;
   write(bytes: number): void;
   raiseFormat(format: number): void;
 }
@@ -228,6 +230,7 @@ export class Sealer {
         "INSERT INTO settings VALUES (?1, ?2, ?3) ON CONFLICT (name) DO UPDATE SET value = ?2, checksum = ?3",
         [name, text, checksum],
       );
+    host.scan?.changing("settings", "name = ?", name);
     save();
     host.kept?.wrote(save);
     this.#table = table;

@@ -156,6 +156,7 @@ export class SettingRows {
     if (before !== null) journal.position.rows.subtract(before.checksum);
     const checksum = settingChecksum(rowName, value);
     journal.position.rows.add(checksum);
+    journal.scan?.changing("settings", "name = ?", rowName);
     this.#save.run(rowName, value, checksum);
     journal.kept?.wrote(() => this.#save.run(rowName, value, checksum));
   }
@@ -165,6 +166,7 @@ export class SettingRows {
     const rowName = this.#hidden.storedNameOf(name) ?? name;
     journal.write(64);
     this.#hidden.remove(name);
+    journal.scan?.changing("settings", "name = ?", rowName);
     const [removed] = this.#remove.all(rowName);
     if (removed === undefined) return;
     journal.position.rows.subtract(removed.checksum);

@@ -81,6 +81,7 @@ export class TimeMarks {
    */
   forgetAfter(timeMs: number): void {
     this.#journal.write(32);
+    this.#journal.scan?.changing("time_marks", "time_ms > ?", timeMs);
     const removed = this.#removeAfter.values(timeMs) as [checksum: number][];
     this.#journal.kept?.wrote(() => this.#removeAfter.values(timeMs));
     for (const [checksum] of removed) this.#journal.position.rows.subtract(checksum);
@@ -109,6 +110,7 @@ export class TimeMarks {
     const oldest = this.#oldest.values(pruneMax + 1) as [number][];
     for (let at = 0; at + 1 < oldest.length && oldest[at + 1]![0] <= compactedRevision; at++) {
       const [revision] = oldest[at]!;
+      this.#journal.scan?.changing("time_marks", "revision = ?", revision);
       const removed = this.#remove.values(revision)[0] as [number] | undefined;
       if (removed === undefined)
         throw new DamagedStateError(`the timestamp of revision ${revision} is missing`);

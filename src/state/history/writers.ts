@@ -23,7 +23,7 @@ export interface Writer {
   readonly by: JsonOf<typeof CauseShape>;
 }
 
-const blockRevisions = 512;
+export const blockRevisions = 512;
 /** Longer user names are cut, which limits the size of a block. */
 const userCharactersMax = 128;
 /**
@@ -57,6 +57,7 @@ export const writerBlockKind = declareBulk({
   encryption: "value-only",
   key: { ...numberCodec, encode: (block: number) => String(block).padStart(10, "0") },
   codec: jsonCodec(BlockShape),
+  scope: "replicated",
   restore: "drop",
   rebase: "keep",
   export: "keep",
@@ -166,6 +167,18 @@ export class Writers {
   /** The writer of a revision, or undefined if unknown. */
   of(revision: Revision): Writer | undefined {
     return this.#read(blockOf(revision)).writerOf(revision);
+  }
+
+  /** Returns a function that hashes the writer of a revision that exists now. Consecutive revisions share one read. */
+  hasher(): (revision: Revision) => number | undefined {
+    let block: Block | undefined;
+    let hashes: number[] = [];
+    return (revision) => {
+      if (block?.number !== blockOf(revision)) [block, hashes] = [this.#read(blockOf(revision)), []];
+      const slot = block.slots[revision % blockRevisions]!;
+      if (slot === 0) return undefined;
+      return (hashes[slot] ??= Bun.hash.crc32(JSON.stringify(block.writers[slot - 1] ?? [])));
+    };
   }
 
   /** Call this when physical compaction has removed a key version written at `revision`. */

@@ -217,6 +217,7 @@ export class StoredResults {
     const stored = encodeResultRow(row, journal.sealer);
     journal.write(stored[3].length + stored[0].length + 64);
     journal.position.rows.add(stored[4]);
+    journal.scan?.changing("kept_results", "key = ?", stored[0]);
     this.#save.run(...stored);
     journal.kept?.wrote(() => this.#save.run(...stored));
     return stored;
@@ -244,6 +245,7 @@ export class StoredResults {
 
   #removeRow(rowKey: Uint8Array): void {
     this.#journal.write(64);
+    this.#journal.scan?.changing("kept_results", "key = ?", rowKey);
     const row = this.#remove.values(rowKey)[0] as [number] | undefined;
     if (row === undefined) throw new DamagedStateError("a stored idempotent result is missing");
     this.#journal.kept?.wrote(() => this.#remove.values(rowKey));

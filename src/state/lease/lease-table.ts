@@ -152,6 +152,7 @@ export class LeaseTable {
   remove(lease: Lease): void {
     this.#journal.write(64);
     const id = idBytes(lease.id);
+    this.#journal.scan?.changing("leases", "id = ?", id);
     this.#remove.run(id);
     this.#journal.kept?.wrote(() => this.#remove.run(id));
     this.#journal.position.rows.subtract(checksumOf(lease));
@@ -168,6 +169,7 @@ export class LeaseTable {
     this.#journal.write(64);
     const checksum = checksumOf(lease);
     const row = [idBytes(lease.id), lease.grantedTtlSeconds, lease.remainingTtlSeconds, checksum] as const;
+    this.#journal.scan?.changing("leases", "id = ?", row[0]);
     this.#save.run(...row);
     this.#journal.kept?.wrote(() => this.#save.run(...row));
     this.#journal.position.rows.add(checksum);

@@ -13,6 +13,7 @@ export const bumpsKind = declareValue<readonly Revision[]>({
     encode: (revisions) => revisions.join(" "),
     decode: (text) => text.split(" ").map((revision) => numberCodec.decode(revision)),
   },
+  scope: "replicated",
   restore: "drop",
   rebase: "keep",
   export: "translate",

@@ -42,6 +42,7 @@ type Pass = JsonOf<typeof PassShape>;
 export const rowFormKind = declareValue({
   name: "row-form",
   codec: jsonCodec(PassShape),
+  scope: "local",
   restore: "from-snapshot",
   rebase: "keep",
   export: "drop",

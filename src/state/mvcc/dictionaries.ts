@@ -31,6 +31,7 @@ export const dictionaryKind = declareBulk({
   encryption: "value-only",
   key: numberCodec,
   codec,
+  scope: "local",
   restore: "from-snapshot",
   rebase: "keep",
   export: "drop",

@@ -127,6 +127,7 @@ export class Sweep {
    */
   #remove(sequence: number, distance: number): number {
     const { index, rows, trail, journal } = this.store;
+    journal.scan?.removing(sequence);
     const { main, sub, checksum, storedBytes, record, start } = rows.peek(
       sequence,
       trail?.before ?? Infinity,

@@ -17,6 +17,7 @@ export const leaseOwnerKind = declareBulk({
   encryption: "value-only",
   key: leaseIdCodec,
   codec: textCodec,
+  scope: "replicated",
   restore: "drop",
   rebase: "keep",
   export: "keep",

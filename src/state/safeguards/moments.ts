@@ -62,6 +62,7 @@ export const momentUsageKind = declareMap({
   prefix: "moment:",
   key: numberCodec,
   codec: jsonCodec(UsageShape),
+  scope: "local",
   ...momentFates,
 });
 
@@ -76,6 +77,7 @@ export const momentVersionKind = declareBulk<VersionKey, Uint8Array>({
     },
   },
   codec: bytesCodec,
+  scope: "local",
   ...momentFates,
 });
 

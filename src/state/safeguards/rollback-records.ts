@@ -36,6 +36,7 @@ export const rollbackVersionKind = declareBulk({
   encryption: "value-only",
   key: numberCodec,
   codec: bytesCodec,
+  scope: "replicated",
   restore: "drop",
   rebase: "keep",
   export: "keep",
