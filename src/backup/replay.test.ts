@@ -9,6 +9,8 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { encodeRecord } from "../state/mvcc/record";
+import { accountingLevel, digestLevel } from "../base/feature-level";
+import { storedKinds } from "../state/stored-kinds";
 import { SeededRng } from "../base/rng";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";
@@ -26,6 +28,8 @@ function contentOf(state: StateMachine) {
   return {
     revision: state.revision,
     keys: state.keys.range(all).records.map((record) => Bun.hash(record)),
+    recordVersion: state.namedRecords.version,
+    users: state.auth.userNames().map((name) => [name, state.auth.passwordRevisionOf(name)]),
     leases: state.leases
       .list()
       .map(({ id }) => String(id))
@@ -168,4 +172,47 @@ test("a revision inside a migration batch is rejected, naming the next restorabl
   await runner.archive(false);
   await expect(restored(cluster, { revision: 2 })).rejects.toThrow("the next restorable revision is 3");
   expect(await restored(cluster, { revision: 3 })).toMatchObject({ revision: 3 });
+});
+
+const omittedKinds = storedKinds
+  .where((kind) => kind.export === "drop")
+  .flatMap((kind) => (kind.layout === "record" ? [kind.id] : []));
+
+test.each(
+  omittedKinds.flatMap((kind) => [accountingLevel, digestLevel].map((level) => [kind, level] as const)),
+)(
+  "changes of %s records, which backups omit, replay as they were applied at level %d",
+  async (kind, version) => {
+    const cluster = new TestCluster();
+    const runner = cluster.elect(archiving);
+    const change = (name: string, fields: { value?: string; ifVersion?: bigint } = {}) =>
+      cluster.apply({ version, operation: { case: "record", value: { kind, name, ...fields } } });
+    for (const name of ["a", "b", "c", "gone"]) change(name, { value: "omitted value" });
+    change("gone");
+    const { name } = await runner.backUp();
+    expect(cluster.files.get(`${name}.db`)!.includes("omitted value")).toBe(false);
+    change("c", { value: "new" });
+    for (let repeat = 0; repeat < 2; repeat++) {
+      change("a", { ifVersion: 1n });
+      if (kind !== "session-key") change("b");
+      change("c", { ifVersion: 6n });
+    }
+    if (version >= digestLevel) change("gone", { ifVersion: 4n });
+    await runner.archive(false);
+    expect(await restored(cluster, {})).toEqual(contentOf(cluster.state));
+  },
+);
+
+test("migrated users replay by the cluster's feature level, although a backup has no members", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  cluster.apply({ operation: { case: "clusterVersion", value: { featureLevel: digestLevel } } });
+  await runner.tick();
+  const auth = { revision: 9n, users: [{ name: Buffer.from("alice") }] };
+  const batch = create(MoveBatchSchema, { fromRevision: 1n, revision: 1n, auth, isLast: true });
+  cluster.apply({
+    operation: { case: "moveIn", value: { source: 5n, data: toBinary(MoveBatchSchema, batch) } },
+  });
+  await runner.archive(false);
+  expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), users: [["alice", 9n]] });
 });

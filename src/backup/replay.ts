@@ -16,6 +16,7 @@ import { openStateDatabase } from "../storage/sqlite";
 import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
 import { readSegment, readSnapshot } from "./encryption";
 import type { Backup } from "./manifest";
+import { OmittedRecords } from "./omitted-records";
 import { pointText, type RestorePlan } from "./restore-plan";
 import { type ArchivedEntry, decodeSegment, pathOf, type Segment } from "./segment";
 import type { Store } from "../destination/store";
@@ -162,6 +163,7 @@ async function replay(
     );
   if (state.appliedIndex !== backup.appliedIndex) throw mismatch(`${backup.name}.json`);
   const cut = point.timeMs === undefined || untilIndex !== Infinity ? undefined : new TimeCut(point.timeMs);
+  const omitted = new OmittedRecords(state);
   const all = [...segments, ...laterSegments];
   let [done, lastIndex] = [0, state.appliedIndex];
   let previous: readonly ArchivedEntry[] = [];
@@ -189,7 +191,7 @@ async function replay(
       lastIndex = index;
       const command = data.length === 0 ? undefined : decodeCommand(data);
       if (cut?.includes(command) === false) continue;
-      state.apply(index, term, command, false, data);
+      state.apply(index, term, omitted.replayed(command), false, data);
       while (state.pending) state.resume();
       while (state.compactionPending) state.compactionStep(sweepRows);
       observe(state);

@@ -114,7 +114,7 @@ export class TestCluster {
 
   apply(init: CommandInit | undefined): void {
     const command =
-      init && create(CommandSchema, { ...init, version: newestLevel, proposedAtMs: BigInt(++this.nowMs) });
+      init && create(CommandSchema, { version: newestLevel, ...init, proposedAtMs: BigInt(++this.nowMs) });
     this.#append(command);
   }
 

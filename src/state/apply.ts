@@ -160,9 +160,9 @@ function applyOperation(
       );
       return refused(store, "recordChanged");
     case "moveIn":
-      return applyMigrationStep(context, operation.value);
+      return applyMigrationStep(context, operation.value, command.version);
     case "record":
-      return withQuotas(context, [operation.value], changeRecord(context, operation.value));
+      return withQuotas(context, [operation.value], changeRecord(context, operation.value, command.version));
     case "setup":
       return withQuotas(
         context,
@@ -186,8 +186,12 @@ function applyOperation(
   }
 }
 
-function changeRecord({ store, namedRecords }: ApplyContext, change: RecordChange): ApplyResult {
-  const version = namedRecords.apply(change);
+function changeRecord(
+  { store, namedRecords }: ApplyContext,
+  change: RecordChange,
+  level: number,
+): ApplyResult {
+  const version = namedRecords.apply(change, level);
   return typeof version === "string"
     ? refused(store, version)
     : { kind: "record", revision: store.revision, version };

@@ -103,7 +103,11 @@ export class Migration {
   }
 }
 
-export function* applyMigrationStep(context: MigrationContext, request: MoveInRequest): Steps<ApplyResult> {
+export function* applyMigrationStep(
+  context: MigrationContext,
+  request: MoveInRequest,
+  level: number,
+): Steps<ApplyResult> {
   const { store, migration } = context;
   const { data, part, hasMore } = request;
   const refused = (name: RefusalName): ApplyResult => ({ kind: "refused", name, revision: store.revision });
@@ -122,7 +126,7 @@ export function* applyMigrationStep(context: MigrationContext, request: MoveInRe
     batch = batchOf(migration, part, data);
     if (batch === undefined || !(yield* isValid(batch, context.slice))) return refused("badMove");
     if (batch.fromRevision !== BigInt(store.revision)) return refused("moveOutOfStep");
-    yield* take(context, batch);
+    yield* take(context, batch, level);
   }
   if (!hasMore || part === 0) for (let at = 0; at < stored.parts; at++) migration.parts.remove(at);
   if (hasMore) migration.parts.set(part, data);
@@ -173,7 +177,11 @@ function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   return lastMain <= revision;
 }
 
-function* take({ store, auth, cluster, bumps, slice }: MigrationContext, batch: MoveBatch): Steps<void> {
+function* take(
+  { store, auth, cluster, bumps, slice }: MigrationContext,
+  batch: MoveBatch,
+  level: number,
+): Steps<void> {
   const { leases } = store;
   for (const { id, ttlSeconds } of batch.leases) {
     const lease = leases.get(id);
@@ -198,5 +206,6 @@ function* take({ store, auth, cluster, bumps, slice }: MigrationContext, batch: 
   // The imported users replace the existing ones. The auth revision must increase, so that tokens issued to the old
   // users become invalid.
   const revision = batch.auth.revision > auth.revision ? batch.auth.revision : auth.revision + 1n;
-  auth.replace({ ...batch.auth, revision }, cluster.featureLevel);
+  // The cluster's level is tied to its members, which backups omit. So a replay knows only the command's level.
+  auth.replace({ ...batch.auth, revision }, Math.max(level, cluster.featureLevel));
 }

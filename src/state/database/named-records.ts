@@ -8,6 +8,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import type { RefusalName } from "../../base/errors";
+import { digestLevel, firstLevel } from "../../base/feature-level";
 import { type RecordChange, RecordChangeSchema } from "../../proto/gen/keelson/command_pb";
 import { jsonCodec, type JsonOf, numberCodec } from "./codecs";
 import { type Catalog, declareMap, declareValue, decodeStored, type RecordKind, recordPrefix } from "./kinds";
@@ -64,7 +65,7 @@ export const recordVersionKind = declareValue({
 /** The read-only part of {@link NamedRecords}. */
 export type RecordReader = Pick<
   NamedRecords,
-  "version" | "get" | "versionOf" | "count" | "list" | "changeOf"
+  "version" | "get" | "versionOf" | "count" | "list" | "changeOf" | "isOmitted"
 >;
 
 interface ChangeOptions {
@@ -138,12 +139,33 @@ export class NamedRecords {
     return change;
   }
 
-  /** Applies a change from the log. Returns the record's new version (0 after a deletion), or the refusal. */
-  apply({ kind, name, value, ifVersion }: RecordChange): number | RefusalName {
+  /** Whether backups omit the records of the kind with this id. */
+  isOmitted(id: string): boolean {
+    return this.#catalog.where((kind) => kind.layout === "record" && kind.id === id)[0]?.export === "drop";
+  }
+
+  /**
+   * Applies a change from the log by the rules of feature level `level`. Returns the record's new version (0 after a
+   * deletion), or the refusal.
+   */
+  apply(change: RecordChange, level = firstLevel): number | RefusalName {
+    const { kind, name, value, ifVersion } = change;
+    if (level >= digestLevel && this.isOmitted(kind)) return this.#applyUnconditionally(change);
     const version = this.#byKind.get(kind)?.get(name)?.version ?? 0;
     if (ifVersion !== undefined && ifVersion !== BigInt(version)) return "recordChanged";
     if (value !== undefined) return this.#refusalOf(kind, name, value) ?? this.#put(kind, name, value);
     this.#remove(kind, name);
+    return 0;
+  }
+
+  /**
+   * A replay of the archived log does not have the records that backups omit. So neither the result nor the version
+   * counter may depend on them, which rules out `ifVersion` and the limit on their number.
+   */
+  #applyUnconditionally({ kind, name, value }: RecordChange): number {
+    if (value !== undefined) return this.#put(kind, name, value);
+    if (this.#byKind.get(kind)?.has(name) === true) this.#remove(kind, name);
+    else this.#nextVersion();
     return 0;
   }
 
