@@ -1,16 +1,20 @@
 /**
  * Detects corruption by comparing hashes of the members' data. At startup, a member refuses to serve if its hash
  * differs from the others. The leader also compares all members periodically, and raises the CORRUPT alarm for
- * those that differ from the majority.
+ * those that differ from the majority. In managed mode, such a member is fenced instead, so that it gets repaired.
+ * These are etcd's checks, which cover only keys. `agreement/stored-comparison.ts` covers all replicated data.
  *
  * As with etcd's HashKV, two hashes are comparable only if they have the same revision and the same compacted
  * revision. A hash does not depend on how far physical compaction has progressed.
  */
 import { Type } from "@sinclair/typebox";
 import { isRefusal, refuse } from "../base/errors";
+import { digestLevel } from "../base/feature-level";
 import { hexId, type MemberId, type Revision } from "../base/ids";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { HashAnswer } from "../state/mvcc/hash-kv";
+import type { Fence } from "./agreement/fence";
+import { differenceIn, storedVerdictMethod } from "./agreement/stored-evidence";
 import { raiseAlarm } from "./operations";
 import type { Peers } from "./ports";
 import type { Clock } from "../base/ports";
@@ -40,7 +44,10 @@ const hashSliceRows = 1_000;
 /** What the check needs from its member. */
 interface ConsistencyHost {
   readonly id: MemberId;
-  readonly state: Pick<StateMachine, "cluster" | "appliedIndex" | "compactedRevision" | "keys" | "revision">;
+  readonly state: Pick<
+    StateMachine,
+    "cluster" | "appliedIndex" | "compactedRevision" | "featureLevel" | "keys" | "revision"
+  >;
   readonly calls: PeerCalls;
   readonly view: ViewReader;
   readonly stopping: boolean;
@@ -55,6 +62,8 @@ interface ConsistencyParts {
   readonly member: ConsistencyHost;
   readonly clock: Clock;
   readonly peers: Pick<Peers, "activeSinceMs" | "isAbsent">;
+  readonly fence: Pick<Fence, "reason" | "raise">;
+  readonly isManaged: boolean;
   /** How often the leader compares all members at the newest revision. 0 means never. */
   readonly intervalMs: number;
   /** How often the leader compares all members at the last compacted revision. 0 means never. */
@@ -187,9 +196,16 @@ export class Consistency {
    * Compares all members at a revision, by default the newest, and raises alarms. Resolves with true if all
    * members could be compared and are equal. The check is skipped if a compaction or a restore removes the revision.
    */
-  async compare(revision?: Revision): Promise<boolean> {
+  compare(revision?: Revision): Promise<boolean> {
+    return this.#unlessCompacted(revision, this.#compare(revision));
+  }
+
+  async #unlessCompacted<Result>(
+    revision: Revision | undefined,
+    check: Promise<Result>,
+  ): Promise<Result | false> {
     try {
-      return await this.#compare(revision);
+      return await check;
     } catch (error) {
       if (!isRefusal(error, "compacted")) throw error;
       this.#parts.report("info", "skipped a hash check: the revision has been compacted", { revision });
@@ -198,25 +214,48 @@ export class Consistency {
   }
 
   async #compare(revision: Revision | undefined): Promise<boolean> {
-    const { member, report } = this.#parts;
+    const { member } = this.#parts;
     const members = member.state.cluster.members().length;
     if (members < 2) return true;
     await member.linearizable();
     const first = await this.#hashes(revision ?? member.state.revision);
-    let verdict = compareHashes(first, members);
     // A mismatch must show twice before an alarm is raised. Real corruption is still there in a second
     // comparison.
-    if (verdict.kind !== "equal") verdict = compareHashes(await this.#hashes(member.state.revision), members);
+    const last =
+      compareHashes(first, members).kind === "equal" ? first : await this.#hashes(member.state.revision);
+    const verdict = compareHashes(last, members);
     this.checks++;
     if (verdict.kind === "equal") {
       const comparable = new Set(first.map(({ compactRevision }) => compactRevision)).size === 1;
       return comparable && first.length === members;
     }
     this.mismatches++;
-    const wrong = verdict.kind === "deviants" ? verdict.ids : [0n];
+    if (this.#fences(verdict, last)) {
+      const fence = (id: MemberId) =>
+        member.calls.call(id, storedVerdictMethod, { outcome: "differs", parts: ["revisions"] });
+      await Promise.all(verdict.ids.map(fence));
+    } else await this.raiseAlarms(verdict.ids, verdict.kind === "deviants");
+    return false;
+  }
+
+  /** Whether the deviants are fenced. That takes a majority of the voters, while an alarm also counts learners. */
+  #fences(verdict: Verdict, hashes: readonly MemberHash[]): boolean {
+    const { member, isManaged } = this.#parts;
+    if (!isManaged || member.state.featureLevel < digestLevel || verdict.kind !== "deviants") return false;
+    const { voters } = member.state.cluster.configuration();
+    return majorityAgrees(
+      hashes.filter(({ id }) => voters.includes(id) && !verdict.ids.includes(id)),
+      voters.length,
+    );
+  }
+
+  /** Without a majority, the alarm names no member, as in etcd. */
+  async raiseAlarms(ids: readonly MemberId[], hasMajority: boolean): Promise<void> {
+    const { member, report } = this.#parts;
+    const wrong = hasMajority ? ids : [0n];
     report("error", "data inconsistency between members; raising the CORRUPT alarm", {
-      members: verdict.ids.map(hexId),
-      majority: verdict.kind === "deviants",
+      members: ids.map(hexId),
+      majority: hasMajority,
     });
     const raised = member.state.cluster.alarms().filter(({ alarm }) => alarm === AlarmType.CORRUPT);
     for (const id of wrong) {
@@ -224,7 +263,6 @@ export class Consistency {
         await member.propose(raiseAlarm(id, AlarmType.CORRUPT));
       }
     }
-    return false;
   }
 
   /**
@@ -234,8 +272,15 @@ export class Consistency {
    * Stops waiting for answers once a majority has the same hash. Ignores peers that are down, slow or behind.
    */
   async checkBeforeServing(): Promise<void> {
-    const { member, clock, report } = this.#parts;
+    const { member, fence, isManaged } = this.#parts;
+    // A fenced member must keep running until it is repaired.
+    if (isManaged && fence.reason !== undefined) return;
     const { revision } = member.state;
+    await this.#unlessCompacted(revision, this.#checkAt(revision));
+  }
+
+  async #checkAt(revision: Revision): Promise<void> {
+    const { member, clock, fence, report } = this.#parts;
     const members = member.state.cluster.members();
     const others = members.filter(({ ID }) => ID !== member.id);
     if (others.length === 0 || member.state.appliedIndex === 0) return;
@@ -259,6 +304,7 @@ export class Consistency {
       });
       return;
     }
+    if (this.#fences(verdict, hashes)) return fence.raise(differenceIn(["revisions"]));
     throw new Error(
       `this member's data differs from that of the other members at revision ${revision}, so it cannot ` +
         "serve requests. Check its disk, then start it with an empty --data-dir; without --peers, first " +

@@ -1,6 +1,7 @@
 /** The options and events of a member. */
 import type { KeyRing } from "../storage/encryption/key-ring";
 import type { LogObserver } from "../storage/wal/types";
+import type { ComparisonBounds } from "./agreement/stored-evidence";
 import type { ApplyObserver } from "./applier";
 import type { AutoCompaction } from "./housekeeping/auto-compaction";
 import type { IndexBounds } from "./integrity/index-saver";
@@ -121,6 +122,7 @@ export interface MemberBounds {
   readonly appendBytes: number;
   readonly inflightMessages: number;
   readonly savedIndex?: Partial<IndexBounds>;
+  readonly comparison?: Partial<ComparisonBounds>;
   readonly scrub?: Partial<ScrubBounds>;
   /** The rows that one step of a conversion examines. */
   readonly conversionRows: number;

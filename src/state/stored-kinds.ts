@@ -11,7 +11,7 @@ import { recordRowKind, recordVersionKind } from "./database/named-records";
 import { keyTableKind } from "./database/sealer";
 import { anchorsKind, digestKind } from "./digest";
 import { clockJumpsKind } from "./history/clock-jumps";
-import { writerBlockKind } from "./history/writers";
+import { comparedFromKind, writerBlockKind } from "./history/writers";
 import { labelKind } from "./label-record";
 import { lineageKind } from "./lineage";
 import { managedKind } from "./managed-record";
@@ -36,6 +36,7 @@ export const storedKinds = new Catalog([
   bumpsKind,
   clockJumpsKind,
   clusterVersionKind,
+  comparedFromKind,
   dictionaryKind,
   digestKind,
   featureLevelKind,

@@ -301,6 +301,7 @@ export class Simulation {
           bounds: {
             ...run.bounds,
             ...(savesIndex(run.seed) && frequentSaves),
+            comparison: { delayMs: 500, intervalMs: 2_000, sliceRows: 20 },
             costFactor: costFactorOf(run),
           },
           learnersMax: 2,

@@ -1,5 +1,8 @@
 /** Assembles the checks for damage, corruption and stalls. */
 import { storedRestores } from "../../state/restore/restores";
+import { StoredComparison } from "../agreement/stored-comparison";
+import { defaultComparisonBounds, StoredEvidence } from "../agreement/stored-evidence";
+import { StoredScans } from "../agreement/stored-scans";
 import { Consistency } from "../consistency";
 import { DamageWatch } from "../damage-watch";
 import { ReplicationCheck } from "../membership/replication-check";
@@ -14,6 +17,9 @@ type Host = HostOf<typeof DamageWatch> & HostOf<typeof Consistency> & { readonly
 export interface HealthParts {
   readonly damage: DamageWatch;
   readonly consistency: Consistency;
+  readonly storedScans: StoredScans;
+  readonly storedEvidence: StoredEvidence;
+  readonly storedComparison: StoredComparison;
   readonly replication: ReplicationCheck;
   readonly stalls: StallDetector;
   readonly checkStalls: () => void;
@@ -31,11 +37,22 @@ export function assembleHealth(
     report: (message, fields) =>
       core.report("error", message, { ...fields, dataDirectory: options.dataDirectory }),
   });
+  const isManaged = options.managed !== undefined;
   const consistency = new Consistency({
     ...core,
     member,
+    isManaged,
     intervalMs: options.corruptCheckIntervalMs ?? 0,
     compactionIntervalMs: options.compactHashCheckIntervalMs ?? 0,
+  });
+  const bounds = { ...defaultComparisonBounds, ...options.bounds?.comparison };
+  const storedScans = new StoredScans({ ...core, member, sliceRows: bounds.sliceRows });
+  const storedEvidence = new StoredEvidence({ ...core, member, scans: storedScans, bounds });
+  const storedComparison = new StoredComparison({
+    ...core,
+    member,
+    alarmsForKeys: !isManaged && (options.corruptCheckIntervalMs ?? 0) > 0,
+    raiseAlarms: (ids, hasMajority) => consistency.raiseAlarms(ids, hasMajority),
   });
   const replication = new ReplicationCheck({
     ...core,
@@ -55,5 +72,14 @@ export function assembleHealth(
     });
   }
 
-  return { damage, consistency, replication, stalls, checkStalls };
+  return {
+    damage,
+    consistency,
+    storedScans,
+    storedEvidence,
+    storedComparison,
+    replication,
+    stalls,
+    checkStalls,
+  };
 }

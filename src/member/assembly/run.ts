@@ -51,7 +51,10 @@ function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
   const { router, applier, hub, reads, proposals, housekeeping, transfers, restore } = parts;
   return {
     submitQueued: () => router.submitQueued(),
-    apply: (entry) => applier.apply(entry),
+    apply(entry) {
+      parts.storedScans.startIfReached();
+      return applier.apply(entry);
+    },
     applied(index) {
       hub.flush();
       reads.applied(index);
@@ -125,6 +128,7 @@ function startTimers(core: Core, parts: MemberParts): void {
     parts.featureLevel.check();
     parts.checkStalls();
     parts.damage.check();
+    parts.storedEvidence.check();
     parts.scrub.check();
     parts.logScrub.check();
     parts.indexSaver.check();

@@ -53,7 +53,14 @@ export class StoredScan implements RowScan {
     const { revision, compactedRevision, nextSequence, rows } = journal.position;
     journal.readOthers();
     this.#state = state;
-    this.#context = { compactedRevision, timeMs, sealer: journal.sealer, settings: state.settings.rows };
+    const comparedFrom = state.writers.comparedFrom.get() ?? Infinity;
+    this.#context = {
+      compactedRevision,
+      comparedFrom,
+      timeMs,
+      sealer: journal.sealer,
+      settings: state.settings.rows,
+    };
     this.#versions = { after: 0, last: nextSequence - 1 };
     this.#expected = rows.copy();
     this.#found = store.rows.totals.copy();
@@ -74,7 +81,7 @@ export class StoredScan implements RowScan {
     const { journal } = this.#state;
     if (journal.scan !== this) throw this.#failure ?? new Error("the scan was canceled");
     journal.read();
-    if (journal.isRedoingWrites) return undefined;
+    if (journal.isRedoingWrites) throw new Error("the last commit is waiting for disk space");
     this.#subtractChanged();
     const [table] = this.#unread.keys();
     if (table !== undefined) return void this.#readRows(table, rowsMax);
@@ -166,7 +173,7 @@ export class StoredScan implements RowScan {
   }
 
   #addVersion({ sequence, main, sub, record }: RevisionRow): void {
-    const { compactedRevision } = this.#context;
+    const { compactedRevision, comparedFrom } = this.#context;
     if (main <= compactedRevision) {
       // A key loses its oldest version first, so later compactions do not change this test for a row that still exists.
       const { keyStart, keyEnd } = parseRecord(record, this.#fields);
@@ -174,7 +181,7 @@ export class StoredScan implements RowScan {
       if (this.#state.store.index.find(key)?.sequenceAt(compactedRevision) !== sequence) return;
     }
     this.#keySum.add(rowChecksum(record, main, sub));
-    const writer = this.#writerHashOf(main);
+    const writer = main < comparedFrom ? undefined : this.#writerHashOf(main);
     if (writer !== undefined) this.#writerSum.add(rowChecksum(emptyBytes, main, writer));
   }
 }
@@ -187,7 +194,13 @@ export function hashTables(
   { database, position, sealer }: Journal,
   settings: HashContext["settings"],
 ): StoredHashes {
-  const context = { compactedRevision: position.compactedRevision, timeMs: -Infinity, sealer, settings };
+  const context = {
+    compactedRevision: position.compactedRevision,
+    comparedFrom: 0,
+    timeMs: -Infinity,
+    sealer,
+    settings,
+  };
   const sums = new Map<string, RowSum>();
   for (const [table, hashRow] of Object.entries(rowHashers)) {
     using rows = database.prepare<never, []>(`SELECT * FROM ${table}`);

@@ -10,7 +10,7 @@ import { rowChecksum, settingChecksum } from "../../base/row-sum";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import { authStateKind, initialAuthState } from "../auth/auth-table";
 import { writerBlockKind } from "../history/writers";
-import { keptBytesOf } from "../idempotency/result-codec";
+import { revisionOfResult } from "../idempotency/result-codec";
 import { decodeResultRow } from "../idempotency/result-rows";
 import { storedKinds } from "../stored-kinds";
 import { labelOf, type Scope } from "./kinds";
@@ -43,6 +43,8 @@ export function replicatedParts(): string[] {
 
 export interface HashContext {
   readonly compactedRevision: Revision;
+  /** See `comparedFromKind`. */
+  readonly comparedFrom: Revision;
   readonly timeMs: number;
   readonly sealer: Sealer;
   readonly settings: Pick<SettingRows, "decode">;
@@ -52,9 +54,6 @@ export interface HashContext {
 type RowHasher = (row: never, context: HashContext) => readonly [part: string, hash: number] | undefined;
 
 export type RowTable = Exclude<TableName, "position" | "revisions">;
-
-/** Releases before 0.3.0 store a very large response in full, while later ones store only its size. */
-const hashedResultBytesMax = 1024 ** 2;
 
 export const rowHashers: Record<RowTable, RowHasher> = {
   alarms: (row: { alarm: Uint8Array }) => ["alarms", rowChecksum(row.alarm, 0)],
@@ -68,16 +67,15 @@ export const rowHashers: Record<RowTable, RowHasher> = {
 
   kept_results(
     row: { key: Uint8Array; time_ms: number; request_hash: Uint8Array; result: Uint8Array; checksum: number },
-    { timeMs, sealer },
+    { comparedFrom, timeMs, sealer },
   ) {
     // Expired results of the same time are removed in row order, which re-encryption changes.
     if (row.time_ms + idempotencyRetentionMs <= timeMs) return undefined;
-    const [key, atMs, hash, result, checksum] = decodeResultRow(
+    const { 3: result, 4: checksum } = decodeResultRow(
       [row.key, row.time_ms, row.request_hash, row.result, row.checksum],
       sealer,
     );
-    const isLarge = keptBytesOf(result) > hashedResultBytesMax;
-    return ["kept_results", isLarge ? rowChecksum(Buffer.concat([key, hash]), atMs) : checksum];
+    return revisionOfResult(result) < comparedFrom ? undefined : ["kept_results", checksum];
   },
 
   leases: (row: { id: Uint8Array; granted_ttl_seconds: number; remaining_ttl_seconds: number }) => [
@@ -95,8 +93,8 @@ export const rowHashers: Record<RowTable, RowHasher> = {
     return [labelOf(kind), settingChecksum(name, value)];
   },
 
-  time_marks: (row: { revision: number; time_ms: number }, { compactedRevision }) =>
-    row.revision < compactedRevision
+  time_marks: (row: { revision: number; time_ms: number }, { compactedRevision, comparedFrom }) =>
+    row.revision < Math.max(compactedRevision, comparedFrom)
       ? undefined
       : ["time_marks", rowChecksum(emptyBytes, row.revision, row.time_ms)],
 };

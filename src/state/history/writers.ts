@@ -5,12 +5,12 @@
  * every key version of that revision.
  */
 import { Type } from "@sinclair/typebox";
-import { recordsLevel } from "../../base/feature-level";
+import { digestLevel, recordsLevel } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
-import { declareBulk, keyOf, owns } from "../database/kinds";
-import type { SettingsTable, StoredBulk } from "../database/settings-table";
+import { declareBulk, declareValue, keyOf, owns } from "../database/kinds";
+import type { SettingsTable, StoredBulk, StoredValue } from "../database/settings-table";
 import type { MvccStore } from "../mvcc/store";
 
 export interface Writer {
@@ -63,6 +63,19 @@ export const writerBlockKind = declareBulk({
   export: "keep",
 });
 
+/**
+ * The first revision that was written at feature level 7. Members compare writers, times and idempotent results only
+ * from there on, because older releases may have stored others. For example, 0.1.0 recorded no writers at all.
+ */
+export const comparedFromKind = declareValue({
+  name: "compared-from",
+  codec: numberCodec,
+  scope: "replicated",
+  restore: "drop",
+  rebase: "drop",
+  export: "drop",
+});
+
 class Block {
   readonly writers: StoredWriter[];
   /** For each revision of the block, its writer's index in `writers` plus 1; 0 if unknown. */
@@ -102,6 +115,7 @@ class Block {
 
 export class Writers {
   readonly #rows: StoredBulk<number, StoredBlock>;
+  readonly comparedFrom: StoredValue<Revision>;
   readonly #store: MvccStore;
   /** The block of the newest write. */
   #open: Block | undefined;
@@ -113,6 +127,7 @@ export class Writers {
 
   constructor(settings: SettingsTable, store: MvccStore) {
     this.#rows = settings.bulk(writerBlockKind);
+    this.comparedFrom = settings.value(comparedFromKind);
     this.#store = store;
   }
 
@@ -126,6 +141,7 @@ export class Writers {
 
   /** Call this when a command has written a revision. */
   written(revision: Revision, command: Command): void {
+    if (command.version >= digestLevel && !this.comparedFrom.exists()) this.comparedFrom.set(revision);
     const address = command.clientIpv4 || command.clientAddress;
     const by = causeOf(command);
     if (address === "" && by === "client") return;

@@ -1,5 +1,6 @@
 /** Encodes the results of client writes, to store them under idempotency keys or send them to other members. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { BinaryReader } from "@bufbuild/protobuf/wire";
 import type { Revision } from "../../base/ids";
 import { type KeptResult, KeptResultSchema } from "../../proto/gen/keelson/command_pb";
 import { varintSize } from "../../proto/wire";
@@ -23,6 +24,15 @@ export function encodeResult(result: ApplyResult): Uint8Array | undefined {
 
 export function decodeResult(bytes: Uint8Array): ApplyResult {
   return resultOf(fromBinary(KeptResultSchema, bytes, { recursionLimit: depthMax }));
+}
+
+/** Reads the revision, which is the first field of every result, without decoding the rest. */
+export function revisionOfResult(bytes: Uint8Array): Revision {
+  const outer = new BinaryReader(bytes);
+  outer.tag();
+  const inner = new BinaryReader(outer.bytes());
+  inner.tag();
+  return Number(inner.int64());
 }
 
 /** How much an encoded result counts towards the limit on stored results. */

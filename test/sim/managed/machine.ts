@@ -160,7 +160,7 @@ export class Machine {
       applyCommitIntervalMs: 200,
       checkpointEntries: options.checkpointEntries,
       logSegmentBytes,
-      bounds: { startReserveBytes: 4_096, checkpointPauseMs: 2_000 },
+      bounds: { startReserveBytes: 4_096, checkpointPauseMs: 2_000, comparison: { intervalMs: 10_000 } },
     };
     const failed = (_host: SimulatedHost, error: unknown) => around.failed(this, error);
     const host: SimulatedHost = new SimulatedHost(

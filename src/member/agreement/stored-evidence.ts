@@ -1,0 +1,178 @@
+/**
+ * What this member knows about its stored state. Asks the leader for a comparison when that evidence is due, reports
+ * it as the condition `stored-state`, and fences the member if it differs from a majority of the voters.
+ */
+import { type Static, Type } from "@sinclair/typebox";
+import {
+  type Condition,
+  type Conditions,
+  failed,
+  notChecked,
+  overdue,
+  verified,
+} from "../../base/domain/condition";
+import { digestLevel } from "../../base/feature-level";
+import { type MemberId, noMember } from "../../base/ids";
+import type { Clock } from "../../base/ports";
+import type { StateMachine } from "../../state/state-machine";
+import type { ViewReader } from "../membership/cluster-view";
+import type { PeerCalls } from "../requests/peer-calls";
+import { json, noBody, peerMethod } from "../requests/peer-method";
+import type { Fence } from "./fence";
+import type { StoredScans } from "./stored-scans";
+
+const VerdictShape = Type.Object({
+  /** A difference is "unconfirmed" until a second comparison has found it too. */
+  outcome: Type.Union([
+    Type.Literal("equal"),
+    Type.Literal("unconfirmed"),
+    Type.Literal("differs"),
+    Type.Literal("no-majority"),
+  ]),
+  /** The tables and kinds that differ. */
+  parts: Type.Array(Type.String()),
+});
+export type StoredVerdict = Static<typeof VerdictShape>;
+
+export const compareStoredMethod = peerMethod("compare-stored", noBody, noBody, 5_000);
+export const storedVerdictMethod = peerMethod("stored-verdict", json(VerdictShape), noBody, 5_000);
+
+export interface ComparisonBounds {
+  /** The time from a start to the first request for a comparison, and between requests until one has a verdict. */
+  readonly delayMs: number;
+  readonly intervalMs: number;
+  readonly sliceRows: number;
+}
+
+export const defaultComparisonBounds: ComparisonBounds = {
+  delayMs: 3_000,
+  intervalMs: 3_600_000,
+  sliceRows: 500,
+};
+
+/** Evidence is too old after this time, plus `overdueScans` times the duration of a scan, but at most after two days. */
+const overdueMs = 3 * 3_600_000;
+const overdueScans = 4;
+const overdueMsMax = 48 * 3_600_000;
+const name = "stored-state";
+
+interface EvidenceParts {
+  readonly member: { readonly id: MemberId; readonly calls: PeerCalls };
+  readonly state: Pick<StateMachine, "cluster" | "featureLevel" | "database">;
+  readonly view: ViewReader;
+  readonly clock: Clock;
+  readonly fence: Pick<Fence, "reason" | "raise">;
+  readonly conditions: Conditions;
+  readonly scans: Pick<StoredScans, "longestMs" | "database">;
+  readonly bounds: ComparisonBounds;
+}
+
+export class StoredEvidence {
+  readonly #parts: EvidenceParts;
+  #verdict: StoredVerdict | undefined;
+  /** When the last final verdict arrived or, without one, since when a comparison has been possible. */
+  #sinceMs = 0;
+  #dueAtMs = 0;
+  /** The database that the evidence is about. A snapshot or a restore replaces it. */
+  #database: unknown;
+
+  constructor(parts: EvidenceParts) {
+    this.#parts = parts;
+    this.#reset();
+    parts.member.calls.answer(storedVerdictMethod, (verdict) => this.#accept(verdict));
+    parts.conditions.add(() => this.#condition());
+  }
+
+  /** Must be called every second. */
+  check(): void {
+    const { member, state, view, clock, fence, bounds } = this.#parts;
+    if (fence.reason !== undefined) return;
+    if (this.#database !== state.database || this.#whyRuledOut() !== undefined) return this.#reset();
+    if (clock.monotonicMs() < this.#dueAtMs || view.leader === noMember) return;
+    this.#dueAtMs = clock.monotonicMs() + bounds.delayMs;
+    void Promise.allSettled([member.calls.callLeader(compareStoredMethod, undefined)]);
+  }
+
+  #reset(): void {
+    const { state, clock, bounds } = this.#parts;
+    this.#database = state.database;
+    this.#verdict = undefined;
+    this.#sinceMs = clock.monotonicMs();
+    this.#dueAtMs = this.#sinceMs + bounds.delayMs;
+  }
+
+  #accept(verdict: StoredVerdict): void {
+    const { state, clock, fence, scans, bounds } = this.#parts;
+    // The member may have restarted or installed a snapshot while the leader waited for the others.
+    if (fence.reason !== undefined || (verdict.outcome === "equal" && scans.database !== state.database))
+      return;
+    this.#database = state.database;
+    if (verdict.outcome === "unconfirmed") {
+      if (this.#verdict?.outcome !== "no-majority") this.#verdict = verdict;
+      this.#dueAtMs = clock.monotonicMs() + bounds.delayMs;
+      return;
+    }
+    this.#verdict = verdict;
+    this.#sinceMs = clock.monotonicMs();
+    this.#dueAtMs = this.#sinceMs + bounds.intervalMs;
+    if (verdict.outcome === "differs") fence.raise(differenceIn(verdict.parts));
+  }
+
+  #whyRuledOut(): string | undefined {
+    const { member, state } = this.#parts;
+    if (state.cluster.configuration().voters.every((id) => id === member.id))
+      return "There is no other voter to compare the stored state with.";
+    if (state.featureLevel >= digestLevel) return undefined;
+    return `The stored state is compared once all members support feature level ${digestLevel}.`;
+  }
+
+  #condition(): Condition {
+    const { clock, fence, scans } = this.#parts;
+    const { outcome, parts = [] } = this.#verdict ?? {};
+    if (outcome === "differs") {
+      const remedy =
+        "Keep a copy of its data directory and replace the member, unless managed mode repairs it.";
+      return failed(
+        name,
+        `The stored state differs from that of a majority of the voters in: ${parts.join(", ")}.`,
+        remedy,
+      );
+    }
+    if (fence.reason !== undefined)
+      return notChecked(name, "The stored state of a fenced member is not compared.");
+    const ruledOut = this.#whyRuledOut();
+    if (ruledOut !== undefined) return notChecked(name, ruledOut);
+    if (outcome === "no-majority") {
+      const remedy =
+        "Start any voter that is down. If all are running, keep their data directories and restore a backup.";
+      return failed(
+        name,
+        `The stored state differs between voters, and no majority agrees, in: ${parts.join(", ")}.`,
+        remedy,
+      );
+    }
+    const ageMs = clock.monotonicMs() - this.#sinceMs;
+    if (ageMs > Math.min(overdueMs + overdueScans * scans.longestMs, overdueMsMax)) {
+      const remedy = "Check that the member is in sync. The leader's log says why a member was skipped.";
+      return overdue(
+        name,
+        "The comparison of the stored state is overdue.",
+        remedy,
+        outcome === "equal" ? ageMs : undefined,
+      );
+    }
+    if (outcome === "equal")
+      return verified(name, "The stored state matches that of a majority of the voters.", ageMs);
+    return notChecked(
+      name,
+      outcome === undefined
+        ? "The stored state has not been compared yet."
+        : "The stored state is being compared again after a mismatch.",
+    );
+  }
+}
+
+/** The reason for a fence. */
+export function differenceIn(parts: readonly string[]): string {
+  return `its stored state differs from that of a majority of the voters in: ${parts.join(", ")}`;
+}
