@@ -142,6 +142,7 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
       },
     ]),
   ],
+  "rechecked-status": [none, json({ ...status, isUnconfirmed: false })],
   "refuse-writes": [json(["2d8acd1c6af7f3bc"]), none],
   "renew-lease": [hex("3930000000000000", [12_345n]), hex("0000000000000000", [0n])],
   "renew-leases": [

@@ -38,7 +38,7 @@ import { QuotaLimiter } from "./quotas/limiter";
 import { QuotaMonitor } from "./quotas/monitor";
 import type { Author } from "./requests/envelopes";
 import type { PeerCalls } from "./requests/peer-calls";
-import { pausedJobsOf } from "./paused-jobs";
+import { pausedJobsOf } from "./job-conditions";
 import type { Scheduler } from "./scheduling/scheduler";
 import type { QuotaHealer } from "./space/quota-healer";
 import type { SpaceGuard } from "./space/space-guard";

@@ -11,6 +11,11 @@ const counter = <const Labels extends readonly string[]>(help: string, ...labelN
   ({ type: "counter", help, labelNames }) as const;
 
 export const componentMetrics = {
+  keelson_condition: gauge(
+    "State of each condition of this member or of the cluster. The current state has the value 1.",
+    "name",
+    "state",
+  ),
   keelson_read_only: gauge("Whether writes are being rejected (1), by reason.", "reason"),
   keelson_write_stall_seconds: gauge("Time for which writes have made no progress.", "cause"),
   keelson_cluster_voters: gauge("Number of voting members in the cluster."),

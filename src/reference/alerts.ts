@@ -14,6 +14,7 @@ interface Rule {
 /** The heading of each group of rules, and the part of the manual that helps with them. */
 const groups: Readonly<Record<string, readonly [heading: string, link: string]>> = {
   "keelson-availability": ["Availability", "[Troubleshooting](troubleshooting.md)"],
+  "keelson-conditions": ["Conditions", "[Conditions](monitoring.md#conditions)"],
   "keelson-storage": ["Storage", "[Space and quotas](space.md) and [Troubleshooting](troubleshooting.md)"],
   "keelson-quotas": ["Quotas", "[Quotas](space.md#quotas)"],
   "keelson-backups": ["Backups", "[Monitor backups](backups.md#monitor-backups)"],

@@ -39,7 +39,16 @@ export function statesPage(): string[] {
     "## Wait reasons",
     "A member in managed mode that cannot continue logs a message with the cause, the fix and one of these reasons. The reason `master-key` means that the [KMS or key command](encryption.md#use-a-kms) is unavailable.",
     tableOf(["Reason", "Cause"], "member/managed/protocol.ts", "waitReasons"),
+    "## Conditions",
+    "A [condition](monitoring.md#conditions) is the result of one background check. The problems marked as warnings do not change the verdict.",
+    tableOf(
+      ["Condition", "Title", "Detected problems"],
+      "console/pages/conditions.tsx",
+      "conditionChecks",
+      (name) => checks[name]![0],
+    ),
     "## Doctor checks",
+    "Doctor reports each condition as a check of the same name, and adds the following checks.",
     tableOf(
       ["Check", "Title", "Detected problems"],
       "console/pages/doctor.tsx",

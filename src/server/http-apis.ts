@@ -9,6 +9,7 @@ import type { Logger } from "../base/log";
 import { Member } from "../member/member";
 import { systemClock } from "../base/system";
 import { showBackups } from "../metrics/backups";
+import { showConditions } from "../metrics/conditions";
 import type { Metrics } from "../metrics/metrics";
 import { Backups } from "../service/backups/backups";
 import { Activity } from "../service/status/activity/activity";
@@ -97,7 +98,9 @@ export function createHttpApis(parts: HttpApiParts) {
   const snapshots = new StoredSnapshots(member, () => systemClock.wallMs());
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
-  const status = new ClusterStatus(member, systemClock, withIssuers(measures, services.issuers), activity);
+  const checkIssuers = () => services.issuers.check();
+  const status = new ClusterStatus(member, systemClock, { ...measures, checkIssuers }, activity);
+  showConditions(parts.metrics, () => status.scrapedConditions());
   const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
   const restores = new Restores(member, jobs);
   const restServices = {
@@ -195,17 +198,6 @@ export function createHttpApis(parts: HttpApiParts) {
     ...(gateway === undefined ? {} : { gateway }),
   });
   return { http, rest: rest.api, pages, backups: restServices.backups };
-}
-
-/** Adds the state of the identity providers to what `keelson doctor` learns about this member. */
-function withIssuers(measures: Measures, issuers: Services["issuers"]): Measures {
-  return {
-    ...measures,
-    async machine() {
-      const [machine, checked] = await Promise.all([measures.machine(), issuers.check()]);
-      return checked.length === 0 ? machine : { ...machine, issuers: checked };
-    },
-  };
 }
 
 /**

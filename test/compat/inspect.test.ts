@@ -169,7 +169,7 @@ test.each([80, 200])("status and top on a terminal of %d columns", async (column
     status = await fitting(/^exit \d/m);
   } while (status.startsWith("Slow:"));
   expect(status).toMatch(
-    /^Healthy: Can lose 1 of 3 voting members\.\nMEMBER +ROLE +STATE +LAG.*\n(?:m\d +(?:Leader|Follower) +In sync .*\n){3}Data +revision 14, 3 keys.*\nAlarms +none\nBackup +none found\nexit 0/,
+    /^Healthy: Can lose 1 of 3 voting members\.\nMEMBER +ROLE +STATE +LAG.*\n(?:m\d +(?:Leader|Follower) +In sync .*\n){3}Data +revision 14, 3 keys.*\nAlarms +none\nBackup +none found\nChecks +\d warnings \([^)]*backup\)[\s\w,]+verified\nexit 0/,
   );
   expect(status.includes("ENDPOINT")).toBe(columns === 200);
   expect(terminal.tmux("capture-pane", "-p", "-e")).toContain("\x1b[32m");

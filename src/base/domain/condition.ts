@@ -30,6 +30,11 @@ export function failed(name: string, text: string, remedy: string): Condition {
   return { name, state: "failed", text, remedy };
 }
 
+/** For a failure that puts neither data nor availability at risk yet. */
+export function warning(name: string, text: string, remedy: string): Condition {
+  return { ...failed(name, text, remedy), isAdvisory: true };
+}
+
 /** For a check that is not due yet, or that the configuration rules out. */
 export function notChecked(name: string, text: string): Condition {
   return { name, state: "not-checked", text };

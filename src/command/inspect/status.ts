@@ -10,6 +10,7 @@ import {
   statesText,
   usesEncryption,
 } from "../../service/status/encryption-summary";
+import { conditionCounts, isProblem } from "../../service/status/conditions/list";
 import { copyKind } from "../../service/status/last-backup";
 import type { MemberReport as Member } from "../../service/status/report";
 import { canWrite } from "../../service/status/verdict-types";
@@ -189,7 +190,7 @@ function encryptionTexts(overview: OverviewJson): string[] {
 }
 
 export function statusLines(overview: OverviewJson, screen: Screen): string[] {
-  const { members, memberId, alarms, lastBackup, verdict, managed, label } = overview;
+  const { members, memberId, alarms, lastBackup, verdict, managed, label, conditions } = overview;
   const own = members.find(({ id }) => id === memberId)?.figures;
   const encryption = encryptionTexts(overview);
   const fact = (title: string, text: string): string[] =>
@@ -215,16 +216,18 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
     ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("red", raised.join(", "))),
     ...fact("Backup", safe(backup ?? "none found")),
   ];
+  const hasFindings = conditions?.some((one) => isProblem(one) && one.member !== undefined) === true;
   for (const reason of verdict.reasons) {
     const lines = hanging("  ", safe(reason), screen);
     // Advice is never left out while clients cannot work, or in managed mode, where it says what is waiting.
     const isUrgent = !canWrite(overview) || verdict.cause !== undefined || managed !== undefined;
-    if (isUrgent || head.length + lines.length + rest.length <= linesMax) head.push(...lines);
+    if (isUrgent || hasFindings || head.length + lines.length + rest.length <= linesMax) head.push(...lines);
   }
   return [
     ...head,
     ...rest,
     ...encryption.flatMap((text, at) => fact(at === 0 ? "Encryption" : "", safe(text))),
+    ...(conditions === undefined ? [] : fact("Checks", safe(conditionCounts(conditions)))),
     ...firstSteps(overview, screen),
   ];
 }

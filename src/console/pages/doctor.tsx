@@ -2,7 +2,7 @@
 /** The checks of `keelson doctor` for the running cluster. Each problem links to the page where it is fixed. */
 import { examineCluster } from "../../service/status/doctor/cluster";
 import { type Finding, findingCounts, severityOf } from "../../service/status/doctor/findings";
-import { clusterReport } from "../../service/status/report";
+import { clusterReport } from "../../service/status/collect-report";
 import { Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { Prose } from "../components/prose";
@@ -11,20 +11,20 @@ import { type Column, Table } from "../components/table";
 import { Commands, ExactTime } from "../components/values";
 import type { Child } from "../html";
 import type { Page } from "../page";
+import { type CheckLinks, conditionChecks } from "./conditions";
 import { curl, keelson } from "./keys/commands";
 
 /** In the order in which findings are listed. */
 const severities = {
   fail: { tone: "bad", label: "Failed" },
   warn: { tone: "warn", label: "Warning" },
-  unknown: { tone: "muted", label: "Unknown" },
+  unknown: { tone: "muted", label: "Not checked" },
   info: { tone: "muted", label: "Info" },
   ok: { tone: "ok", label: "Passed" },
 } as const;
 
-/** The title of each check, and the text and target of its link. */
-export const checks: Readonly<Record<string, readonly [title: string, link: string, href: string]>> = {
-  /** Unreachable members, no leader, or too few or an even number of voting members. */
+export const checks: CheckLinks = {
+  /** Unreachable, fenced or lagging members, no leader, or too few or an even number of voting members. */
   quorum: ["Quorum", "Open Members", "/ui/members"],
   /** A cluster that is paused, below its intended size, or waiting. */
   managed: ["Managed mode", "Open Members", "/ui/members#managed"],
@@ -34,28 +34,11 @@ export const checks: Readonly<Record<string, readonly [title: string, link: stri
   clients: ["Clients", "Show errors", "/ui/activity?range=1m&list=errors"],
   /** High latency, and its cause. */
   speed: ["Latency", "Open Activity", "/ui/activity?range=1m"],
-  /** High fsync latency, or `--unsafe-no-fsync`. */
-  disk: ["Disk", "Show fsync latency", "/ui/metrics#live-plot-fsyncP99Ms"],
-  /** A database near its quota, a quota above the disk size, or little free space. */
-  space: ["Space", "Open Space", "/ui/space"],
-  /** A prefix or user near its quota. */
-  quotas: ["Quotas", "Open Quotas", "/ui/space/quotas"],
-  /** Clocks that differ between members. */
-  clock: ["Clocks", "Show clock offsets", "/ui/"],
   /** Unresponsive endpoints, or members that cannot reach each other. */
   ports: ["Network", "Open Members", "/ui/members"],
-  /** Expiring certificates, remote access without TLS, or one CA for clients and members. */
-  certificates: ["Certificates", "Open the TLS guide", "/ui/help/tls"],
   /** Members with different versions or settings. */
   versions: ["Versions and settings", "Open Members", "/ui/members"],
-  /** An open file limit that is low or nearly reached. */
-  descriptors: ["File descriptors", "Show connections", "/ui/activity?list=connections"],
-  /** History that is not compacted, or members with different compaction settings. */
-  compaction: ["Compaction", "Open Space", "/ui/space"],
-  /** No recent backup outside the data directories, or a failing schedule. */
-  backup: ["Backups", "Open Backups", "/ui/backups"],
-  /** Unencrypted leftovers, inconsistent settings, an unavailable KMS, or an exposed key file. */
-  encryption: ["Encryption", "Open the encryption guide", "/ui/help/encryption"],
+  ...conditionChecks,
 };
 
 function columnsOf(mayOpen: (href: string) => boolean): Column<Finding>[] {

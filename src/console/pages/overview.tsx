@@ -18,6 +18,7 @@ import type { Page, PageRequest } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
 import { clientUrlOf, nameOf, nameOfId, plainText, releaseOf } from "../words";
+import { Conditions } from "./conditions";
 import { FullIn } from "./space/forecast";
 import { AddTwo, FirstSteps, isLocalMember } from "./first-steps";
 import { curl, keelson } from "./keys/commands";
@@ -65,6 +66,7 @@ export const overview: Page = {
           <Section title="Members">
             <MembersTable view={view} columns={memberColumns} />
           </Section>
+          <Conditions of={view.conditions} nowMs={request.nowMs} />
           <div class="halves">
             <Data view={view} nowMs={request.nowMs} />
             <ClusterFacts view={view} needsUser={request.needsUser} />

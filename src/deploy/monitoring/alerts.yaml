@@ -84,6 +84,28 @@ groups:
           description: Run keelson status for the cause. Check the member's disk.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonwritesstalled
 
+  - name: keelson-conditions
+    rules:
+      - alert: KeelsonConditionFailed
+        expr: |
+          max by (namespace, job, name) (keelson_condition{job=~".*keelson.*", state="failed"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.name }} check of {{ $labels.job }} has failed.
+          description: The cluster is not healthy. Run keelson doctor for the member, the cause and the fix.
+          runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonconditionfailed
+
+      - alert: KeelsonConditionOverdue
+        expr: |
+          max by (namespace, job, name) (keelson_condition{job=~".*keelson.*", state="overdue"}) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.name }} check of {{ $labels.job }} has no recent result.
+          description: A problem could go unnoticed. Run keelson doctor for the member and the cause.
+          runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonconditionoverdue
+
   - name: keelson-storage
     rules:
       # Every write waits for an fsync, which should take less than 10 ms. --wal-dir puts the log on a dedicated disk.

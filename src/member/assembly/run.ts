@@ -2,6 +2,7 @@
 import type { WatchHub } from "../../watch/hub";
 import { connect, type ConnectedMember } from "../connect";
 import { reserveStartSpace } from "../data-directory";
+import { addJobConditions } from "../job-conditions";
 import type { LoopHost } from "../loop";
 import type { PeerMessage } from "../requests/peer-message";
 import { startsFirstElection } from "../membership/first-election";
@@ -33,6 +34,7 @@ export interface MemberParts
 export function startParts(member: ConnectedMember, core: Core, parts: MemberParts): void {
   parts.indexSaver.start(core.opened.databasePath, core.opened.indexFile);
   parts.scrub.start();
+  addJobConditions(core.conditions, parts);
   core.loop.start(loopHostOf(core, parts));
   connect(core.peers, { ...core, ...parts, member, receive: (message) => receive(core, parts, message) });
   parts.configurationChanged();

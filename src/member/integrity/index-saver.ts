@@ -3,6 +3,7 @@
  * deleted and written again later.
  */
 import type { DataKey } from "../../base/crypto/data-keys";
+import { type Condition, notChecked, verified, warning } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
 import type { LogIndex } from "../../base/ids";
 import type { Ports } from "../ports";
@@ -86,6 +87,7 @@ export class IndexSaver {
   #rewrittenAtMs = -Infinity;
   #lastNumber = 0;
   #retryAtMs = -Infinity;
+  #failure: string | undefined;
   #synced = { atMs: -Infinity, coveredIndex: 0 };
   readonly #removals = new Set<Promise<void>>();
 
@@ -97,6 +99,16 @@ export class IndexSaver {
   /** Whether a start after a crash would find a saved index. */
   get isSaved(): boolean {
     return this.#current !== undefined;
+  }
+
+  condition(): Condition {
+    const name = "saved-index";
+    if (this.isSaved) return verified(name, "The key index is saved.");
+    if (this.#parts.state.fileBytes < this.#bounds.databaseBytesMin)
+      return notChecked(name, "The database is too small to need a saved key index.");
+    if (this.#failure === undefined) return notChecked(name, "The key index has not been saved yet.");
+    const remedy = "Check the disk. Until the index is saved, a restart takes longer.";
+    return warning(name, `The key index could not be saved: ${this.#failure}.`, remedy);
   }
 
   /**
@@ -218,6 +230,7 @@ export class IndexSaver {
     const { file } = rewrite;
     const former = this.#current;
     this.#current = file;
+    this.#failure = undefined;
     this.#rewrite = undefined;
     this.#sync(file);
     if (former !== undefined) return this.#delete(former);
@@ -261,6 +274,7 @@ export class IndexSaver {
         error: messageOf(error),
       },
     );
+    this.#failure = messageOf(error);
     this.#retryAtMs = ports.clock.monotonicMs() + this.#bounds.retryMs;
     void this.discard();
   }

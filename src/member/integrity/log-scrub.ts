@@ -2,6 +2,7 @@
  * Verifies the Raft log of a running member, because the next start refuses a damaged one. Damaged segments are
  * truncated as soon as the database has their entries.
  */
+import { type Condition, failed } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
 import type { Clock } from "../../base/ports";
 import { LogDamagedError } from "../../storage/wal/errors";
@@ -9,6 +10,7 @@ import type { DurableLog } from "../../storage/wal/types";
 import type { Housekeeping } from "../housekeeping/housekeeping";
 import { diskIsFull } from "../housekeeping/pause";
 import type { MemberEvents } from "../options";
+import { Evidence } from "./evidence";
 import { defaultScrubBounds, type ScrubBounds } from "./scrub";
 
 interface LogScrubParts {
@@ -29,13 +31,24 @@ export class LogScrub {
   pauseReason: string | undefined;
   readonly #parts: LogScrubParts;
   readonly #bounds: ScrubBounds;
+  readonly #evidence: Evidence;
+  #failure: string | undefined;
   #dueAtMs: number;
 
   constructor(parts: LogScrubParts) {
     this.#parts = parts;
     this.#bounds = { ...defaultScrubBounds, ...parts.bounds };
+    this.#evidence = new Evidence(parts.clock, this.#bounds.intervalMs);
     // The start has just read the whole log.
+    this.#evidence.passed();
     this.#dueAtMs = parts.clock.monotonicMs() + this.#bounds.intervalMs;
+  }
+
+  condition(): Condition {
+    if (this.pauseReason === undefined)
+      return this.#evidence.condition("log-scrub", "The Raft log", this.#failure);
+    const remedy = "Check the disk. The damaged part of the log is replaced automatically.";
+    return failed("log-scrub", `The repair of the Raft log is paused: ${this.pauseReason}.`, remedy);
   }
 
   /** Must be called every second. */
@@ -43,13 +56,16 @@ export class LogScrub {
     const { clock, lifecycle, report } = this.#parts;
     if (clock.monotonicMs() < this.#dueAtMs) return;
     this.#dueAtMs = Infinity;
+    this.#evidence.attempted();
     this.#run().then(
       () => {
-        this.pauseReason = undefined;
+        this.pauseReason = this.#failure = undefined;
+        this.#evidence.passed();
         this.#dueAtMs = clock.monotonicMs() + this.#bounds.intervalMs;
       },
       (error: unknown) => {
         if (lifecycle.stopping) return;
+        this.#failure = messageOf(error);
         if (this.pauseReason !== undefined) this.pauseReason = messageOf(error);
         this.#dueAtMs = clock.monotonicMs() + this.#bounds.retryMs;
         report("warn", "could not verify the Raft log; will retry", { error: messageOf(error) });

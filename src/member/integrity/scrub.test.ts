@@ -54,6 +54,7 @@ test.each([
   const { member, world } = saving;
   world.clock.run(8_000);
   expect(member.health.damage.current).toContain(found);
+  expect(member.conditions.list().find(({ name }) => name === "scrub")?.state).toBe("failed");
   expect([member.storage.scrub.verifiedAtMs, saving.indexFiles]).toEqual([undefined, []]);
   world.crash(false);
   expect(() => saving.open()).toThrow(DamagedStateError);

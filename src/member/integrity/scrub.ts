@@ -2,6 +2,7 @@
  * Verifies all rows of the database in the background: after a start from a saved key index, and then once a day.
  * A Worker reads the rows, so a slow disk does not block the event loop.
  */
+import { type Condition, failed } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
 import type { RowReader } from "../../storage/ports";
 import type { Clock } from "../../base/ports";
@@ -10,6 +11,7 @@ import { RowAudit } from "../../state/mvcc/row-audit";
 import type { MvccStore } from "../../state/mvcc/store";
 import type { StateMachine } from "../../state/state-machine";
 import { DatabaseDamagedError, DatabaseJobError } from "../../storage/jobs/job-thread";
+import { Evidence } from "./evidence";
 
 export interface ScrubBounds {
   /** The delay before the first scrub. After a start, clients reconnect and list everything, which needs the disk. */
@@ -50,6 +52,7 @@ interface Pass {
 export class Scrub {
   readonly #parts: ScrubParts;
   readonly #bounds: ScrubBounds;
+  readonly #evidence: Evidence;
   #pass: Pass | undefined;
   #dueAtMs = Infinity;
   #verifiedAtMs: number | undefined;
@@ -59,6 +62,7 @@ export class Scrub {
   constructor(parts: ScrubParts) {
     this.#parts = parts;
     this.#bounds = { ...defaultScrubBounds, ...parts.bounds };
+    this.#evidence = new Evidence(parts.clock, this.#bounds.intervalMs);
   }
 
   /** When all rows were last verified, by the wall clock. Undefined if they were not since the process started. */
@@ -74,6 +78,16 @@ export class Scrub {
   /** Why the last attempt failed, unless it found damage. Undefined once a scrub has succeeded. */
   get pauseReason(): string | undefined {
     return this.#failure;
+  }
+
+  condition(): Condition {
+    if (this.#parts.damage.current === undefined)
+      return this.#evidence.condition("scrub", "The database", this.#failure);
+    return failed(
+      "scrub",
+      "The database is damaged.",
+      "Check the disk. Run keelson status for the repair steps.",
+    );
   }
 
   /** Call this whenever a database was loaded. */
@@ -109,6 +123,7 @@ export class Scrub {
     const { promise: ended, resolve, reject } = Promise.withResolvers<void>();
     const pass = { store, audit: new RowAudit(store), ended, isAwaited: false };
     this.#pass = pass;
+    this.#evidence.attempted();
     const end = (): void => {
       pass.audit.close();
       this.#pass = undefined;
@@ -154,6 +169,7 @@ export class Scrub {
   #verified(): void {
     const { clock } = this.#parts;
     this.#failure = undefined;
+    this.#evidence.passed();
     this.#verifiedAtMs = clock.wallMs();
     this.#dueAtMs = clock.monotonicMs() + this.#bounds.intervalMs;
   }

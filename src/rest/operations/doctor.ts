@@ -2,7 +2,7 @@
 import { Type } from "@sinclair/typebox";
 import { examineCluster } from "../../service/status/doctor/cluster";
 import { findingStates } from "../../service/status/doctor/findings";
-import { clusterReport } from "../../service/status/report";
+import { clusterReport } from "../../service/status/collect-report";
 import { json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";
 import { HexId, named, oneOf, Time } from "../schemas";

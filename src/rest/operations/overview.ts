@@ -8,7 +8,7 @@ import {
   roleLabels,
   stateLabels,
 } from "../../service/status/member-state";
-import { clusterReport } from "../../service/status/report";
+import { clusterReport } from "../../service/status/collect-report";
 import { deployments } from "../../service/status/advice";
 import { verdictCauses } from "../../service/status/verdict-types";
 import { causes } from "../../service/status/slowness";
@@ -46,6 +46,9 @@ export const OverviewMemberShape = named("OverviewMember", {
   learner: Type.Boolean(),
   role: Type.Optional(oneOf(Object.keys(roleLabels) as MemberRole[])),
   state: Type.Optional(oneOf(Object.keys(stateLabels) as MemberState[])),
+  fenced: Type.Optional(
+    Type.Boolean({ description: "True if the member is out of service because its data differs." }),
+  ),
   peerUrls: Texts,
   clientUrls: Texts,
   figures: orNull(
@@ -139,6 +142,10 @@ const ConditionShape = named("Condition", {
   verifiedAt: Type.Optional(Time),
   overdue: Type.Optional(
     Type.Boolean({ description: "True if the check should have produced a result by now." }),
+  ),
+  summary: Type.Optional(Type.String({ description: "A shorter text, which the verdict uses." })),
+  critical: Type.Optional(
+    Type.Boolean({ description: "True if keelson doctor reports a failure rather than a warning." }),
   ),
   advisory: Type.Optional(
     Type.Boolean({ description: "True for a warning, which does not change the verdict." }),

@@ -4,8 +4,7 @@
  */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
-import type { BackupProblem } from "../../backup/health";
-import type { ClusterLabel } from "../../base/domain/cluster-label";
+import { ownCall } from "../../api/plain-call";
 import { hex16, type MemberId } from "../../base/ids";
 import { isLoopbackUrl } from "../../base/net/loopback";
 import { RightsService } from "../auth/rights";
@@ -22,18 +21,24 @@ import {
   OwnStatus,
 } from "./member-status";
 import { type Setting, SettingsShape } from "./settings";
-import { quotaEventsOf, quotaFindingsOf, quotaReasons, type QuotaReport } from "./quota-findings";
-import { type ClusterEvent, mergedEvents, reworded, withNames, withSteps } from "./recent-events";
+import { quotaEventsOf, quotaFindingsOf, quotaReasons } from "./quota-findings";
+import { mergedEvents, reworded, withNames, withSteps } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
 import { idOf } from "../../member/managed/facts";
 import { type Deployment, deploymentOf } from "./advice";
-import { type LastBackup, lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
-import { type ManagedState, managedStateOf, recordOf, type Wait } from "../managed/state";
-import { freshMs, isFresh, type MemberView } from "./member-state";
-import { type ClusterCondition, listed } from "./conditions/list";
-import { judge, type Verdict } from "./verdict";
+import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
+import { managedStateOf, recordOf, type Wait } from "../managed/state";
+import { freshMs, type MemberView } from "./member-state";
+import type { ClusterView, ViewFacts } from "./cluster-view";
+import { type ClusterCondition, foreignPeersIn } from "./conditions/list";
+import { authDifferences, measuredConditions } from "./conditions/measured";
+import { reportedConditions } from "./conditions/reported";
+import { RecentMachine } from "./recent-machine";
+import { type Examination, reportedFacts } from "./report";
+import { judge } from "./verdict";
+import type { JudgedMember } from "./verdict-types";
 
 type Host = MemberWith<
   | "cluster"
@@ -48,37 +53,11 @@ type Host = MemberWith<
   | "time"
 >;
 
-export type { MemberView };
-
-export interface ClusterView {
-  readonly clusterId: string;
-  readonly label?: ClusterLabel | undefined;
-  /** The id of the member that made this view. */
-  readonly self: string;
-  readonly leader: string | undefined;
-  readonly term: number;
-  readonly revision: number;
-  readonly featureLevel: number;
-  readonly members: readonly MemberView[];
-  readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
-  readonly verdict: Verdict;
-  readonly conditions: readonly ClusterCondition[];
-  readonly lastBackup: LastBackup | undefined;
-  /** Whether a scheduled backup is overdue. Undefined if there is no backup schedule. */
-  readonly backupOverdue: boolean | undefined;
-  readonly backupProblem?: BackupProblem | undefined;
-  readonly backupEncryption?:
-    { readonly encrypted: boolean; readonly unencryptedBackups: number } | undefined;
-  readonly deployment: Deployment;
-  /** Undefined unless this member runs in managed mode. */
-  readonly managed?: ManagedState | undefined;
-  /** The quotas that are nearly exhausted or exceeded. Undefined unless the caller is root. */
-  readonly quotas?: readonly QuotaReport[] | undefined;
-  /** The latest events of all members, newest first. */
-  readonly events: readonly ClusterEvent[];
-}
+export type { ClusterView, MemberView };
 
 export const statusMethod = peerMethod("console-status", noBody, json(MemberStatusShape), 1_500);
+/** Like `statusMethod`, but the member first renews the evidence of its conditions. */
+export const recheckMethod = peerMethod("rechecked-status", noBody, json(MemberStatusShape), 1_500);
 export const machineMethod = peerMethod("console-machine", noBody, json(MachineShape), 1_500);
 export const settingsMethod = peerMethod("console-settings", noBody, json(SettingsShape), 3_000);
 const SeriesQuestion = Type.Object({ after: Type.Integer() });
@@ -91,6 +70,9 @@ const askEveryMs = 1_000;
 const sameRoundMs = 100;
 const snapshotLookMs = 15_000;
 const snapshotWaitMs = 200;
+const recheckWaitMs = 1_000;
+/** A scrape polls a member whose status is older than this, and ignores a status that is ten times as old. */
+const scrapePollMs = 30_000;
 const eventsShown = 20;
 const expectedNamesMax = 8;
 
@@ -129,11 +111,17 @@ function waitingOf(members: readonly MemberView[], self: string, leader: string 
   });
 }
 
+function judgedMemberOf({ status, ...member }: MemberView): JudgedMember {
+  const isLocal = status?.posture.loopbackOnly === true && member.peerUrls.every(isLoopbackUrl);
+  return { ...status, ...member, isLocal };
+}
+
 export class ClusterStatus {
   readonly clusterId: string;
   readonly #member: Host;
   readonly #clock: Clock;
   readonly #own: OwnStatus;
+  readonly #machine: RecentMachine;
   readonly #measures: Measures;
   readonly #deployment: Deployment;
   readonly #heard = new Map<MemberId, Heard>();
@@ -150,24 +138,42 @@ export class ClusterStatus {
     this.#member = member;
     this.#clock = clock;
     this.#own = new OwnStatus(member, measures, activity);
+    this.#machine = new RecentMachine(measures);
     this.#measures = measures;
     this.#deployment = deploymentOf(measures.settings);
     this.clusterId = hex16(member.clusterId);
     member.calls.answer(statusMethod, async () => {
       await this.#lookForSnapshots();
-      return this.#own.read();
+      return this.#ownStatus();
+    });
+    member.calls.answer(recheckMethod, async () => {
+      const rechecked = member.conditions.recheck().then(
+        () => true,
+        () => false,
+      );
+      const isConfirmed = (await Promise.race([rechecked, member.pause(recheckWaitMs)])) === true;
+      return { ...this.#own.read(), isUnconfirmed: !isConfirmed };
     });
     for (const ring of ["hour", "day"] as const)
       member.calls.answer(seriesMethods[ring], ({ after }) => this.#ownSeries(ring).after(after));
-    member.calls.answer(machineMethod, () => measures.machine());
+    member.calls.answer(machineMethod, async () => {
+      const [machine, issuers = []] = await Promise.all([this.#machine.read(), measures.checkIssuers?.()]);
+      return issuers.length === 0 ? machine : { ...machine, issuers };
+    });
     member.calls.answer(settingsMethod, () => [...measures.settings]);
     member.onStop(() => this.#cancel?.());
     this.#tick();
   }
 
+  #ownStatus(): MemberStatus {
+    const machine = this.#machine.current;
+    return { ...this.#own.read(), ...(machine && { machine }) };
+  }
+
   #tick(): void {
     if (this.#member.stopping) return;
     this.#own.sample();
+    this.#machine.check();
     if (this.#lookers > 0) this.#askAll();
     this.#cancel = this.#clock.after(askEveryMs, () => this.#tick());
   }
@@ -184,9 +190,26 @@ export class ClusterStatus {
     return this.#view(call, this.#heard);
   }
 
-  #view(call: Call, statuses: ReadonlyMap<MemberId, Heard>): ClusterView {
+  /**
+   * The conditions of this member and of the whole cluster. A scrape must not wait for other members, so it uses their
+   * answers to an earlier one.
+   */
+  scrapedConditions(): ClusterCondition[] {
+    const nowMs = this.#clock.monotonicMs();
+    const statuses = new Map<MemberId, Heard>();
+    for (const id of this.#others().filter((other) => this.#isConnected(other))) {
+      const heard = this.#heard.get(id);
+      const ageMs = nowMs - (heard?.atMs ?? -Infinity);
+      if (ageMs > scrapePollMs) void this.#ask(id);
+      if (heard !== undefined && ageMs <= 10 * scrapePollMs) statuses.set(id, { ...heard, atMs: nowMs });
+    }
+    const { conditions, self } = this.#view(ownCall, statuses);
+    return conditions.filter(({ member = self }) => member === self);
+  }
+
+  #view(call: Call, statuses: ReadonlyMap<MemberId, Heard>, examination: Examination = {}): ClusterView {
     const { state, id } = this.#member;
-    const { revision } = state;
+    const { revision, compactedRevision } = state;
     const { leader, term } = this.#member.view;
     const nowMs = this.#clock.monotonicMs();
     const self = hex16(id);
@@ -204,7 +227,7 @@ export class ClusterStatus {
     const members = records.map((record): MemberView => {
       const own = record.ID === id;
       const heard = own
-        ? { status: this.#own.read(), atMs: nowMs, skewMs: 0, commit: ownCommit }
+        ? { status: this.#ownStatus(), atMs: nowMs, skewMs: 0, commit: ownCommit }
         : statuses.get(record.ID);
       const silentSinceMs = this.#silent.get(record.ID)?.sinceMs;
       // The commit index grows all the time. So a peer's lag is measured against the leader's commit index only if both
@@ -239,53 +262,19 @@ export class ClusterStatus {
       this.#member.options.dataDirectory,
     );
     const backupOverdue = schedule?.overdue;
-    const managed = this.#member.managed.isEnabled
-      ? managedStateOf(this.#member, waitingOf(members, self, known))
-      : undefined;
     const sight = visibilityOf(state.auth, call.caller);
+    const wallMs = this.#clock.wallMs();
+    const reported = reportedConditions(members, wallMs, sight.seesAll);
+    // Members that run in another cluster seem to be missing, but the advice to start them would be wrong.
+    const waiting = waitingOf(members, self, known).filter(
+      ({ reason }) =>
+        foreignPeersIn(reported) === undefined || !["missing-members", "unreachable"].includes(reason),
+    );
+    const managed = this.#member.managed.isEnabled ? managedStateOf(this.#member, waiting) : undefined;
     const quotaStatuses = members.map(({ status, ageMs = Infinity }) =>
       sight.seesAll && ageMs <= freshMs ? status?.quotas : undefined,
     );
     const quotas = quotaFindingsOf(quotaStatuses);
-    const wallMs = this.#clock.wallMs();
-    const conditions = members
-      .filter(isFresh)
-      .flatMap((member) =>
-        (member.status?.conditions ?? []).map((one) =>
-          listed(one, member, wallMs - member.ageMs!, sight.seesAll),
-        ),
-      );
-    const verdict = judge(
-      {
-        conditions,
-        self,
-        managed,
-        deployment: this.#deployment,
-        alarms,
-        backupOverdue,
-        backupProblem: schedule?.problem,
-        isMigrationTarget: state.migration.isRunning,
-        isAuthEnabled: state.auth.enabled,
-        members: members.map(({ status, ...member }) => ({
-          ...member,
-          leader: status?.leader,
-          term: status?.term,
-          diskFreeBytes: status?.diskFreeBytes,
-          databaseBytes: status?.databaseBytes,
-          quotaBytes: status?.quotaBytes,
-          pace: status?.pace,
-          isDiskFull: status?.isDiskFull,
-          stall: status?.stall,
-          recent: status?.recent,
-          isDamaged: status?.isDamaged,
-          scrub: status?.scrub,
-          pausedJobs: status?.pausedJobs,
-          acceptsCertificates: status?.acceptsCertificates,
-          isLocal: status?.posture.loopbackOnly === true && member.peerUrls.every(isLoopbackUrl),
-        })),
-      },
-      sight,
-    );
     const nameOf = (unnamed: string): string =>
       members.find((member) => member.id === unnamed)?.name ||
       (expectedNames.get(unnamed) ?? "Unnamed member");
@@ -300,18 +289,18 @@ export class ClusterStatus {
       ]),
       eventsShown,
     );
-    return {
+    const facts: ViewFacts = {
       clusterId: this.clusterId,
       label: labelIn(state.namedRecords),
       self,
       leader: known,
       term,
       revision,
+      compactedRevision,
+      compactedAtMs: compactedRevision < 0 ? undefined : state.times.timeOf(compactedRevision),
       featureLevel: state.featureLevel,
       members,
       alarms,
-      verdict: { ...verdict, reasons: [...verdict.reasons, ...quotaReasons(quotas)] },
-      conditions,
       quotas: sight.seesAll ? quotas : undefined,
       lastBackup,
       backupOverdue,
@@ -321,6 +310,20 @@ export class ClusterStatus {
       managed,
       events: withSteps(events, managed?.steps ?? [], self).slice(0, eventsShown),
     };
+    const machines = new Map([
+      ...members.flatMap(({ id: of, status }) => (status?.machine ? [[of, status.machine] as const] : [])),
+      ...(examination.machines ?? []),
+    ]);
+    const judged = members.map(judgedMemberOf);
+    const conditions = [
+      ...measuredConditions(reportedFacts(facts, wallMs, { ...examination, machines })),
+      ...(state.auth.enabled ? [authDifferences(judged, wallMs)] : []),
+      ...reported,
+    ];
+    const isMigrationTarget = state.migration.isRunning;
+    const verdict = judge({ ...facts, members: judged, conditions, isMigrationTarget }, sight);
+    const reasons = [...verdict.reasons, ...quotaReasons(quotas)];
+    return { ...facts, conditions, verdict: { ...verdict, reasons } };
   }
 
   /**
@@ -345,10 +348,10 @@ export class ClusterStatus {
   }
 
   /** Polls all members, or `only` one, and returns the view once each has answered or timed out. */
-  async askedView(call: Call, only?: MemberId): Promise<ClusterView> {
+  async askedView(call: Call, only?: MemberId, examination?: Examination): Promise<ClusterView> {
     const asked = this.#others().filter((id) => id === (only ?? id));
     await Promise.all([this.#lookForSnapshots(), ...asked.map((id) => this.#ask(id))]);
-    return this.#view(call, new Map([...this.#heard].filter(([id]) => !this.#silent.has(id))));
+    return this.#view(call, new Map([...this.#heard].filter(([id]) => !this.#silent.has(id))), examination);
   }
 
   /** Returns the host details of all members that answer, by member id. */

@@ -1,6 +1,6 @@
 /** Describes the encryption of the members' data directories, for the console and the commands. */
 import type { EncryptionReport } from "./encryption";
-import type { ClusterReport } from "./report";
+import type { ReportFacts } from "./report";
 
 type Report = Pick<EncryptionReport, "state" | "progress" | "masterKeyId" | "masterKeyVerified">;
 
@@ -12,7 +12,7 @@ export interface EncryptedMember<Known = Report> {
   readonly encryption: Known | undefined;
 }
 
-export function encryptedMembers({ members }: ClusterReport) {
+export function encryptedMembers({ members }: ReportFacts) {
   return members.map(({ name, id, figures }) => ({
     name: name || id,
     isKnown: figures !== null,

@@ -59,7 +59,7 @@ export const stateLabels = {
   restoring: "Restoring",
   /** The member's first status report has not arrived yet. */
   checking: "Checking",
-  /** A CORRUPT alarm is active for the member. */
+  /** The member's data differs from the others: it is fenced, or a CORRUPT alarm is active for it. */
   corrupt: "Corrupt",
   /** The member has found damage in its database. */
   damaged: "Damaged",
@@ -122,6 +122,7 @@ export function stateOf(member: MemberView, cluster: Cluster): MemberState {
     if (member.silentMs === undefined) return "checking";
     return member.name === "" ? "not-started" : "unreachable";
   }
+  if (status.isFenced === true) return "corrupt";
   if (status.receiving !== undefined) return "installing-snapshot";
   if (status.isDamaged === true) return "damaged";
   if (hasCorruptAlarm(member, cluster)) return "corrupt";

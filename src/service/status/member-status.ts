@@ -54,6 +54,27 @@ const FollowerShape = Type.Object({
   snapshot: Type.Optional(Type.Object(bytesDone)),
 });
 
+/** Details of a member's host. They are costly to collect, so the status has a copy of up to a minute ago. */
+export const MachineShape = Type.Object({
+  openFiles: Type.Number(),
+  openFilesMax: Type.Number(),
+  autoCompaction: Type.Boolean(),
+  syncs: Type.Boolean(),
+  /** The p99 fsync latency since the member started. */
+  fsyncP99Ms: Type.Optional(Type.Number()),
+  certificates: Type.Array(Type.Object({ file: Type.String(), atMs: Type.Number() })),
+  /** Present if a client's certificate can also pass on the peer port. */
+  sharedCa: Type.Optional(Type.Object({ risk: Type.String(), fix: Type.String() })),
+  encryptionRisks: Type.Optional(Type.Array(Type.Object({ risk: Type.String(), fix: Type.String() }))),
+  /** The identity providers, each with what keeps this member from using it. Absent if there are none. */
+  issuers: Type.Optional(
+    Type.Array(Type.Object({ name: Type.String(), problem: Type.Optional(Type.String()) })),
+  ),
+  /** The settings that should be the same on all members. Releases before 0.3.0 do not send them. */
+  settings: Type.Optional(Type.Record(Type.String(), Type.String())),
+});
+export type Machine = Readonly<Static<typeof MachineShape>>;
+
 export const MemberStatusShape = Type.Object({
   id: Type.String(),
   role: oneOf("leader", "follower", "candidate", "learner"),
@@ -99,6 +120,10 @@ export const MemberStatusShape = Type.Object({
   pausedJobs: Type.Optional(Type.Array(Type.String())),
   /** Absent on releases up to 0.4.0. */
   conditions: Type.Optional(Type.Array(ConditionShape)),
+  /** Without settings and issuers. Absent on releases up to 0.4.0. */
+  machine: Type.Optional(MachineShape),
+  /** Set if the member was asked to renew the evidence of its conditions, and could not do so in time. */
+  isUnconfirmed: Type.Optional(Type.Boolean()),
   /** Set if the member is out of service because its data differs from that of the majority. */
   isFenced: Type.Optional(Type.Boolean()),
   /** Absent on releases without encryption at rest. */
@@ -141,30 +166,6 @@ export const MemberStatusShape = Type.Object({
 });
 export type MemberStatus = Readonly<Static<typeof MemberStatusShape>>;
 
-/**
- * Details of a member's host for `keelson doctor`. They are costly to collect, so they are not part of the
- * status.
- */
-export const MachineShape = Type.Object({
-  openFiles: Type.Number(),
-  openFilesMax: Type.Number(),
-  autoCompaction: Type.Boolean(),
-  syncs: Type.Boolean(),
-  /** The p99 fsync latency since the member started. */
-  fsyncP99Ms: Type.Optional(Type.Number()),
-  certificates: Type.Array(Type.Object({ file: Type.String(), atMs: Type.Number() })),
-  /** Present if a client's certificate can also pass on the peer port. */
-  sharedCa: Type.Optional(Type.Object({ risk: Type.String(), fix: Type.String() })),
-  encryptionRisks: Type.Optional(Type.Array(Type.Object({ risk: Type.String(), fix: Type.String() }))),
-  /** The identity providers, each with what keeps this member from using it. Absent if there are none. */
-  issuers: Type.Optional(
-    Type.Array(Type.Object({ name: Type.String(), problem: Type.Optional(Type.String()) })),
-  ),
-  /** The settings that should be the same on all members. Releases before 0.3.0 do not send them. */
-  settings: Type.Optional(Type.Record(Type.String(), Type.String())),
-});
-export type Machine = Readonly<Static<typeof MachineShape>>;
-
 /** Figures from other parts of the server: the transport, the APIs, the operating system. */
 export interface Measures {
   readonly settings: readonly Setting[];
@@ -182,6 +183,8 @@ export interface Measures {
   snapshotsTaken(): number;
   sharedCa(): Machine["sharedCa"];
   machine(): Promise<Machine>;
+  /** Contacts the identity providers, so it runs only for `keelson doctor`. */
+  checkIssuers?(): Promise<NonNullable<Machine["issuers"]>>;
 }
 
 const p99 = 0.99;

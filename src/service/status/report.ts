@@ -1,13 +1,11 @@
 /** The state of the cluster as JSON. REST returns it, and the checks of `doctor/` read it. */
-import type { Call } from "../../api/call";
 import type { BackupProblem } from "../../backup/health";
 import { type ManagedSummary, managedSummaryOf } from "../managed/state";
-import type { ApiServices } from "../services";
 import type { Deployment } from "./advice";
-import type { ClusterView, MemberView } from "./cluster-status";
+import type { ClusterView, ViewFacts } from "./cluster-view";
 import type { ClusterCondition } from "./conditions/list";
 import type { EncryptionReport } from "./encryption";
-import { isFresh, type MemberRole, type MemberState, roleOf, stateOf } from "./member-state";
+import { isFresh, type MemberRole, type MemberState, type MemberView, roleOf, stateOf } from "./member-state";
 import type { Machine } from "./member-status";
 import type { QuotaReport } from "./quota-findings";
 import type { ClusterEvent } from "./recent-events";
@@ -54,6 +52,7 @@ export interface MemberReport {
   readonly learner: boolean;
   readonly role?: MemberRole;
   readonly state?: MemberState;
+  readonly fenced?: boolean;
   readonly peerUrls: string[];
   readonly clientUrls: string[];
   /** Null if the member is unreachable. */
@@ -117,7 +116,7 @@ function figuresOf(member: MemberView): Figures | null {
   };
 }
 
-export function memberReportOf(member: MemberView, view: ClusterView, machine?: Machine): MemberReport {
+export function memberReportOf(member: MemberView, view: ViewFacts, machine?: Machine): MemberReport {
   const { id, name, learner } = member;
   return {
     id,
@@ -125,6 +124,7 @@ export function memberReportOf(member: MemberView, view: ClusterView, machine?: 
     learner,
     role: roleOf(member, view),
     state: stateOf(member, view),
+    ...(isFresh(member) && member.status?.isFenced === true && { fenced: true }),
     peerUrls: [...member.peerUrls],
     clientUrls: [...member.clientUrls],
     figures: figuresOf(member),
@@ -138,33 +138,31 @@ export function memberReportOf(member: MemberView, view: ClusterView, machine?: 
   };
 }
 
-/** Polls all members. A thorough report also has their host details, and for root a new check of the backups. */
-export async function clusterReport(
-  { status, store, history, backups }: Pick<ApiServices, "status" | "store" | "history" | "backups">,
-  call: Call,
-  isThorough: boolean,
-): Promise<ClusterReport> {
-  const [isBackupChecked, machines] = await Promise.all([
-    isThorough ? backups.check(call) : true,
-    isThorough ? status.machines(call) : undefined,
-  ]);
-  const view = await status.askedView(call);
-  const { verdict, lastBackup } = view;
-  const compacted = store.compactedRevision;
-  const compactedAtMs = compacted < 0 ? undefined : history.timeOf(BigInt(compacted));
+/** What was found out for a thorough report. */
+export interface Examination {
+  readonly machines?: ReadonlyMap<string, Machine> | undefined;
+  readonly isBackupChecked?: boolean;
+}
+
+export type ReportFacts = Omit<ClusterReport, "conditions" | "verdict">;
+
+export function reportedFacts(
+  view: ViewFacts,
+  nowMs: number,
+  { machines, isBackupChecked = true }: Examination,
+): ReportFacts {
+  const { lastBackup, compactedRevision: compacted, compactedAtMs } = view;
   return {
     clusterId: view.clusterId,
     ...(view.label && { label: view.label }),
     memberId: view.self,
-    time: iso(Date.now()),
+    time: iso(nowMs),
     leader: view.leader ?? null,
     term: String(view.term),
     revision: String(view.revision),
     featureLevel: view.featureLevel,
     compactedRevision: compacted < 0 ? null : String(compacted),
     compactedAt: compactedAtMs === undefined ? null : iso(compactedAtMs),
-    verdict: { ...verdict, reasons: [...verdict.reasons] },
-    conditions: [...view.conditions],
     members: view.members.map((member) => memberReportOf(member, view, machines?.get(member.id))),
     alarms: [...view.alarms],
     deployment: view.deployment,

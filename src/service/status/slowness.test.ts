@@ -35,7 +35,8 @@ function verdictOf(paces: readonly (Partial<Pace> | "silent")[], sight?: Visibil
       ? { ageMs: undefined, silentMs: 5_000 }
       : { ageMs: 0, silentMs: undefined, pace: { ...calm, ...pace } }),
   }));
-  return judge({ self: "1", members, alarms: [], backupOverdue }, sight);
+  const backup = { name: "backup", state: "failed", text: "The scheduled backup is overdue." } as const;
+  return judge({ self: "1", members, alarms: [], conditions: backupOverdue ? [backup] : [] }, sight);
 }
 
 test.each<[Partial<Pace>, string]>([

@@ -1,10 +1,11 @@
 /** Answers "is it safe to stop this member?". Nothing is cached: a quorum and each voter are asked for each answer. */
 import { refuse, StoreError } from "../../base/errors";
+import { digestLevel } from "../../base/feature-level";
 import { hex16, type MemberId, noMember } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
 import type { MemberWith } from "../../member/member";
 import { PeerCallError } from "../../member/requests/peer-calls";
-import { statusMethod } from "./cluster-status";
+import { recheckMethod, statusMethod } from "./cluster-status";
 import { judgeStop, type StopVerdict, unknownVerdict, type VoterReport } from "./stop-verdict";
 
 const confirmTimeoutMs = 1_500;
@@ -35,6 +36,7 @@ export class StopCheck {
     if (!isCurrent)
       return { ...known, ...unknownVerdict(stopped.name, "the responding member cannot reach a quorum") };
 
+    const asked = { ...stopped, report: await this.#ask(found.ID) };
     const confirmed = { term: member.view.term, index: member.state.appliedIndex };
     const voters = members.filter(({ isLearner }) => !isLearner);
     const endMs = member.monotonicMs() + catchUpMs;
@@ -44,7 +46,7 @@ export class StopCheck {
         name: name || hex16(ID),
         report: ID === found.ID ? undefined : await this.#ask(ID),
       }));
-      const { isTransient, ...verdict } = judgeStop(stopped, await Promise.all(reporting), confirmed);
+      const { isTransient, ...verdict } = judgeStop(asked, await Promise.all(reporting), confirmed);
       if (this.#votersNow() !== voters.map(({ ID }) => ID).join())
         return { ...known, ...unknownVerdict(stopped.name, "the membership has just changed; try again") };
       if (!isTransient || member.monotonicMs() >= endMs) return { ...known, ...verdict };
@@ -68,8 +70,11 @@ export class StopCheck {
 
   async #ask(id: MemberId): Promise<VoterReport | undefined> {
     const member = this.member;
-    if (member.newestLevelOf(id) === undefined) return undefined;
-    return unlessExpected(member.calls.call(id, statusMethod, undefined));
+    const level = member.newestLevelOf(id);
+    if (level === undefined) return undefined;
+    return unlessExpected(
+      member.calls.call(id, level >= digestLevel ? recheckMethod : statusMethod, undefined),
+    );
   }
 }
 

@@ -45,6 +45,11 @@ test.each([
   [{ applied: 99 }, "m2 is lagging by 1 entry"],
   [{ persisted: 90 }, "m2 is lagging by 10 entries"],
   [{ isDamaged: true }, "m2 has a damaged database"],
+  [{ isFenced: true }, "m2 is fenced"],
+  [
+    { conditions: [{ name: "log-scrub", state: "failed", text: "Damaged." }] },
+    "m2 could not restart (Damaged)",
+  ],
   [{ isDiskFull: true }, "m2 is low on disk space"],
   [{ isDiskFull: undefined, diskFreeBytes: 1_000 }, "m2 is low on disk space"],
   [{ alarms: [{ type: "corrupt", member: "m2" }] }, "m2 has an active CORRUPT alarm"],

@@ -27,6 +27,9 @@ export type VoterReport = Pick<
   | "isDiskFull"
   | "diskFreeBytes"
   | "stall"
+  | "isFenced"
+  | "conditions"
+  | "isUnconfirmed"
 >;
 
 export interface ReportingVoter {
@@ -50,6 +53,21 @@ interface Obstacle {
   readonly isTransient?: boolean;
 }
 
+/** Whether the member would start again with its data. Releases up to 0.4.0 do not report this. */
+function restartObstacleOf({ conditions = [], isUnconfirmed }: VoterReport): Obstacle | undefined {
+  const failure = conditions.find(
+    ({ name, state, isAdvisory }) =>
+      ["restart-files", "log-scrub"].includes(name) && state === "failed" && isAdvisory !== true,
+  );
+  if (failure !== undefined) return { text: `could not restart (${failure.text.replace(/\.$/, "")})` };
+  if (
+    isUnconfirmed === true ||
+    conditions.some(({ name, isOverdue }) => name === "restart-files" && isOverdue)
+  )
+    return { text: "has not confirmed that it could restart", isUnknown: true };
+  return undefined;
+}
+
 function obstacleOf(
   { id, report }: ReportingVoter,
   others: readonly ReportingVoter[],
@@ -57,6 +75,9 @@ function obstacleOf(
 ): Obstacle | undefined {
   if (report === undefined) return { text: "is unreachable" };
   const alarm = report.alarms.find((one) => one.member === id && !isFreezeAlarm(one));
+  const restart = restartObstacleOf(report);
+  if (report.isFenced === true) return { text: "is fenced because its data differs" };
+  if (restart !== undefined && restart.isUnknown !== true) return restart;
   if (report.isDamaged === true) return { text: "has a damaged database" };
   if (alarm !== undefined) return { text: `has an active ${alarm.type.toUpperCase()} alarm` };
   // Older releases report only their free space.
@@ -75,16 +96,19 @@ function obstacleOf(
   const cut = others.find(
     (other) => other.id !== id && other.report !== undefined && !(other.id in report.roundTripsMs),
   );
-  return cut && { text: `has no connection to ${cut.name}`, isTransient: true };
+  return cut === undefined ? restart : { text: `has no connection to ${cut.name}`, isTransient: true };
 }
 
 export function unknownVerdict(name: string, reason: string): StopVerdict {
   return { answer: "unknown", message: `Cannot determine whether it is safe to stop ${name}: ${reason}.` };
 }
 
-/** Stopping is safe if all other voters are healthy, and are a quorum. The stopped member may be a learner. */
+/**
+ * Stopping is safe if all other voters are healthy and are a quorum, unless the member itself reports that it could
+ * not restart. It may be a learner.
+ */
 export function judgeStop(
-  stopped: Pick<ReportingVoter, "id" | "name">,
+  stopped: Pick<ReportingVoter, "id" | "name"> & Partial<ReportingVoter>,
   voters: readonly ReportingVoter[],
   confirmed: Confirmed,
 ): StopVerdict & { readonly isTransient: boolean } {
@@ -98,6 +122,10 @@ export function judgeStop(
   const obstacles = judged.flatMap(({ name, obstacle }) =>
     obstacle ? [{ ...obstacle, text: `${name} ${obstacle.text}` }] : [],
   );
+  // A member that hangs or is fenced is of no use to the cluster, and must remain stoppable.
+  const own =
+    stopped.report && stopped.report.isFenced !== true ? restartObstacleOf(stopped.report) : undefined;
+  if (own !== undefined && own.isUnknown !== true) obstacles.unshift({ text: `${stopped.name} ${own.text}` });
   const remaining = `${healthy.length} of ${plural(voters.length, "voting member")} would remain healthy (quorum is ${after.quorum})`;
   const reasons = [...obstacles.map(({ text }) => text), remaining].join("; ");
   const areEnough = others.length >= after.quorum;

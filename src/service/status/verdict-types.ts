@@ -57,7 +57,7 @@ export interface JudgedMember {
   readonly diskFreeBytes?: number | undefined;
   readonly isDamaged?: boolean | undefined;
   readonly scrub?: { readonly verifiedAtMs?: number; readonly progress?: number } | undefined;
-  readonly pausedJobs?: readonly string[] | undefined;
+  readonly isFenced?: boolean | undefined;
   readonly isDiskFull?: boolean | undefined;
   readonly acceptsCertificates?: boolean | undefined;
   /** Whether its client and peer URLs work only on its own machine. */
@@ -80,6 +80,16 @@ export function canWrite({ verdict }: { readonly verdict: { readonly kind: strin
 
 export function unreachable(members: readonly Pick<JudgedMember, "name" | "id">[]): string {
   return `${named(members)} ${members.length === 1 ? "is" : "are"} unreachable`;
+}
+
+/** Such as "m1 is fenced because its data differs, and m2 is unreachable". */
+export function outOfService(
+  silent: readonly Pick<JudgedMember, "name" | "id">[],
+  fenced: readonly Pick<JudgedMember, "name" | "id">[],
+): string {
+  if (fenced.length === 0) return unreachable(silent);
+  const text = `${named(fenced)} ${fenced.length === 1 ? "is fenced because its" : "are fenced because their"} data differs`;
+  return silent.length === 0 ? text : `${text}, and ${unreachable(silent)}`;
 }
 
 /** Returns "m1", "m1 and m2" or "m1, m2 and m3". */

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import type { StallCause } from "../../member/stall-detector";
+import { authDifferences } from "./conditions/measured";
 import type { JudgedMember } from "./verdict-types";
 import { judge } from "./verdict";
 
@@ -40,8 +41,11 @@ test("a single local member is labelled neutrally, unless something else is wron
   });
   const troubled = [
     alone({ isLocal: false }),
-    alone({ diskFreeBytes: 1 }),
-    alone({}, { backupOverdue: true }),
+    alone({}, { conditions: [{ name: "scrub", state: "not-checked", overdue: true, text: "" }] }),
+    alone(
+      {},
+      { conditions: [{ name: "backup", state: "failed", text: "The scheduled backup is overdue." }] },
+    ),
     alone({}, { alarms: [{ type: "nospace", member: "1" }] }),
   ];
   expect(troubled.map(({ label }) => label)).toEqual(["At risk", "At risk", "At risk", "Read-only"]);
@@ -54,7 +58,7 @@ test("members that differ in certificate authentication put the cluster at risk"
     member("2", { acceptsCertificates: false }),
     member("3"),
   ];
-  expect(judge({ self: "1", members, alarms: [], isAuthEnabled: true })).toMatchObject({
+  expect(judge({ self: "1", members, alarms: [], conditions: [authDifferences(members, 0)] })).toMatchObject({
     kind: "at-risk",
     sentence: expect.stringContaining("fails on n2: set --client-cert-auth"),
   });
@@ -154,12 +158,6 @@ test("imminent failures are reported in advance", () => {
   expect(of([member("1"), member("2", { lagMs: 5_000 }), member("3")])).toBe(
     "degraded: n2 is lagging by 5 s.",
   );
-  expect(of([member("1"), member("2", { diskFreeBytes: 1e8 }), member("3")])).toBe(
-    "at-risk: n2 has less than 1 GiB of free disk space.",
-  );
-  expect(of([member("1", { databaseBytes: 81, quotaBytes: 100 }), member("2"), member("3")])).toBe(
-    "at-risk: n1 is using 81 % of its database quota.",
-  );
 });
 
 test("NOSPACE is blamed on the quota, the disk or the alarm itself", () => {
@@ -206,4 +204,32 @@ test("a learner reports that it does not serve writes", () => {
   expect(judge({ self: "4", members, alarms: [] }).reasons).toEqual([
     "n4 is a learner and serves only serializable reads.",
   ]);
+});
+
+test("a fenced member does not count toward the quorum, and nobody is told to start it", () => {
+  const fenced = { isFenced: true, leader: undefined };
+  expect(
+    judge({ self: "1", members: [member("1", fenced), member("2"), member("3")], alarms: [] }),
+  ).toMatchObject({
+    kind: "degraded",
+    sentence: "n1 is fenced because its data differs; one more failure will stop writes.",
+    reasons: [],
+  });
+  const { kind, reasons } = judge({
+    self: "1",
+    members: [member("1"), member("2", fenced), member("3", gone)],
+    alarms: [],
+  });
+  expect([kind, reasons.join(" ")]).toEqual(["no-quorum", expect.stringMatching(/n2 is fenced.* Start n3,/)]);
+});
+
+test("if the peers run in another cluster, the verdict says so instead of advising to start members", () => {
+  const conditions = [
+    { name: "peers", member: "1", memberName: "n1", state: "failed", text: "Foreign.", remedy: "Choose." },
+  ] as const;
+  for (const members of [[member("1")], [member("1"), member("2", gone), member("3", gone)]]) {
+    const { sentence, reasons } = judge({ self: "1", members, alarms: [], conditions });
+    expect([sentence, ...reasons].join(" ")).toContain("n1: Foreign. Choose.");
+    expect(reasons.join(" ")).not.toMatch(/Start|Add two|force-new/);
+  }
 });

@@ -2,7 +2,6 @@
  * Sums up the state of the cluster in one word and one sentence. The result depends only on the members' status reports
  * and the other arguments. A report that is older than three seconds counts as missing.
  */
-import { type BackupProblem, backupProblemTexts } from "../../backup/health";
 import { plural, spanOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { ManagedState } from "../managed/state";
@@ -16,28 +15,30 @@ import {
   totalLossAdvice,
 } from "./advice";
 import { blockedWrites, stallOf } from "./blocked-writes";
-import { type ClusterCondition, grouped, isUnhealthy, sentenceOf } from "./conditions/list";
+import { type ClusterCondition, foreignPeersIn, isProblem, isUnhealthy, reasonsOf } from "./conditions/list";
 import { failingRequests } from "./failing-requests";
 import { downAdvice, lostQuorumAdvice, managedFindings } from "./managed-verdict";
 import { isFresh, lagWarningMs } from "./member-state";
 import {
+  canWrite,
   type JudgedAlarm,
   type JudgedMember,
   named,
   type Obstacle,
+  outOfService,
   unreachable,
   type VerdictCause,
 } from "./verdict-types";
 import { type Slowness, slownessOf } from "./slowness";
 
 export const verdictKinds = [
-  /** All voting members are in sync, and the cluster can tolerate a failure. */
+  /** All voting members are in sync, the cluster can tolerate a failure, and no condition has failed or is overdue. */
   "healthy",
   /** Request latency or fsync latency is high, or a member's process stalls. */
   "slow",
-  /** The cluster works, but has no redundancy, is low on space, or has a backup or configuration problem. */
+  /** The cluster works, but has no redundancy, or a condition has failed or is overdue. */
   "at-risk",
-  /** A member is unreachable, lagging or failing requests, or the cluster is below its intended size. */
+  /** A member is unreachable, fenced, lagging or failing requests, or the cluster is below its intended size. */
   "degraded",
   /** The cluster has a quorum, but does not accept or complete writes. */
   "read-only",
@@ -78,18 +79,12 @@ interface Judged {
   readonly self: string;
   readonly members: readonly JudgedMember[];
   readonly conditions?: readonly ClusterCondition[];
-  readonly backupOverdue?: boolean | undefined;
-  readonly backupProblem?: BackupProblem | undefined;
   readonly alarms: readonly JudgedAlarm[];
   readonly isMigrationTarget?: boolean;
-  readonly isAuthEnabled?: boolean;
   /** Undefined outside managed mode. */
   readonly managed?: ManagedState | undefined;
   readonly deployment?: Deployment;
 }
-
-const diskFreeWarningBytes = 1024 ** 3;
-const quotaWarningShare = 0.8;
 
 const words: Readonly<Record<VerdictKind, string>> = {
   healthy: "Healthy",
@@ -118,9 +113,16 @@ function obstructed(kind: VerdictKind, obstacle: Obstacle, further: readonly str
 export function judge({ members, ...cluster }: Judged, sight: Visibility = fullVisibility): Verdict {
   const awaited = members.filter(({ learner, name }) => learner && name === "");
   const started = members.filter((member) => !awaited.includes(member));
+  // A fenced member rejects all requests. That is a symptom, and must not hide the cause.
+  const serving = started.filter((member) => isFresh(member) && member.isFenced !== true);
+  // Damage has a verdict of its own, with the advice that fits the deployment.
+  const conditions = (cluster.conditions ?? []).filter(
+    ({ name, member }) =>
+      name !== "scrub" || !members.some(({ id, isDamaged }) => id === member && isDamaged),
+  );
   const measured = withSpeed(
-    withFailures(judgeStarted({ ...cluster, members: started }), started.filter(isFresh), sight),
-    slownessOf(started.filter(isFresh), sight),
+    withFailures(judgeStarted({ ...cluster, conditions, members: started }), serving, sight),
+    slownessOf(serving, sight),
   );
   const found = cluster.managed === undefined ? measured : withManaged(measured, cluster.managed);
   const notes: string[] = [];
@@ -128,12 +130,14 @@ export function judge({ members, ...cluster }: Judged, sight: Visibility = fullV
   if (awaited.length > 1) notes.push(`${awaited.length} learners were added but have not started yet.`);
   const own = members.find(({ id }) => id === cluster.self);
   if (own?.learner === true) notes.push(`${named([own])} is a learner and serves only serializable reads.`);
-  for (const member of started.filter(isFresh))
-    notes.push(
-      ...scrubNotes(member),
-      ...(member.pausedJobs ?? []).map((text) => `On ${named([member])}, ${text}.`),
-    );
-  return { ...found, reasons: [...found.reasons, ...notes] };
+  notes.push(...serving.flatMap(scrubNotes));
+  // A more severe state must not hide a member's problem. Space and backups can wait until writes are possible again.
+  const problems = conditions.filter((one) =>
+    one.member === undefined ? isUnhealthy(one) && canWrite({ verdict: found }) : isProblem(one),
+  );
+  const reasons = new Set([...found.reasons, ...reasonsOf(problems), ...notes]);
+  reasons.delete(found.sentence);
+  return { ...found, reasons: [...reasons] };
 }
 
 /** Each row is verified when it is read, so a member that has not verified all of them yet is not unhealthy. */
@@ -183,10 +187,7 @@ function judgeStarted({
   members,
   alarms,
   conditions = [],
-  backupOverdue,
-  backupProblem,
   isMigrationTarget = false,
-  isAuthEnabled = false,
   managed: enabled,
   deployment = enabled === undefined ? "static" : "managed",
 }: Judged): Verdict {
@@ -217,11 +218,16 @@ function judgeStarted({
   const asked = members.filter((member) => !isFresh(member) && member.silentMs === undefined);
   if (asked.length > 0) return verdict("unknown", `Waiting for ${named(asked)} to respond.`);
   const voters = members.filter(({ learner }) => !learner);
-  const answering = voters.filter(isFresh);
+  const fenced = members.filter((member) => isFresh(member) && member.isFenced === true);
+  const serving = members.filter((member) => isFresh(member) && member.isFenced !== true);
+  const answering = serving.filter(({ learner }) => !learner);
+  // Members that run in another cluster must be neither started nor given up as lost. The condition has the remedy.
+  const hasForeignPeers = foreignPeersIn(conditions) !== undefined;
   const silent = members.filter((member) => !isFresh(member));
   const quorum = Math.floor(voters.length / 2) + 1;
   const spare = answering.length - quorum;
   const absences = silent.map((member) => `${unreachable([member])}.`);
+  if (fenced.length > 0) absences.unshift(`${outOfService([], fenced)}.`);
   const reasons = [...absences];
   if (spare < 0) {
     const down = voters.filter((voter) => !isFresh(voter));
@@ -229,12 +235,13 @@ function judgeStarted({
       enabled === undefined
         ? [recoveryAdvice(deployment, own.name)]
         : lostQuorumAdvice(enabled, deployment, down, own.name);
+    const start = `${startAdvice(deployment, named(down))}, or fix the network if they are running; writes then resume.`;
     return verdict(
       "no-quorum",
-      `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can be reached; quorum is ${quorum}.`,
+      `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can ${fenced.length === 0 ? "be reached" : "vote"}; quorum is ${quorum}.`,
       [
-        `${startAdvice(deployment, named(down))}, or fix the network if they are running; writes then resume.`,
-        ...recovery,
+        ...(fenced.length === 0 ? [] : absences),
+        ...(hasForeignPeers ? [] : [...(down.length === 0 ? [] : [start]), ...recovery]),
         "Data may be stale: if only the network is down, the other members may still accept writes.",
       ],
     );
@@ -243,16 +250,11 @@ function judgeStarted({
   if (own.leader === undefined && !answering.some(({ leader }) => leader !== undefined)) {
     return verdict("no-quorum", "There is no leader; an election is in progress.", reasons);
   }
-  if (own.leader === undefined) reasons.push("This member has no leader, but other members do.");
-  const blocked = blockedWrites(members.filter(isFresh), alarms, isMigrationTarget, deployment);
+  if (own.leader === undefined && own.isFenced !== true)
+    reasons.push("This member has no leader, but other members do.");
+  const blocked = blockedWrites(serving, alarms, isMigrationTarget, deployment);
   if (blocked !== undefined) return obstructed("read-only", blocked, reasons);
-  const dangers = dangersOf(members.filter(isFresh));
-  if (isAuthEnabled) dangers.push(...authDifferences(members.filter(isFresh)));
-  if (backupOverdue === true && backupProblem !== "unrestorable")
-    dangers.push("The scheduled backup is overdue.");
-  else if (backupProblem !== undefined) dangers.push(backupProblemTexts[backupProblem]);
-  for (const group of grouped(conditions.filter(isUnhealthy)))
-    dangers.push(sentenceOf(group), ...(group[0]!.remedy ? [group[0]!.remedy] : []));
+  const dangers = reasonsOf(conditions.filter(isUnhealthy));
   const damaged = members.filter((member) => isFresh(member) && member.isDamaged === true);
   if (damaged.length > 0) {
     const sentence = `The database of ${named(damaged)} is damaged.`;
@@ -268,13 +270,13 @@ function judgeStarted({
   const stall = stallOf(answering);
   if (stall !== undefined)
     return obstructed("degraded", { ...stall, word: words.degraded }, [...reasons, ...dangers]);
-  if (silent.length > 0) {
+  if (silent.length + fenced.length > 0) {
     const left =
       spare === 0
         ? "one more failure will stop writes"
         : `the cluster can lose ${plural(spare, "more member")}`;
-    return verdict("degraded", `${unreachable(silent)}; ${left}.`, [
-      ...(managed === undefined ? [] : downAdvice(managed, deployment, silent)),
+    return verdict("degraded", `${outOfService(silent, fenced)}; ${left}.`, [
+      ...(managed === undefined || hasForeignPeers ? [] : downAdvice(managed, deployment, silent)),
       ...reasons.filter((reason) => !absences.includes(reason)),
       ...dangers,
     ]);
@@ -317,30 +319,4 @@ function judgeStarted({
     );
   }
   return verdict("healthy", `Can lose ${spare} of ${voters.length} voting members.`);
-}
-
-/** Reports if only some members accept client certificates. The others would reject a user who has no password. */
-function authDifferences(members: readonly JudgedMember[]): string[] {
-  const lacking = members.filter(({ acceptsCertificates }) => acceptsCertificates === false);
-  if (lacking.length === 0 || !members.some(({ acceptsCertificates }) => acceptsCertificates)) return [];
-  return [
-    `Certificate authentication fails on ${named(lacking)}: set --client-cert-auth as on the other members.`,
-  ];
-}
-
-/** Returns warnings about problems that do no harm yet. */
-function dangersOf(members: readonly JudgedMember[]): string[] {
-  const dangers: string[] = [];
-  for (const { name, id, diskFreeBytes, databaseBytes, quotaBytes } of members) {
-    const who = name || id;
-    if (diskFreeBytes !== undefined && diskFreeBytes < diskFreeWarningBytes) {
-      dangers.push(`${who} has less than 1 GiB of free disk space.`);
-    }
-    if (databaseBytes !== undefined && quotaBytes !== undefined && quotaBytes > 0) {
-      const share = databaseBytes / quotaBytes;
-      if (share >= quotaWarningShare)
-        dangers.push(`${who} is using ${Math.floor(share * 100)} % of its database quota.`);
-    }
-  }
-  return dangers;
 }

@@ -59,16 +59,17 @@ export class IssuedClients {
     });
   }
 
-  /** For each user, the certificate in use that expires first, if it expires soon. */
+  /**
+   * For each user, the certificate in use that expires first, if it expires soon. The others share one entry, so that
+   * the metrics do not list all users.
+   */
   expiries(): { readonly file: string; readonly atMs: number }[] {
-    const soon = [...this.#inUse().values()].filter(({ untilMs }) => untilMs - Date.now() < warningMs);
-    return Array.from(
-      Map.groupBy(soon, ({ user }) => user),
-      ([user, uses]) => ({
-        file: `client certificate of ${user}`,
-        atMs: Math.min(...uses.map(({ untilMs }) => untilMs)),
-      }),
-    );
+    const nameOf = ({ user, untilMs }: Use): string =>
+      untilMs - Date.now() < warningMs ? `client certificate of ${user}` : "a client certificate in use";
+    return Array.from(Map.groupBy(this.#inUse().values(), nameOf), ([file, uses]) => ({
+      file,
+      atMs: Math.min(...uses.map(({ untilMs }) => untilMs)),
+    }));
   }
 
   #inUse(): ReadonlyMap<string, Use> {

@@ -39,13 +39,13 @@ test("a certificate is reissued once a day, whichever way the clock moves", () =
   expect(keys.map((key) => keys.indexOf(key))).toEqual([0, 0, 2, 2, 4]);
 });
 
-test("a client certificate is reported from 30 days before its expiry, while it is in use", () => {
+test("a client certificate is reported while it is in use, and by name from 30 days before its expiry", () => {
   let monotonicMs = 0;
   const clients = new IssuedClients(new Issuer(secrets, "client", []).cas, silentLogger, () => monotonicMs);
   const socket = new EventEmitter();
   clients.connected(socket, parsed(commandCertificate(secrets)));
   clients.connected(socket, parsed(issueClientCertificate(secrets, "web", 365)));
-  expect(clients.expiries()).toEqual([]);
+  expect(clients.expiries()).toMatchObject([{ file: "a client certificate in use" }]);
   setSystemTime(Date.now() + (monotonicMs = 340 * dayMs));
   socket.emit("close");
   expect(clients.expiries()).toMatchObject([{ file: "client certificate of web" }]);

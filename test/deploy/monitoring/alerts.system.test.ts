@@ -8,6 +8,7 @@ type Member = Readonly<Record<string, number | string | undefined>>;
 const fastSyncs = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.008"}';
 const repairs = 'keelson_managed_steps_total{step="repair-started"}';
 const usage = (limit: string) => `keelson_quota_usage_ratio_max{limit="${limit}"}`;
+const condition = (state: string) => `keelson_condition{name="scrub",state="${state}"}`;
 const refused = 'keelson_quota_refused_requests_total{limit="bytes"}';
 const certificate = 'keelson_certificate_expiry_days{endpoint="peer",file="peer.crt"}';
 const [overdue, failing] = ["overdue", "failing"].map(
@@ -88,6 +89,10 @@ const cases: readonly (readonly [string, readonly Member[], Readonly<Record<numb
     withFollower({ 'keelson_write_stall_seconds{cause="log-sync"}': 6 }),
     { 0: "", 1: "WritesStalled" },
   ],
+  ["failed condition", withFollower({ [condition("failed")]: 1 }), { 4: "", 5: "ConditionFailed" }],
+  ["old evidence", withFollower({ [condition("overdue")]: 1 }), { 14: "", 15: "ConditionOverdue" }],
+  ["not due", withAll({ [condition("not-checked")]: 1, [condition("failed")]: 0 }), { 20: "" }],
+  ["advisory condition", withAll({ [condition("warning")]: 1 }), { 20: "" }],
   ["slow disk", withFollower({ [fastSyncs]: "0+90x30" }), { 10: "", 11: "SlowDisk" }],
   ["quota", withFollower({ etcd_mvcc_db_total_size_in_bytes: 91 }), { 9: "", 10: "QuotaAlmostFull" }],
   ["no quota", withAll({ etcd_server_quota_backend_bytes: -1 }), { 20: "" }],

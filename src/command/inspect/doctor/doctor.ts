@@ -24,16 +24,17 @@ const doctorFlags = {
 const styles = { ok: "green", warn: "yellow", fail: "red", info: "cyan", unknown: "dim" } as const;
 
 function reportLines(findings: readonly Finding[], screen: Screen): string[] {
+  const width = Math.max(12, ...findings.map(({ check }) => safe(check).length));
   const lines = findings.flatMap((finding) => {
     const { check, text, fix } = finding;
     const state = severityOf(finding);
     const label = state === "info" ? "Tip: " : "Fix: ";
-    const head = `${screen.paint(styles[state], (state === "unknown" ? "?" : state).padEnd(4))}  ${check.padEnd(12)}  `;
+    const head = `${screen.paint(styles[state], (state === "unknown" ? "?" : state).padEnd(4))}  ${safe(check).padEnd(width)}  `;
     if (fix === undefined) return hanging(head, safe(text), screen);
     if (screen.columns === Infinity) return [`${head}${safe(text)} ${label}${safe(fix)}`];
     return [
       ...hanging(head, safe(text), screen),
-      ...hanging(screen.paint("cyan", label.padStart(25)), safe(fix), screen),
+      ...hanging(screen.paint("cyan", label.padStart(width + 13)), safe(fix), screen),
     ];
   });
   return [...lines, screen.paint("bold", `${findingCounts(findings)}.`)];

@@ -1,5 +1,6 @@
 /** The cluster's list of conditions, and what the verdict, doctor, the console and the metrics make of an entry. */
 import type { Condition } from "../../../base/domain/condition";
+import { plural } from "../../../base/text/format";
 import { named } from "../verdict-types";
 
 /** A condition as REST returns it. */
@@ -10,6 +11,10 @@ export interface ClusterCondition extends Pick<Condition, "name" | "state" | "te
   readonly verifiedAt?: string;
   readonly overdue?: boolean;
   readonly advisory?: boolean;
+  /** Set if doctor reports a failure rather than a warning. */
+  readonly critical?: boolean;
+  /** Replaces the text and the remedy in the verdict. */
+  readonly summary?: string;
 }
 
 /** From worst to best. */
@@ -33,25 +38,14 @@ export function isUnhealthy(condition: ClusterCondition): boolean {
   return ["failed", "overdue"].includes(outcomeOf(condition));
 }
 
-/** `atMs` is when the member reported the condition, by the local clock. */
-export function listed(
-  { name, state, text, remedy, ageMs, isOverdue, isAdvisory, forRoot }: Condition,
-  member: { readonly id: string; readonly name: string },
-  atMs: number,
-  isRoot: boolean,
-): ClusterCondition {
-  return {
-    name,
-    member: member.id,
-    memberName: member.name || member.id,
-    state,
-    text,
-    ...(remedy !== undefined && { remedy }),
-    ...(isRoot && forRoot),
-    ...(Number.isFinite(ageMs) && { verifiedAt: new Date(atMs - ageMs!).toISOString() }),
-    ...(isOverdue === true && { overdue: true }),
-    ...(isAdvisory === true && { advisory: true }),
-  };
+/** Whether the condition has failed, is overdue, or is a warning. */
+export function isProblem({ state, overdue }: ClusterCondition): boolean {
+  return state === "failed" || overdue === true;
+}
+
+/** The finding that members which seem to be down or missing are running in another cluster. */
+export function foreignPeersIn(conditions: readonly ClusterCondition[]): ClusterCondition | undefined {
+  return conditions.find(({ name, state }) => name === "peers" && state === "failed");
 }
 
 /** Groups the conditions that several members report alike. The worst come first. */
@@ -63,6 +57,49 @@ export function grouped(conditions: readonly ClusterCondition[]): ClusterConditi
 
 /** The text of a group, preceded by its members. */
 export function sentenceOf(group: readonly ClusterCondition[]): string {
-  const who = named(group.map(({ member = "", memberName = "" }) => ({ id: member, name: memberName })));
+  const who = named(
+    group
+      .filter(({ member }) => member !== undefined)
+      .map(({ member = "", memberName = "" }) => ({ id: member, name: memberName })),
+  );
   return who === "" ? group[0]!.text : `${who}: ${group[0]!.text}`;
+}
+
+/** Every problem, and for a name without problems its weakest evidence. The order of the names is kept. */
+export function shownGroups(conditions: readonly ClusterCondition[]): ClusterCondition[][] {
+  return [...Map.groupBy(conditions, ({ name }) => name).values()].flatMap((all) =>
+    grouped(all).filter(([first], at) => at === 0 || isProblem(first!)),
+  );
+}
+
+/** The worst outcome of each name. */
+export function worstOutcomes(conditions: readonly ClusterCondition[]): { name: string; outcome: Outcome }[] {
+  return Array.from(
+    Map.groupBy(conditions, ({ name }) => name),
+    ([name, all]) => ({
+      name,
+      outcome: outcomes.find((outcome) => all.some((one) => outcomeOf(one) === outcome))!,
+    }),
+  );
+}
+
+/** Such as "1 failed (scrub), 2 not checked, 12 verified". */
+export function conditionCounts(conditions: readonly ClusterCondition[]): string {
+  const byOutcome = Map.groupBy(worstOutcomes(conditions), ({ outcome }) => outcome);
+  const counts = outcomes.flatMap((outcome) => {
+    const names = byOutcome.get(outcome)?.map(({ name }) => name);
+    if (names === undefined) return [];
+    const count =
+      outcome === "warning" ? plural(names.length, outcome) : `${names.length} ${outcome.replace("-", " ")}`;
+    return outcome === "verified" || outcome === "not-checked" ? count : `${count} (${names.join(", ")})`;
+  });
+  return counts.join(", ");
+}
+
+/** What the verdict says about these conditions, the worst first. */
+export function reasonsOf(conditions: readonly ClusterCondition[]): string[] {
+  return grouped(conditions).flatMap((group) => {
+    const { summary, remedy } = group[0]!;
+    return summary ?? [sentenceOf(group), ...(remedy === undefined ? [] : [remedy])];
+  });
 }

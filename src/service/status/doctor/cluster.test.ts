@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClusterReport } from "../report";
+import { measuredConditions } from "../conditions/measured";
+import { judge } from "../verdict";
 import { judgeSpace } from "./findings";
 import { examineCluster } from "./cluster";
 
@@ -31,8 +33,8 @@ const machine = {
 };
 type Change = Partial<typeof figures & typeof machine & ClusterReport>;
 
-/** The problems of a sound cluster with a change to itself or to m2. */
-function problemsWith(change: Change): string {
+/** A sound cluster with a change to itself or to m2, as a release without conditions reports it. */
+function reportWith(change: Change): ClusterReport {
   const members = ids.map((id) => {
     const own = id === "2" ? change : {};
     return {
@@ -45,7 +47,7 @@ function problemsWith(change: Change): string {
       machine: { ...machine, ...own },
     };
   });
-  const overview: ClusterReport = {
+  return {
     clusterId: "c",
     memberId: "1",
     time,
@@ -61,7 +63,11 @@ function problemsWith(change: Change): string {
     lastBackup: { takenAt: time, revision: "9", place: "here" },
     ...change,
   };
-  return examineCluster({ overview, problems: [] })
+}
+
+function problemsWith(change: Change): string {
+  return examineCluster({ overview: reportWith(change), problems: [] })
+    .filter(({ text }) => text !== "Encryption at rest is disabled.")
     .flatMap(({ state, text }) => (state === "ok" ? [] : `${state}: ${text}`))
     .join("\n");
 }
@@ -69,6 +75,7 @@ function problemsWith(change: Change): string {
 test.each<[Change, string]>([
   [{}, ""],
   [{ fsyncP99Ms: 80 }, "warn: The fsync latency on m2 is 80 ms (p99)."],
+  [{ fsyncP99Ms: 19 }, "warn: The fsync latency on m2 is 19 ms (p99)."],
   [{ syncs: false }, "fail: fsync is disabled on m2: a power failure can lose acknowledged writes."],
   [{ clockAheadMs: -3_000 }, "warn: The clock on m1 is 3.0 s ahead of m2."],
   [{ reaches: ["1"] }, "warn: m2 cannot reach m3 at http://m3:2380."],
@@ -124,4 +131,28 @@ test("doctor recommends a quota that fits the disk, and warns about one that doe
   expect(judged(8 * gibibyte)).toMatchObject({ state: "ok", text: expect.stringContaining(advice) });
   for (const quotaBytes of [2 * gibibyte, 32 * gibibyte])
     expect(judged(quotaBytes)).toMatchObject({ state: "warn", fix: expect.stringContaining(advice) });
+});
+
+const healthy = "healthy: Can lose 1 of 3 voting members.";
+const expired = (file: string): Change => ({ certificates: [{ file, expiresAt: "2030-01-08T00:00:00Z" }] });
+
+test.each<[Change, string]>([
+  [{ diskFreeBytes: 1e8 }, "at-risk: m2 has less than 1 GiB of free disk space."],
+  [{ databaseBytes: 810 }, "at-risk: m2 is using 81 % of its database quota."],
+  [{ backupSchedule: { overdue: true } }, "at-risk: The scheduled backup is overdue."],
+  [
+    { backupSchedule: { overdue: false, problem: "failing" } },
+    "at-risk: Scheduled backups or log archiving are failing.",
+  ],
+  [expired("a.crt"), "at-risk: a.crt on m2 expired 2 d ago."],
+  [expired("client certificate of web"), healthy],
+  [{ fsyncP99Ms: 19, clockAheadMs: 900, lastBackup: null }, healthy],
+])("the verdict and doctor derive %j from the same conditions", (change, verdict) => {
+  const report = reportWith(change);
+  const conditions = measuredConditions(report);
+  const members = report.members.map((member) => ({ ...member, ageMs: 0, silentMs: undefined, leader: "1" }));
+  const { kind, sentence } = judge({ self: "1", members, alarms: [], conditions });
+  expect(`${kind}: ${sentence}`).toBe(verdict);
+  expect(problemsWith({ conditions })).toBe(problemsWith(change));
+  expect(problemsWith(change)).not.toBe("");
 });

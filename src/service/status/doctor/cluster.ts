@@ -1,26 +1,18 @@
 /** Examines a running cluster, using the status that its members report. */
-import { millisecondsOf, plural, written } from "../../../base/text/format";
+import { plural } from "../../../base/text/format";
 import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/loopback";
-import { type Deployment, recoveryAdvice, tlsAdvice } from "../advice";
-import type { ClusterReport, MemberReport as Member } from "../report";
-import { canWrite, named, unreachable } from "../verdict-types";
+import { type Deployment, recoveryAdvice } from "../advice";
+import { foreignPeersIn } from "../conditions/list";
+import { type Answering, measuredConditions, nameOf, names } from "../conditions/measured";
+import type { ClusterReport } from "../report";
+import { canWrite, named, outOfService } from "../verdict-types";
 import { conditionFindings } from "./conditions";
-import { examineEncryption } from "./encryption";
 import {
-  autoCompacting,
-  clockFix,
   fail,
   type Finding,
   judgeAlarm,
-  judgeBackup,
-  judgeCertificates,
-  judgeFsync,
-  judgeHistory,
-  judgeOpenFiles,
-  judgeSpace,
   judgeVoters,
   noAlarms,
-  noCertificates,
   ok,
   problemsOr,
   singleMember,
@@ -28,41 +20,49 @@ import {
   warn,
 } from "./findings";
 
-const skewWarningMs = 500;
-
-type Answering = Member & { readonly figures: NonNullable<Member["figures"]> };
-const nameOf = ({ name, id }: Pick<Member, "name" | "id">): string => name || id;
-const names = (members: readonly Member[]): string => members.map(nameOf).join(", ");
-const untold = (check: string): Finding => unknown(check, "No member has reported data for this check.");
-const worstFirst = <Item>(items: readonly Item[], badness: (item: Item) => number): Item[] =>
-  items.toSorted((a, b) => badness(b) - badness(a));
-
-function quorum({ members, leader, managed, verdict }: ClusterReport, deployment: Deployment): Finding {
-  // In managed mode, the verdict has the advice that fits the intended size.
-  const managedFix = managed && verdict.reasons.join(" ");
+function quorum(
+  { members, leader, managed, verdict, conditions = [] }: ClusterReport,
+  deployment: Deployment,
+): Finding {
+  const fenced = members.filter((member) => member.fenced === true);
+  const foreign = foreignPeersIn(conditions);
+  // The verdict has the advice that fits the intended size of managed mode, and members that are running already.
+  const ownFix =
+    foreign?.remedy ?? ((managed !== undefined || fenced.length > 0) && verdict.reasons.join(" "));
   const voters = members.filter(({ learner }) => !learner);
   const silent = members.filter(({ figures }) => figures === null);
-  const answering = voters.filter(({ figures }) => figures !== null).length;
+  const answering = voters.filter((voter) => voter.figures !== null && voter.fenced !== true).length;
   const spare = answering - Math.floor(voters.length / 2) - 1;
-  const text = `${unreachable(silent)}, leaving ${answering} of ${plural(voters.length, "voting member")}`;
+  const text = `${outOfService(silent, fenced)}, leaving ${answering} of ${plural(voters.length, "voting member")}`;
   if (spare < 0)
     return fail(
       "quorum",
       `${text}; the cluster has no quorum.`,
-      managedFix || `Restart the unreachable members. ${recoveryAdvice("static", "")}`,
+      ownFix || `Restart the unreachable members. ${recoveryAdvice("static", "")}`,
     );
-  if (leader === null)
+  // A fenced member knows no leader, even if the others have one.
+  if (leader === null && (fenced.length === 0 || verdict.kind === "no-quorum"))
     return fail(
       "quorum",
       "There is no leader.",
       "If no leader is elected, check the peer ports and the members' logs.",
     );
   if (verdict.singleMember === true) return singleMember;
-  if (silent.length === 0) return judgeVoters(voters.length, deployment);
+  if (silent.length + fenced.length === 0) {
+    const behind = voters.filter(({ state }) => state === "lagging");
+    if (behind.length > 0)
+      return warn(
+        "quorum",
+        `Replication to ${named(behind)} is lagging.`,
+        "Check the disk, CPU and network there.",
+      );
+    const found = judgeVoters(voters.length, deployment);
+    return found.state === "ok" || foreign?.remedy === undefined ? found : { ...found, fix: foreign.remedy };
+  }
   return warn(
     "quorum",
     `${text}; ${spare === 0 ? "one more failure will stop writes" : `the cluster can lose ${spare} more`}.`,
-    managedFix || `Restart or replace ${named(silent)}.`,
+    ownFix || `Restart or replace ${named(silent)}.`,
   );
 }
 
@@ -132,19 +132,6 @@ function ports(members: readonly Answering[], problems: readonly string[] | unde
   );
 }
 
-function clock(members: readonly Answering[]): Finding {
-  if (members.length < 2) return ok("clock", "No other member is available for a clock comparison.");
-  const sorted = worstFirst(members, ({ figures }) => figures.clockAheadMs);
-  const [first, last] = [sorted[0]!, sorted.at(-1)!];
-  const apartMs = first.figures.clockAheadMs - last.figures.clockAheadMs;
-  if (apartMs < skewWarningMs) return ok("clock", "The members' clocks are synchronized.");
-  return warn(
-    "clock",
-    `The clock on ${nameOf(first)} is ${written(millisecondsOf(apartMs))} ahead of ${nameOf(last)}.`,
-    clockFix,
-  );
-}
-
 function versions(members: readonly Answering[]): Finding {
   const groups = [
     ...Map.groupBy(members, ({ figures: { version, featureLevel } }) =>
@@ -200,46 +187,6 @@ function issuers(members: readonly Answering[]): Finding[] {
   );
 }
 
-function sharedCas(members: readonly Answering[]): Finding[] {
-  const affected = members.filter(({ machine }) => machine?.sharedCa !== undefined);
-  return [...Map.groupBy(affected, ({ machine }) => machine!.sharedCa!.risk)].map(([risk, group]) =>
-    warn("certificates", `${names(group)}: ${risk}`, group[0]!.machine!.sharedCa!.fix),
-  );
-}
-
-function compaction(
-  { members, revision, compactedRevision, compactedAt, time }: ClusterReport,
-  deployment: Deployment,
-): Finding {
-  const off = members.filter(({ machine }) => machine?.autoCompaction === false);
-  const on = members.filter(({ machine }) => machine?.autoCompaction === true);
-  if (off.length === 0) return on.length === 0 ? untold("compaction") : autoCompacting;
-  if (on.length > 0)
-    return warn(
-      "compaction",
-      `Automatic compaction is disabled on ${names(off)}.`,
-      "Only the leader runs automatic compaction. Set the same --auto-compaction-retention on all members.",
-    );
-  const ageMs = compactedAt === null ? undefined : Date.parse(time) - Date.parse(compactedAt);
-  return judgeHistory(
-    "Automatic compaction is disabled. ",
-    Number(revision),
-    compactedRevision === null ? undefined : Number(compactedRevision),
-    ageMs,
-    deployment,
-  );
-}
-
-/** Only root gets the state of quotas, and only from releases that have them. */
-function quotas({ quotas: found }: ClusterReport): Finding[] {
-  if (found === undefined) return [];
-  const fix = "Reduce the usage, or raise the limit in the setup file or with keelson quota set.";
-  return problemsOr(
-    found.map(({ text }) => warn("quotas", `${text}.`, fix)),
-    ok("quotas", "No prefix or user is near its quota."),
-  );
-}
-
 interface Examined {
   readonly overview: ClusterReport;
   /** What is wrong with the endpoints that the command was given. Undefined if a member runs the checks. */
@@ -247,21 +194,15 @@ interface Examined {
 }
 
 export function examineCluster({ overview, problems }: Examined): Finding[] {
-  const { verdict, alarms, lastBackup, backupSchedule } = overview;
+  const { verdict, alarms, conditions = measuredConditions(overview) } = overview;
   const { deployment = overview.managed === undefined ? "static" : "managed" } = overview;
-  const nowMs = Date.parse(overview.time);
   const members = overview.members.filter((member): member is Answering => member.figures !== null);
-  const machines = members.flatMap((member) =>
-    member.machine === undefined ? [] : [{ ...member.machine, name: nameOf(member) }],
-  );
-  const syncs = members.flatMap((member) => {
-    const p99Ms = member.figures.fsyncP99Ms ?? member.machine?.fsyncP99Ms;
-    return typeof p99Ms === "number" ? [{ name: nameOf(member), p99Ms }] : [];
-  });
   const releases = versions(members);
-  const open = members.filter(({ figures }) => figures.openWithoutTls);
-  const certificates = machines.flatMap(({ name, certificates: own }) =>
-    own.map(({ file, expiresAt }) => ({ name: `${file} on ${name}`, atMs: Date.parse(expiresAt) })),
+  // Releases have different settings, so these are compared only when the versions agree.
+  const differences = releases.state === "ok" ? settings(members) : [];
+  // Settings that differ are printed once, under their released check name.
+  const listed = conditions.filter(
+    ({ name, advisory }) => name !== "shared-settings" || advisory !== true || differences.length === 0,
   );
   return [
     quorum(overview, deployment),
@@ -276,68 +217,9 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
     verdict.slowness === undefined
       ? ok("speed", "No slow members.")
       : warn("speed", verdict.slowness.sentence, `${verdict.slowness.fix} Run keelson top for details.`),
-    ...problemsOr(
-      [
-        ...machines
-          .filter((machine) => !machine.syncs)
-          .map(({ name }) =>
-            fail(
-              "disk",
-              `fsync is disabled on ${name}: a power failure can lose acknowledged writes.`,
-              "Remove --unsafe-no-fsync.",
-            ),
-          ),
-        ...worstFirst(syncs, ({ p99Ms }) => p99Ms).map(({ name, p99Ms }) => judgeFsync(`on ${name}`, p99Ms)),
-      ],
-      untold("disk"),
-    ),
-    ...problemsOr(
-      worstFirst(members, ({ figures }) => figures.databaseBytes).map(({ figures, ...member }) =>
-        judgeSpace(
-          `on ${nameOf(member)}`,
-          figures.databaseBytes,
-          figures.quotaBytes,
-          figures.diskFreeBytes,
-          deployment,
-        ),
-      ),
-      untold("space"),
-    ),
-    ...quotas(overview),
-    clock(members),
     ...ports(members, problems),
-    ...problemsOr(
-      [
-        ...(open.length === 0
-          ? []
-          : [
-              warn(
-                "certificates",
-                `Remote clients can connect to ${names(open)} without TLS.`,
-                tlsAdvice(deployment),
-              ),
-            ]),
-        ...sharedCas(members),
-        ...judgeCertificates(certificates, nowMs),
-      ],
-      noCertificates,
-    ),
-    // Releases have different settings, so these are compared only when the versions agree.
-    ...(releases.state === "ok" ? problemsOr(settings(members), releases) : [releases]),
-    ...problemsOr(
-      worstFirst(machines, ({ openFiles, openFilesMax }) => openFiles / openFilesMax).map(
-        ({ name, openFiles, openFilesMax }) => judgeOpenFiles(name, openFiles, openFilesMax, deployment),
-      ),
-      untold("descriptors"),
-    ),
-    compaction(overview, deployment),
-    judgeBackup(
-      lastBackup === null ? undefined : { ...lastBackup, ageMs: nowMs - Date.parse(lastBackup.takenAt) },
-      backupSchedule ?? undefined,
-      deployment,
-    ),
-    ...examineEncryption(overview),
+    ...problemsOr(differences, releases),
     ...issuers(members),
-    ...conditionFindings(overview.conditions ?? []),
+    ...conditionFindings(listed),
   ];
 }

@@ -1,23 +1,11 @@
 /** Presents the list of conditions as findings. */
-import { type ClusterCondition, grouped, outcomeOf, sentenceOf } from "../conditions/list";
-import type { Finding } from "./findings";
+import { type ClusterCondition, isProblem, sentenceOf, shownGroups } from "../conditions/list";
+import { fail, type Finding, ok, unknown, warn } from "./findings";
 
-const states = {
-  failed: "warn",
-  overdue: "warn",
-  warning: "warn",
-  "not-checked": "unknown",
-  verified: "ok",
-} as const;
-
-/** Every problem is a finding. A condition without problems gets one finding, from its weakest evidence. */
 export function conditionFindings(conditions: readonly ClusterCondition[]): Finding[] {
-  return [...Map.groupBy(conditions, ({ name }) => name)].flatMap(([check, all]) => {
-    const findings = grouped(all).map((group): Finding => {
-      const { remedy } = group[0]!;
-      const state = states[outcomeOf(group[0]!)];
-      return { check, state, text: sentenceOf(group), ...(remedy !== undefined && { fix: remedy }) };
-    });
-    return findings.filter(({ state }, at) => at === 0 || state === "warn");
+  return shownGroups(conditions).map((group) => {
+    const { name, state, critical, remedy = "" } = group[0]!;
+    if (isProblem(group[0]!)) return (critical === true ? fail : warn)(name, sentenceOf(group), remedy);
+    return (state === "verified" ? ok : unknown)(name, sentenceOf(group));
   });
 }

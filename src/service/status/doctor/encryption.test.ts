@@ -21,7 +21,7 @@ function findingsOf(
 }
 
 test.each([
-  [[off, older], "ok: Encryption at rest is disabled."],
+  [[off, older], "unknown: Encryption at rest is disabled."],
   [
     [done, done, { ...done, masterKeyId: "b" }],
     "ok: Data directory: encrypted on m1, m2, m3. Master key: a on m1, m2; b on m3. No other master key is required.",
@@ -43,7 +43,7 @@ test.each([
 );
 
 test("unencrypted backups are reported only where some data is encrypted", () => {
-  expect(findingsOf([off], {})).toStartWith("ok:");
+  expect(findingsOf([off], {})).toStartWith("unknown:");
   expect(findingsOf([done], {})).toBe(
     "warn: The data directory is encrypted, but the scheduled backups are not.",
   );

@@ -2,7 +2,7 @@
 import { plural } from "../../../base/text/format";
 import type { EncryptionRisk } from "../encryption-risks";
 import { encryptedMembers, masterKeysText, statesText, usesEncryption } from "../encryption-summary";
-import type { ClusterReport } from "../report";
+import type { ReportFacts } from "../report";
 import { type Finding, ok, problemsOr, unknown, warn } from "./findings";
 
 export type Schedule =
@@ -10,7 +10,7 @@ export type Schedule =
 
 const check = "encryption";
 
-export const notEncrypted = ok(check, "Encryption at rest is disabled.");
+export const notEncrypted = unknown(check, "Encryption at rest is disabled.");
 
 export function judgeRisks(prefix: string, risks: readonly EncryptionRisk[]): Finding[] {
   return risks.map(({ risk, fix }) => warn(check, prefix + risk, fix));
@@ -34,7 +34,7 @@ export function judgeBackupEncryption(isDirectoryEncrypted: boolean, schedule: S
   ];
 }
 
-export function examineEncryption(overview: ClusterReport): Finding[] {
+export function examineEncryption(overview: ReportFacts): Finding[] {
   const members = encryptedMembers(overview);
   const isUsed = usesEncryption(members);
   const known = members.filter(({ isKnown }) => isKnown);

@@ -74,13 +74,14 @@ export function problemsOr(findings: readonly Finding[], otherwise: Finding): Fi
 }
 
 const dayMs = 86_400_000;
-const fsyncWarningMs = 25;
+/** The limit that the manual requires of a disk. */
+const fsyncWarningMs = 10;
 const openFilesMin = 8_192;
 const certificateWarningDays = 30;
 /** The backup age that causes a warning: a day plus two hours, because a daily backup may run late. */
 const backupAgeMsMax = 26 * 3_600_000;
-const fullShare = 0.8;
-const diskFreeBytesMin = 1024 ** 3;
+export const fullShare = 0.8;
+export const diskFreeBytesMin = 1024 ** 3;
 
 export const clockFix = "Run chrony or systemd-timesyncd on every host.";
 
@@ -158,7 +159,7 @@ export function judgeCertificates(
       if (atMs <= nowMs) return fail("certificates", `${name} expired ${span(nowMs - atMs)} ago.`, fix);
       if (atMs - nowMs < certificateWarningDays * dayMs)
         return warn("certificates", `${name} expires in ${span(atMs - nowMs)}.`, fix);
-      return ok("certificates", `All certificates are valid for at least ${span(atMs - nowMs)}.`);
+      return ok("certificates", `The next known expiry is in ${span(atMs - nowMs)}: ${name}.`);
     });
 }
 

@@ -1,0 +1,37 @@
+/** Reports the state of the background jobs that look after a member's storage. */
+import { type Conditions, verified, warning } from "../base/domain/condition";
+import type { StorageParts } from "./assembly/storage";
+
+export function addJobConditions(conditions: Conditions, parts: StorageParts): void {
+  const { housekeeping, encryption, scrub, logScrub, indexSaver } = parts;
+  for (const job of [scrub, logScrub, indexSaver]) conditions.add(() => job.condition());
+  const pausable = [
+    ["compaction", "Compaction", housekeeping.compaction],
+    ["defragmentation", "Defragmentation", housekeeping.defragmentation],
+    ["row-conversion", "Row conversion", housekeeping.conversion],
+    ["key-removal", "The removal of old data keys", encryption],
+  ] as const;
+  // A backup or a long read pauses these jobs in a healthy cluster too, so a pause is only a warning.
+  const remedy = "The job continues automatically once the cause is gone.";
+  for (const [name, title, job] of pausable)
+    conditions.add(() =>
+      job.pauseReason === undefined
+        ? verified(name, `${title} is not blocked.`)
+        : warning(name, `${title} is paused: ${job.pauseReason}.`, remedy),
+    );
+}
+
+/** The jobs that are not advancing, for members up to release 0.4.0, which do not read conditions. */
+export function pausedJobsOf({ housekeeping, encryption, scrub, logScrub }: StorageParts): string[] {
+  const jobs = {
+    compaction: housekeeping.compaction,
+    defragmentation: housekeeping.defragmentation,
+    "row conversion": housekeeping.conversion,
+    "the removal of old data keys": encryption,
+    "the scrub": scrub,
+    "the repair of the Raft log": logScrub,
+  };
+  return Object.entries(jobs).flatMap(([name, { pauseReason }]) =>
+    pauseReason === undefined ? [] : [`${name} is paused: ${pauseReason}`],
+  );
+}

@@ -1,0 +1,45 @@
+/** The state of the cluster as one member sees it. */
+import type { BackupProblem } from "../../backup/health";
+import type { ClusterLabel } from "../../base/domain/cluster-label";
+import type { ManagedState } from "../managed/state";
+import type { Deployment } from "./advice";
+import type { ClusterCondition } from "./conditions/list";
+import type { LastBackup } from "./last-backup";
+import type { MemberView } from "./member-state";
+import type { QuotaReport } from "./quota-findings";
+import type { ClusterEvent } from "./recent-events";
+import type { Verdict } from "./verdict";
+
+export interface ClusterView {
+  readonly clusterId: string;
+  readonly label?: ClusterLabel | undefined;
+  /** The id of the member that made this view. */
+  readonly self: string;
+  readonly leader: string | undefined;
+  readonly term: number;
+  readonly revision: number;
+  /** Negative if the history has never been compacted. */
+  readonly compactedRevision: number;
+  readonly compactedAtMs: number | undefined;
+  readonly featureLevel: number;
+  readonly members: readonly MemberView[];
+  readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
+  readonly verdict: Verdict;
+  readonly conditions: readonly ClusterCondition[];
+  readonly lastBackup: LastBackup | undefined;
+  /** Whether a scheduled backup is overdue. Undefined if there is no backup schedule. */
+  readonly backupOverdue: boolean | undefined;
+  readonly backupProblem?: BackupProblem | undefined;
+  readonly backupEncryption?:
+    { readonly encrypted: boolean; readonly unencryptedBackups: number } | undefined;
+  readonly deployment: Deployment;
+  /** Undefined unless this member runs in managed mode. */
+  readonly managed?: ManagedState | undefined;
+  /** The quotas that are nearly exhausted or exceeded. Undefined unless the caller is root. */
+  readonly quotas?: readonly QuotaReport[] | undefined;
+  /** The latest events of all members, newest first. */
+  readonly events: readonly ClusterEvent[];
+}
+
+/** What the conditions and the verdict are derived from. */
+export type ViewFacts = Omit<ClusterView, "conditions" | "verdict">;

@@ -1,0 +1,23 @@
+/** Asks the members for what the report of `report.ts` needs. */
+import type { Call } from "../../api/call";
+import type { ApiServices } from "../services";
+import { type ClusterReport, reportedFacts } from "./report";
+
+/** Polls all members. A thorough report also has their host details, and for root a new check of the backups. */
+export async function clusterReport(
+  { status, backups }: Pick<ApiServices, "status" | "backups">,
+  call: Call,
+  isThorough: boolean,
+): Promise<ClusterReport> {
+  const [isBackupChecked, machines] = await Promise.all([
+    isThorough ? backups.check(call) : true,
+    isThorough ? status.machines(call) : undefined,
+  ]);
+  const examination = { isBackupChecked, machines };
+  const { verdict, conditions, ...facts } = await status.askedView(call, undefined, examination);
+  return {
+    ...reportedFacts(facts, Date.now(), examination),
+    verdict: { ...verdict, reasons: [...verdict.reasons] },
+    conditions: [...conditions],
+  };
+}
