@@ -145,7 +145,7 @@ test("every release with a lower feature level refuses a directory with users, a
     ctl(words);
   await server.kill();
   for (const release of Object.keys(releases) as Release[]) {
-    if (releases[release].featureLevel === newestLevel) continue;
+    if (releases[release].featureLevel >= newestLevel) continue;
     const started = startKeelson({ executable: ensureReleased(release), dataDir: server.dataDir });
     await expect(started).rejects.toThrow(/start (the|a) newer/);
   }
