@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { Cluster, type Node } from "../../test/sim/cluster";
 import { lines, put } from "../../test/sim/lagging";
+import { refuse } from "../base/errors";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Journal } from "../state/database/position";
 import { compareHashes } from "./consistency";
@@ -187,6 +188,26 @@ describe("the comparison before serving", () => {
     const again = restart(cluster, node(wrong));
     expect(() => cluster.clock.settle(again.health.consistency.checkBeforeServing())).toThrow("cannot serve");
     cluster.clock.settle(leader.health.consistency.checkBeforeServing());
+  });
+
+  test("a member keeps starting if a restore replaces the state that it is hashing", () => {
+    const { cluster, leader, node } = clusterOf(3);
+    const again = restart(cluster, node(cluster.followers()[0]!));
+    const { state } = again;
+    state.keys.hashKV = (revision) => ({
+      next() {
+        // This is how a replaced state fails its readers.
+        if (state.compactedRevision > revision) throw refuse("timeout");
+        return undefined;
+      },
+      close() {},
+    });
+    again.yield = () => again.pause(1);
+    const checked = again.health.consistency.checkBeforeServing();
+    const revision = BigInt(cluster.clock.settle(leader.write(put("k"))).revision);
+    const value = { $typeName: "etcdserverpb.CompactionRequest", revision, physical: false } as const;
+    cluster.clock.settle(Promise.all([checked, leader.write({ case: "compaction", value })]));
+    expect(lines(node(again), "skipped a hash check: the revision has been compacted")).toBe(1);
   });
 
   test("when all members start together, each hashes its data only once", () => {

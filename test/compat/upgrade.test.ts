@@ -14,6 +14,7 @@ import { GrpcClient, statusOfReply } from "../tools/grpc-client";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { startKeelson } from "../tools/server";
 import { ensureReleased, type Release, releases, testedReleases } from "../tools/released";
+import { untilStoredStateVerified } from "../tools/stored-state";
 import { until } from "../tools/until";
 
 /** Longer than by default: what waits for processors of a busy machine is not what is measured here. */
@@ -113,6 +114,7 @@ const upgradeFrom = (release: Release): Scenario => ({
     // If the feature level is unchanged, a member can still be downgraded.
     if (releaseLevel === newestLevel) await replace(run, first!, "release");
     else await refusedFromNowOn(run, first!);
+    await untilStoredStateVerified(leader.clientUrl, 3);
     run.note(`the slowest write took ${worst.toFixed(0)} ms`);
     run.require(worst <= heldMsMax, `writes were held up for ${worst.toFixed(0)} ms`);
   },

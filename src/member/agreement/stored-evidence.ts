@@ -41,17 +41,18 @@ export interface ComparisonBounds {
   /** The time from a start to the first request for a comparison, and between requests until one has a verdict. */
   readonly delayMs: number;
   readonly intervalMs: number;
+  /** Evidence is too old after this time, plus `overdueScans` times the duration of a scan, but at most after two days. */
+  readonly overdueMs: number;
   readonly sliceRows: number;
 }
 
 export const defaultComparisonBounds: ComparisonBounds = {
   delayMs: 3_000,
   intervalMs: 3_600_000,
+  overdueMs: 3 * 3_600_000,
   sliceRows: 500,
 };
 
-/** Evidence is too old after this time, plus `overdueScans` times the duration of a scan, but at most after two days. */
-const overdueMs = 3 * 3_600_000;
 const overdueScans = 4;
 const overdueMsMax = 48 * 3_600_000;
 const name = "stored-state";
@@ -127,7 +128,7 @@ export class StoredEvidence {
   }
 
   #condition(): Condition {
-    const { clock, fence, scans } = this.#parts;
+    const { clock, fence, scans, bounds } = this.#parts;
     const { outcome, parts = [] } = this.#verdict ?? {};
     if (outcome === "differs") {
       const remedy =
@@ -152,7 +153,7 @@ export class StoredEvidence {
       );
     }
     const ageMs = clock.monotonicMs() - this.#sinceMs;
-    if (ageMs > Math.min(overdueMs + overdueScans * scans.longestMs, overdueMsMax)) {
+    if (ageMs > Math.min(bounds.overdueMs + overdueScans * scans.longestMs, overdueMsMax)) {
       const remedy = "Check that the member is in sync. The leader's log says why a member was skipped.";
       return overdue(
         name,
