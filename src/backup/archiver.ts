@@ -11,6 +11,7 @@ import {
   checksumOf,
   encodeEntries,
   encodeSegment,
+  type EndState,
   pathOf,
   type Segment,
 } from "./segment";
@@ -54,7 +55,9 @@ export class Archiver {
     await leader.confirm();
     // Log time may have been set back meanwhile.
     const untilMs = Math.min(startedAtMs, leader.wallMs());
-    const { appliedIndex: lastIndex, revision } = leader.state;
+    const { appliedIndex: lastIndex, revision, digest } = leader.state;
+    const endState =
+      digest === undefined ? undefined : { digest, databaseBytes: leader.state.sizes().inUseBytes };
     await this.#hasher.update(always);
     const isWanted = always || this.#hasher.unrecorded !== undefined;
     if (this.index === undefined || this.index < lastIndex || isWanted) {
@@ -67,7 +70,7 @@ export class Archiver {
     }
     for (let isOwed = isWanted; this.index < lastIndex || isOwed; isOwed = false) {
       if (!leader.isCurrent()) throw refuse("leaderChanged");
-      if (await this.#writeSegment(this.index + 1, { lastIndex, revision, untilMs })) continue;
+      if (await this.#writeSegment(this.index + 1, { lastIndex, revision, untilMs }, endState)) continue;
       const earliest: LogIndex = Math.max(this.index + 1, leader.log.firstIndex - 1);
       const { backups } = await this.catalog.filesOf(this.series);
       const base = backups.findLast(({ appliedIndex }) => appliedIndex >= earliest);
@@ -82,7 +85,11 @@ export class Archiver {
    * Archives the entries from `firstIndex` to at most `end.lastIndex` as one segment. Returns false if it stops at an
    * entry that cannot be archived: a restore command, or an entry that is no longer in the Raft log.
    */
-  async #writeSegment(firstIndex: LogIndex, end: Omit<Segment, "series" | "firstIndex">): Promise<boolean> {
+  async #writeSegment(
+    firstIndex: LogIndex,
+    end: Omit<Segment, "series" | "firstIndex">,
+    endState: EndState | undefined,
+  ): Promise<boolean> {
     const { log } = this.leader;
     const parts: Buffer[] = [];
     let lastEntries: ArchivedEntry[] = [];
@@ -106,10 +113,14 @@ export class Archiver {
     const reached =
       next > end.lastIndex
         ? end
-        : { lastIndex: next - 1, revision: 0, untilMs: Math.max(0, proposedAtMs - 1) };
+        : {
+            lastIndex: next - 1,
+            revision: this.leader.revisionBeforeRestore(next) ?? 0,
+            untilMs: Math.max(0, proposedAtMs - 1),
+          };
     let segment: Segment = { series: this.series, firstIndex, ...reached };
     const hash = reached === end ? this.#hasher.unrecorded : undefined;
-    let file = await encodeSegment(segment, parts, hash);
+    let file = await encodeSegment(segment, parts, hash, reached === end ? endState : undefined);
     // Read the recipients after the entries. Otherwise an entry that follows a change of recipients could be encrypted
     // to the previous ones.
     const recipients = this.leader.recipients();

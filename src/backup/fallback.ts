@@ -5,7 +5,7 @@ import { BackupError, isDamage, MissingIdentity } from "../destination/backup-er
 import { Catalog } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Backup } from "./manifest";
-import { UnusableBackup } from "./replay";
+import { UnusableBackup } from "./import-backup";
 import { earlierPlans, endOf, formatPreciseTime, type RestorePlan } from "./restore-plan";
 import type { Segment } from "./segment";
 import { readChecked } from "../destination/checked";

@@ -7,9 +7,10 @@ import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../base/ports";
 import type { S3Settings } from "../destination/options";
 import { answerJobs } from "../storage/jobs/job-thread";
+import { Pace } from "../storage/jobs/pace";
 import { hasEncryptedFiles, withIdentities } from "./encryption";
 import { restoreWithFallback } from "./fallback";
-import { fetchSnapshot } from "./fetch";
+import { type DatabaseFacts, fetchDatabase, fetchSnapshot } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
 import { openStore } from "../destination/open-store";
 import { requireFreeSpace } from "../destination/free-space";
@@ -17,6 +18,8 @@ import { verifyPlan } from "./verify";
 
 export interface Fetched {
   readonly revision: Revision;
+  /** Present if the file is a state database. */
+  readonly facts?: DatabaseFacts;
   readonly warnings: readonly string[];
 }
 
@@ -26,12 +29,16 @@ export interface FetchJob {
   readonly s3: S3Settings;
   readonly plan: RestorePlan;
   readonly identities: readonly Identity[];
-  /** The member's keys, which encrypt all files that the job writes. */
+  /** The keys that encrypt all files that the job writes. */
   readonly dataKeys: SharedArrayBuffer;
   /** The snapshot file to write, or the temporary folder of a verification. */
   readonly path: string;
   /** The disk space to leave free for the member's next SQLite checkpoint. */
   readonly checkpointBytes: number;
+  /** If set, a fetch writes a state database instead of a snapshot file. */
+  readonly database?: { readonly compression: boolean };
+  /** Set if nobody waits for the job. It then pauses regularly. */
+  readonly isBackground?: boolean;
 }
 
 const unencryptedCopy = "the backup is encrypted, but this member stores its copy unencrypted";
@@ -39,8 +46,10 @@ const unencryptedCopy = "the backup is encrypted, but this member stores its cop
 answerJobs<FetchJob>(async (job, tell, unwanted) => {
   const { kind, destination, s3, plan, path, checkpointBytes } = job;
   const store = withIdentities(openStore(destination, s3), job.identities, new DataKeys(job.dataKeys));
+  const pace = new Pace(unwanted, () => job.isBackground === true);
   const progress: ReportProgress = (done, total) => {
     if (Atomics.load(unwanted, 0) === 1) throw new Error("canceled");
+    pace.step();
     requireFreeSpace(dirname(path), statfsSync(dirname(path)), checkpointBytes);
     tell(done, total);
   };
@@ -49,12 +58,14 @@ answerJobs<FetchJob>(async (job, tell, unwanted) => {
       mkdirSync(path, { recursive: true, mode: 0o700 });
       return await verifyPlan(store, plan, path, progress);
     }
-    const { result, warnings } = await restoreWithFallback(store, plan, (tried) =>
-      fetchSnapshot(store, tried, path, progress),
-    );
+    const { result, warnings } = await restoreWithFallback(store, plan, async (tried) => {
+      if (job.database === undefined) return { revision: await fetchSnapshot(store, tried, path, progress) };
+      const facts = await fetchDatabase(store, tried, path, progress, job.database.compression);
+      return { revision: facts.revision, facts };
+    });
     const exposure =
       hasEncryptedFiles(plan) && store.localKeys?.active === undefined ? [unencryptedCopy] : [];
-    return { revision: result, warnings: [...warnings, ...exposure] } satisfies Fetched;
+    return { ...result, warnings: [...warnings, ...exposure] } satisfies Fetched;
   } finally {
     if (kind === "verify") rmSync(path, { recursive: true, force: true });
     await store.close?.();

@@ -1,4 +1,4 @@
-/** Writes the state at a restore point as a snapshot file in etcd's format. */
+/** Writes the state at a restore point as a snapshot file in etcd's format, or as a database for a preview. */
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -6,16 +6,20 @@ import { encrypt } from "../base/crypto/age/stream";
 import { noKeys } from "../base/crypto/data-keys";
 import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../base/ports";
+import { StateMachine } from "../state/state-machine";
 import { systemDisk } from "../storage/disk";
 import { ContentReader } from "../storage/encryption/content-reader";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
+import { contentsOf, type SnapshotFacts } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
 import { BackupError } from "../destination/backup-error";
 import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
+import { isDiskFull } from "./restore-space";
 import type { Store } from "../destination/store";
 
 const pieceBytes = 1024 ** 2;
+const vacuumPages = 1_000;
 
 /**
  * Writes the snapshot file to `path` atomically, encrypted if there are `recipients`. This blocks the thread for a long
@@ -46,12 +50,42 @@ export async function fetchSnapshot(
     systemDisk().syncDirectory(dirname(path));
     return revision;
   } catch (error) {
-    if (!["ENOSPC", "EDQUOT", "SQLITE_FULL"].includes(String((error as { code?: unknown }).code)))
-      throw error;
+    if (!isDiskFull(error)) throw error;
     throw new BackupError("unavailable", `not enough free space in ${dirname(path)} for the snapshot`);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+export type DatabaseFacts = Pick<
+  SnapshotFacts,
+  "revision" | "leases" | "users" | "roles" | "authEnabled" | "sha256"
+>;
+
+/**
+ * Writes a state database to `path`. That takes far less space than a snapshot file, which is not compressed. `sha256` is
+ * that of the equivalent snapshot. After a failure, the caller must remove the folder.
+ */
+export async function fetchDatabase(
+  store: Store,
+  plan: RestorePlan,
+  path: string,
+  progress: ReportProgress,
+  compression: boolean,
+): Promise<DatabaseFacts> {
+  const step = (at: number) => stepOf(progress, plan.backup.bytes, at, 2);
+  const built = await buildDatabase(store, plan, path, step(0), { compression });
+  using database = openStateDatabase(path, store.localKeys);
+  database.run("PRAGMA wal_autocheckpoint = 1000");
+  const sha256 = built.sha256 ?? new SnapshotWriter(database).digest(step(1)).toHex();
+  const state = StateMachine.open(database);
+  // The pages that a replayed compaction has freed would count towards the quota.
+  while (!state.vacuumStep(vacuumPages)) state.flush();
+  const contents = contentsOf(state);
+  state.close();
+  // The caller gets only the database file.
+  database.run("PRAGMA journal_mode = DELETE");
+  return { ...contents, sha256 };
 }
 
 /** Returns the path of the encrypted copy. */

@@ -33,6 +33,8 @@ export interface Leader {
   readonly state: HashSource["state"] & {
     readonly appliedIndex: LogIndex;
     readonly lineage: Lineage | undefined;
+    readonly digest: string | undefined;
+    sizes(): { readonly inUseBytes: number };
   };
   readonly log: {
     readonly firstIndex: LogIndex;
@@ -51,6 +53,8 @@ export interface Leader {
   confirm(): Promise<void>;
   /** The log entry that last replaced the whole store, or 0. The archive cannot continue past it without a backup. */
   lastRestoreIndex(): LogIndex;
+  /** The last revision of the store that the log entry `index` has replaced, if it did. */
+  revisionBeforeRestore(index: LogIndex): Revision | undefined;
   pin(): Promise<SnapshotSource>;
   /** The cluster's age recipients, sorted. Without any, files are not encrypted. */
   recipients(): readonly string[];

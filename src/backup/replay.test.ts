@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { scratchDir } from "../../test/tools/server";
@@ -10,12 +10,13 @@ import {
 import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { encodeRecord } from "../state/mvcc/record";
 import { accountingLevel, digestLevel } from "../base/feature-level";
+import { NamedRecords } from "../state/database/named-records";
 import { storedKinds } from "../state/stored-kinds";
 import { SeededRng } from "../base/rng";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";
 import { buildDatabase } from "./replay";
-import { planRestore, type RestorePoint } from "./restore-plan";
+import { planRestore, type RestorePoint, spansOf } from "./restore-plan";
 import { pathOf } from "./segment";
 import { type CommandInit, TestCluster } from "./test-support";
 
@@ -215,4 +216,35 @@ test("migrated users replay by the cluster's feature level, although a backup ha
   });
   await runner.archive(false);
   expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), users: [["alice", 9n]] });
+});
+
+test("a replay with another outcome fails, and names the last point that matches", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  await runner.tick();
+  cluster.apply({ operation: { case: "clusterVersion", value: { featureLevel: digestLevel } } });
+  cluster.put("a");
+  await runner.archive(false);
+  cluster.apply({ operation: { case: "record", value: { kind: "any", name: "a", value: "1" } } });
+  await runner.archive(false);
+  expect(await restored(cluster, {})).toEqual(contentOf(cluster.state));
+
+  using _ = spyOn(NamedRecords.prototype, "apply").mockReturnValue("recordChanged");
+  await expect(restored(cluster, {})).rejects.toThrow(/replays differently.*--to-revision 2$/);
+  expect(await restored(cluster, { revision: 2 })).toMatchObject({ revision: 2 });
+
+  const file = cluster.files.get(pathOf((await cluster.contents()).segments.at(-1)!))!;
+  file[file.indexOf(cluster.state.digest!)]! ^= 1;
+  await expect(restored(cluster, {})).rejects.toThrow("is truncated or corrupt");
+});
+
+test("the range that a restore ends includes the last revision before it", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  await runner.tick();
+  for (const key of ["a", "b"]) cluster.put(key);
+  cluster.apply({ operation: { case: "restore", value: { id: "1" } } });
+  await runner.archive(false);
+  expect(spansOf(await cluster.contents()).at(-1)).toMatchObject({ fromRevision: 1, untilRevision: 3 });
+  expect(await restored(cluster, { revision: 3 })).toMatchObject({ revision: 3 });
 });

@@ -1,7 +1,7 @@
 /** Rebuilds the state at a restore point. Downloads a backup, then replays the archived log entries on top of it. */
 import type { Database } from "bun:sqlite";
-import { rmSync } from "node:fs";
 import { open } from "node:fs/promises";
+import { dirname } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { noKeys } from "../base/crypto/data-keys";
 import { decodeCommand } from "../member/requests/command-codec";
@@ -11,14 +11,16 @@ import { uncertaintyText } from "../state/history/clock-jumps";
 import { Generation } from "../state/database/generation";
 import { StateMachine } from "../state/state-machine";
 import { encodePieces } from "../storage/encryption/sealed-file";
-import { BadSnapshot, snapshotToDatabase } from "../storage/snapshot-file";
+import type { ImportCompression } from "../storage/etcd-files/import";
 import { openStateDatabase } from "../storage/sqlite";
 import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
 import { readSegment, readSnapshot } from "./encryption";
+import { importBackup, UnusableBackup } from "./import-backup";
 import type { Backup } from "./manifest";
 import { OmittedRecords } from "./omitted-records";
 import { pointText, type RestorePlan } from "./restore-plan";
-import { type ArchivedEntry, decodeSegment, pathOf, type Segment } from "./segment";
+import { explainingSpace } from "./restore-space";
+import { type ArchivedEntry, decodeSegment, pathOf, type Segment, stateOfSegment } from "./segment";
 import type { Store } from "../destination/store";
 import { TimeCut } from "./time-cut";
 
@@ -26,16 +28,17 @@ import { TimeCut } from "./time-cut";
 const parallelSegments = 8;
 const sweepRows = 10_000;
 
-/** A backup's snapshot is damaged or missing. `fallback.ts` then tries an earlier backup. */
-export class UnusableBackup extends BackupError {
-  constructor(message: string) {
-    super("damaged", message);
-  }
-}
-
 export interface Reached {
   readonly revision: number;
   readonly appliedIndex: number;
+  /** The SHA-256 with which the backup's snapshot ends. Absent if a log was replayed. */
+  readonly sha256?: string;
+}
+
+interface BuildOptions {
+  readonly compression?: ImportCompression;
+  /** If the plan has log segments, this is called with the backup's state and after each entry. */
+  readonly observe?: (state: StateMachine) => void;
 }
 
 /**
@@ -70,38 +73,27 @@ export async function download(
   await file.sync();
 }
 
-/**
- * Writes a new state database. Blocks for long, so a server runs it in a Worker. If the plan has log segments, `observe`
- * is called with the backup's state and after each entry.
- */
-export async function buildDatabase(
+/** Writes a new state database, which the caller must sync. Blocks for long, so a server runs it in a Worker. */
+export function buildDatabase(
   store: Store,
   plan: RestorePlan,
   path: string,
   progress: ReportProgress,
-  observe: (state: StateMachine) => void = () => {},
+  { compression = "by-level", observe }: BuildOptions = {},
 ): Promise<Reached> {
-  const step = (at: number) => stepOf(progress, plan.backup.bytes, at, 3);
-  const snapshot = `${path}.snapshot`;
-  try {
-    await download(store, plan.backup, snapshot, step(0));
-    snapshotToDatabase(snapshot, path, step(1), { keys: store.localKeys, compression: "by-level" });
-  } catch (error) {
-    if (!(error instanceof BadSnapshot)) throw error;
-    throw new UnusableBackup(
-      error.message.replaceAll(snapshot, `${store.destination}/${plan.backup.name}.db`),
-    );
-  } finally {
-    rmSync(snapshot, { force: true });
-  }
-  if (plan.segments.length === 0) return plan.backup;
-  using database = openStateDatabase(path, store.localKeys);
-  database.run("PRAGMA wal_autocheckpoint = 10000");
-  const state = await replayOnto(database, store, plan, step(2), observe);
-  const { revision, appliedIndex } = state;
-  state.close();
-  database.run("PRAGMA wal_checkpoint(TRUNCATE)");
-  return { revision, appliedIndex };
+  const { backup } = plan;
+  const step = (at: number) => stepOf(progress, backup.bytes, at, 2);
+  return explainingSpace(store, plan, dirname(path), async () => {
+    const sha256 = await importBackup(store, backup, path, step(0), compression);
+    if (plan.segments.length === 0) return { ...backup, sha256 };
+    using database = openStateDatabase(path, store.localKeys);
+    database.run("PRAGMA wal_autocheckpoint = 1000");
+    const state = await replayOnto(database, store, plan, step(1), observe);
+    const { revision, appliedIndex } = state;
+    state.close();
+    database.run("PRAGMA wal_checkpoint(TRUNCATE)");
+    return { revision, appliedIndex };
+  });
 }
 
 /** Replays the plan's log segments onto a database with the state of its backup. */
@@ -167,7 +159,8 @@ async function replay(
   const all = [...segments, ...laterSegments];
   let [done, lastIndex] = [0, state.appliedIndex];
   let previous: readonly ArchivedEntry[] = [];
-  for await (const { segment, entries } of readSegments(store, all)) {
+  let matchedRevision = state.revision;
+  for await (const { segment, entries, digest } of readSegments(store, all)) {
     if (cut !== undefined && done >= segments.length) cut.isReached = true;
     if (entries instanceof BackupError) {
       // After the cut, segments are only searched for clock jumps. Damage there does not prevent this restore.
@@ -199,6 +192,17 @@ async function replay(
     const isApplied = state.appliedIndex === segment.lastIndex;
     if (isApplied && segment.revision !== 0 && segment.revision !== state.revision)
       throw mismatch(pathOf(segment));
+    if (isApplied && digest !== undefined) {
+      if (digest !== state.digest) {
+        throw new BackupError(
+          "damaged",
+          `${store.destination}/${pathOf(segment)} replays differently than the cluster applied it (digest ` +
+            `${state.digest ?? "none"} instead of ${digest} at entry ${segment.lastIndex}); if the cluster is running, take a ` +
+            `new backup; to restore the latest point that matches, use --to-revision ${matchedRevision}`,
+        );
+      }
+      matchedRevision = state.revision;
+    }
     progress(++done, all.length);
   }
   const uncertain = cut?.uncertainty(state);
@@ -223,7 +227,7 @@ function agree(previous: readonly ArchivedEntry[], entries: readonly ArchivedEnt
 async function* readSegments(
   store: Store,
   segments: readonly Segment[],
-): AsyncIterable<{ segment: Segment; entries: ArchivedEntry[] | BackupError }> {
+): AsyncIterable<{ segment: Segment; entries: ArchivedEntry[] | BackupError; digest: string | undefined }> {
   for (let from = 0; from < segments.length; from += parallelSegments) {
     const batch = segments.slice(from, from + parallelSegments);
     const files = await Promise.all(batch.map((segment) => readSegment(store, segment).catch(asUnreadable)));
@@ -231,7 +235,11 @@ async function* readSegments(
       const file = files[at]!;
       const entries =
         file instanceof BackupError ? file : await decodeSegment(segment, file).catch(asUnreadable);
-      yield { segment, entries };
+      yield {
+        segment,
+        entries,
+        digest: file instanceof BackupError ? undefined : stateOfSegment(file)?.digest,
+      };
     }
   }
 }

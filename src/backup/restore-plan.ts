@@ -62,8 +62,12 @@ export function spansOf({ backups, segments }: Contents): Span[] {
   for (const ofSeries of bySeries(backups)) {
     let coveredIndex = -1;
     for (const backup of ofSeries) {
-      if (backup.appliedIndex <= coveredIndex) continue;
       const { series, revision, takenAtMs } = backup;
+      if (backup.appliedIndex <= coveredIndex) {
+        // The segments around this backup may not name their revisions.
+        spans.at(-1)!.untilRevision = Math.max(spans.at(-1)!.untilRevision, revision);
+        continue;
+      }
       const span = {
         series,
         fromRevision: revision,

@@ -1,8 +1,8 @@
 /**
  * A segment is a file of the log archive. It holds consecutive committed entries. The file is gzipped, and gzip's CRC
  * detects damage. The content begins with the line `keelson-log <format> <path>`. Each entry follows as: term (8
- * bytes), data length (4 bytes), data. A hash of the store may be in gzip's comment field, which older releases skip.
- * An encrypted segment is that file inside an age file.
+ * bytes), data length (4 bytes), data. A hash of the store and the digest may be in gzip's comment field, which older
+ * releases skip. An encrypted segment is that file inside an age file.
  */
 import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";
@@ -33,6 +33,12 @@ export interface Segment {
     /** See `fingerprintOf` in `own-segments.ts`. */
     readonly fingerprint: string;
   };
+}
+
+/** The leader's state after a segment's last entry. Recorded from `digestLevel` on. */
+export interface EndState {
+  readonly digest: string;
+  readonly databaseBytes: number;
 }
 
 export type ArchivedEntry = Pick<Entry, "index" | "term" | "data">;
@@ -98,18 +104,36 @@ export async function encodeSegment(
   segment: Segment,
   parts: readonly Buffer[],
   hash?: StateHash,
+  end?: EndState,
 ): Promise<Buffer> {
   const line = Buffer.from(`keelson-log ${backupFormat} ${plainPathOf(segment)}\n`);
   const file = await promisify(gzip)(Buffer.concat([line, ...parts]), { level: 1, chunkSize: 256 * 1024 });
-  if (hash === undefined) return file;
+  const fields = hash === undefined ? [] : [`hashkv ${hash.revision} ${hash.compactRevision} ${hash.hash}`];
+  if (end !== undefined) {
+    fields.push(`digest ${end.digest} ${end.databaseBytes}`);
+    // gzip's own CRC does not cover the comment.
+    fields.push(`crc ${checksumOf(fields.join(" "))}`);
+  }
+  if (fields.length === 0) return file;
   file[gzipHeader.flagsAt] = gzipHeader.hasComment;
-  const comment = Buffer.from(`hashkv ${hash.revision} ${hash.compactRevision} ${hash.hash}\0`);
+  const comment = Buffer.from(`${fields.join(" ")}\0`);
   return Buffer.concat([file.subarray(0, gzipHeader.bytes), comment, file.subarray(gzipHeader.bytes)]);
 }
 
+function commentOf(file: Uint8Array): string {
+  if (file[gzipHeader.flagsAt] !== gzipHeader.hasComment) return "";
+  return Buffer.from(file.subarray(gzipHeader.bytes, file.indexOf(0, gzipHeader.bytes))).toString("latin1");
+}
+
+/** Undefined if none is recorded, or if the comment is damaged. {@link decodeSegment} reports the latter. */
+export function stateOfSegment(file: Uint8Array): EndState | undefined {
+  const [, covered = "", digest = "", bytes, checksum] =
+    /^(.*digest (\w+) (\d+).*) crc (\w+)$/.exec(commentOf(file)) ?? [];
+  return checksum === checksumOf(covered) ? { digest, databaseBytes: Number(bytes) } : undefined;
+}
+
 export function hashOfSegment(file: Buffer): StateHash | undefined {
-  if (file[gzipHeader.flagsAt] !== gzipHeader.hasComment) return undefined;
-  const found = /^hashkv (\d+) (-?\d+) (\d+)/.exec(file.toString("latin1", gzipHeader.bytes, 100));
+  const found = /^hashkv (\d+) (-?\d+) (\d+)/.exec(commentOf(file));
   if (found === null) return undefined;
   const [revision = 0, compactRevision = 0, hash = 0] = found.slice(1).map(Number);
   return { revision, compactRevision, hash };
@@ -125,6 +149,7 @@ export async function decodeSegment(segment: Segment, file: Uint8Array): Promise
     /^keelson-log (\d+) (.*)\n/.exec(bytes.toString("latin1", 0, 256)) ?? [];
   refuseNewerFormat(path, Number(format ?? 0));
   if (ownPath !== plainPathOf(segment)) throw damage;
+  if (/digest|crc/.test(commentOf(file)) && stateOfSegment(file) === undefined) throw damage;
   const entries: ArchivedEntry[] = [];
   let at = line.length;
   for (let index = segment.firstIndex; index <= segment.lastIndex; index++) {

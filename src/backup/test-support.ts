@@ -43,6 +43,7 @@ export class TestCluster {
     schedule: checkSchedule({ when: "1h", to: ["/memory"], logInterval: "1s" }),
     setAtMs: 0,
   };
+  readonly #revisionsBeforeRestores = new Map<number, number>();
   uploadProblem: string | undefined;
   /** Runs before each access to the destination or the cluster. */
   step: (what: string) => unknown = () => {};
@@ -120,6 +121,7 @@ export class TestCluster {
 
   #append(command: Command | undefined): void {
     const index = this.entries.length + 1;
+    if (replacesStore(command)) this.#revisionsBeforeRestores.set(index, this.state.revision);
     this.entries.push({
       kind: "command",
       index,
@@ -155,6 +157,7 @@ export class TestCluster {
       isCurrent: () => term === this.term,
       confirm,
       lastRestoreIndex: () => this.entries.findLast((entry) => replacesStore(commandOf(entry)))?.index ?? 0,
+      revisionBeforeRestore: (index) => this.#revisionsBeforeRestores.get(index),
       pin: async () => {
         this.state.flush();
         const writer = new SnapshotWriter(this.state.database);

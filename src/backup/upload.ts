@@ -30,6 +30,7 @@ export async function uploadBackup(
   // the snapshot is.
   const recipients = leader.recipients();
   const recipientChanges = leader.recipientChanges();
+  const databaseBytes = leader.state.sizes().inUseBytes;
   const snapshot = await leader.pin();
   // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
   const takenAtMs = leader.wallMs();
@@ -82,6 +83,7 @@ export async function uploadBackup(
     appliedTerm,
     alarms: snapshot.alarms.map(({ memberID, alarm }) => ({ member: hex16(memberID), type: alarm })),
     bytes,
+    databaseBytes,
     sha256,
     recipientChanges,
     ...(recipients.length === 0

@@ -148,10 +148,11 @@ export async function trialRestore(
     matched = recorded;
   };
   const endRevision = endOf(plan).revision;
-  await buildDatabase(store, plan, path, restoring, (state) => {
+  const observe = (state: StateMachine): void => {
     const isLast = state.revision === endRevision && state.appliedIndex >= plan.segments.at(-1)!.lastIndex;
     if (matched === undefined && !isLast) compare(state, () => hashOf(state, () => {}));
-  });
+  };
+  await buildDatabase(store, plan, path, restoring, { observe });
   // Opening the database checks every row, as the start of a restored member would.
   using database = openStateDatabase(path, store.localKeys);
   const state = StateMachine.open(database);

@@ -25,7 +25,7 @@ import {
 import type { Verification } from "../../backup/verify";
 import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { digestLevel, hardeningLevel } from "../../base/feature-level";
 import { hex16 } from "../../base/ids";
 import { systemRng } from "../../base/system";
 import type { ServerOptions } from "../../config/server-options";
@@ -288,7 +288,7 @@ export class Backups {
 
   /**
    * Looks up a restore point, after trying to archive the newest log entries. The result's `fetch` function writes the
-   * state at that point to a snapshot file. Rejects if the point cannot be restored.
+   * state at that point to a file for a preview. Rejects if the point cannot be restored.
    */
   async find(
     destination: string,
@@ -302,6 +302,11 @@ export class Backups {
       return found;
     });
     const destinations = await this.#loadDestinations();
+    const { state, options } = this.parts.member;
+    // A replayed database may have a format that older members cannot open. They get one that is converted from a snapshot.
+    const form = state.featureLevel >= digestLevel && {
+      database: { compression: options.compression !== false },
+    };
     return {
       label: `${destination}, ${pointText(point)}`,
       origin: { kind: "backup", destination, point, needsIdentity: identities.length > 0 },
@@ -312,6 +317,7 @@ export class Backups {
             plan,
             identities,
             path,
+            ...form,
             dataKeys: this.parts.member.storage.encryption.keys.shared,
             checkpointBytes: this.parts.member.storage.housekeeping.checkpointBytes,
           },

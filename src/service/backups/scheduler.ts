@@ -179,6 +179,9 @@ export class Scheduler {
       },
       lastRestoreIndex: () =>
         Math.max(0, ...storedRestores(state.namedRecords).map(({ restore }) => restore.done?.index ?? 0)),
+      revisionBeforeRestore: (index) =>
+        storedRestores(state.namedRecords).find(({ restore }) => restore.done?.index === index)?.restore.done
+          ?.revisionBefore,
       async pin() {
         // Take no backups during a CORRUPT alarm. New backups may be corrupt, and they would make the retention policy
         // delete older, good ones.

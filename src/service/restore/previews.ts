@@ -36,8 +36,11 @@ export type { Counts, Level, LevelRow };
 
 type CopyWish = Omit<CopyOrder, "seenRevision">;
 
-/** Writes a snapshot file to `path`. May resolve with warnings. */
-type Fetch = (path: string, job: JobContext) => Promise<{ readonly warnings: readonly string[] } | void>;
+/** Writes a snapshot file to `path`. May resolve with warnings. With `facts`, the file is a state database instead. */
+type Fetch = (
+  path: string,
+  job: JobContext,
+) => Promise<{ readonly warnings: readonly string[]; readonly facts?: Omit<PreviewFacts, "keys"> } | void>;
 
 /** A snapshot file that is yet to be fetched. */
 export interface FileSource {
@@ -122,14 +125,15 @@ export class Previews {
   /** Starts a job that fetches a snapshot, checks all of it and compares it with the store. */
   open({ label, origin, fetch: obtain }: FileSource, call: Call): Preview {
     return this.#start(label, origin, call, async (snapshot, file, job) => {
-      const { warnings = [] } = (await obtain(file, partOf(job, 0, 3))) ?? {};
+      const { warnings = [], facts } = (await obtain(file, partOf(job, 0, 3))) ?? {};
       const { options, state } = this.#parts.member;
       const { housekeeping } = this.#parts.member.storage;
       // Compress the rows as the live store does. Otherwise even its own snapshot could be too large for the quota.
       const compression = options.compression !== false && state.featureLevel >= hardeningLevel;
       const { progress } = partOf(job, 1, 3);
+      if (facts !== undefined) await snapshot.adopt(file, progress);
       return {
-        facts: await snapshot.open(file, housekeeping.checkpointBytes, progress, compression),
+        facts: facts ?? (await snapshot.open(file, housekeeping.checkpointBytes, progress, compression)),
         warnings,
       };
     });

@@ -32,13 +32,21 @@ export interface BoltEntry {
   readonly isBucket: boolean;
 }
 
+/** Where the pages are read from. */
+export interface BoltFile extends Disposable {
+  readonly bytes: number;
+  read(offset: number, length: number): Buffer;
+  /** Called for bytes that an import does not read again. */
+  release?(offset: number, length: number): void;
+}
+
 const pageBytesMin = 1024;
 const pageBytesMax = 16 * 1024 ** 2;
 /** Sanity limit for a page with its overflow pages. Even etcd's largest values need far less. */
 const nodeBytesMax = 1024 ** 3;
 
 export class BoltReader {
-  readonly #file: StoredFile;
+  readonly #file: BoltFile;
   readonly #pageBytes: number;
   readonly #pages: number;
   readonly #buckets = new Map<string, Buffer>();
@@ -51,8 +59,9 @@ export class BoltReader {
   constructor(
     readonly path: string,
     keys: DataKeys = noKeys,
+    file: BoltFile = new StoredFile(systemDisk(), path, keys),
   ) {
-    this.#file = new StoredFile(systemDisk(), path, keys);
+    this.#file = file;
     try {
       const meta = this.#newestMeta();
       this.#pageBytes = meta.readUInt32LE(metaOffsets.pageBytes);
@@ -81,12 +90,12 @@ export class BoltReader {
     return [...this.#buckets.keys()];
   }
 
-  /** The entries of a bucket, in key order. A bucket that is missing has none. */
-  entries(bucket: string): IteratorObject<BoltEntry, undefined> {
+  /** The entries of a bucket, in key order. A bucket that is missing has none. `releases`: see {@link BoltFile}. */
+  entries(bucket: string, releases = false): IteratorObject<BoltEntry, undefined> {
     const value = this.#buckets.get(bucket);
     if (value === undefined) return [].values();
     const root = numberAt(value, 0);
-    return this.#walk(root === 0 ? value.subarray(bucketHeaderBytes) : this.#page(root));
+    return this.#walk(root === 0 ? value.subarray(bucketHeaderBytes) : this.#page(root), releases);
   }
 
   /** Returns the value of a key. This is a linear scan, so use it only for small buckets or keys that sort early. */
@@ -161,7 +170,7 @@ export class BoltReader {
     return bytes;
   }
 
-  *#walk(root: Buffer): Generator<BoltEntry, undefined> {
+  *#walk(root: Buffer, releases = false): Generator<BoltEntry, undefined> {
     if (root.length < pageHeaderBytes) throw this.damaged("an inline bucket is truncated");
     /** Stack of the page numbers still to visit. */
     const waiting: number[] = [];
@@ -173,6 +182,8 @@ export class BoltReader {
       const kind = page.readUInt16LE(pageOffsets.kind);
       const end = pageHeaderBytes + page.readUInt16LE(pageOffsets.count) * elementBytes;
       bytesLeft -= page.length;
+      if (releases && page !== root)
+        this.#file.release?.(numberAt(page, pageOffsets.number) * this.#pageBytes, page.length);
       if (pagesLeft < 0 || bytesLeft < 0) throw this.#badPage(page, "is referenced twice");
       if (end > page.length) throw this.#badPage(page, "has too many elements");
       if (kind === pageKinds.branch && end > pageHeaderBytes) {

@@ -10,7 +10,7 @@ import type { AuthContents } from "../../state/auth/auth-table";
 import { kindOfRecord } from "../../state/mvcc/foreign-record";
 import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { BadSnapshot } from "../bad-snapshot";
-import { BoltReader } from "./bolt-reader";
+import { type BoltFile, BoltReader } from "./bolt-reader";
 import { authKeys, buckets, metaKeys, revisionKeyBytes, tombstoneMark } from "./buckets";
 import type { DataKeys } from "../../base/crypto/data-keys";
 
@@ -42,8 +42,8 @@ export class EtcdDatabase {
   /** The storage version, such as "3.6.0". Empty before 3.6, and in snapshots of Keelson 0.2.0. */
   readonly version: string;
 
-  constructor(path: string, keys?: DataKeys) {
-    this.bolt = new BoltReader(path, keys);
+  constructor(path: string, keys?: DataKeys, file?: BoltFile) {
+    this.bolt = new BoltReader(path, keys, file);
     try {
       const names = this.bolt.bucketNames();
       if (!names.includes(buckets.key) || !names.includes(buckets.meta)) {
@@ -88,12 +88,12 @@ export class EtcdDatabase {
     return this.#number(buckets.meta, metaKeys.finishedCompaction) ?? -1;
   }
 
-  /** The whole history, in order. */
+  /** The whole history, in order. A `Spool` can be read this way only once. */
   *rows(): Generator<EtcdRow, undefined> {
     const fields = new RecordFields();
     let lastMain = 0;
     let lastSub = 0;
-    for (const { key, value } of this.bolt.entries(buckets.key)) {
+    for (const { key, value } of this.bolt.entries(buckets.key, true)) {
       const isDelete = key.length === revisionKeyBytes + 1 && key[revisionKeyBytes] === tombstoneMark;
       if (!isDelete && key.length !== revisionKeyBytes)
         throw this.bolt.damaged("a key record has an invalid revision");

@@ -29,6 +29,11 @@ export class OpenedSnapshot {
     );
   }
 
+  /** Opens a state database instead of a snapshot file, and moves it. */
+  adopt(file: string, progress: ReportProgress): Promise<void> {
+    return this.#worker.run({ kind: "adopt", file, to: this.databasePath, keys: this.keys.shared }, progress);
+  }
+
   /**
    * Opens a set of keys instead of a snapshot file. The keys can be compared and read, but {@link prove} is not
    * supported.

@@ -1,6 +1,6 @@
 /** A Worker that keeps one snapshot open, so that the snapshot can be read, compared and restored. */
 import { Database } from "bun:sqlite";
-import { rmSync, statSync } from "node:fs";
+import { renameSync, rmSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../base/ports";
@@ -16,7 +16,7 @@ import { answerJobs } from "./job-thread";
 import { endIfUnwanted } from "./pace";
 import { refuseWithoutSpace } from "./free-space";
 
-/** The jobs of this Worker. The first is "open" or "create", the last "close". */
+/** The jobs of this Worker. The first is "open", "adopt" or "create", the last "close". */
 export type PreviewJob =
   /** Converts the snapshot `file` to a state database at `to`, and deletes `file`. */
   | {
@@ -27,6 +27,8 @@ export type PreviewJob =
       readonly compression: boolean;
       readonly keys: SharedArrayBuffer;
     }
+  /** Instead of "open": moves the state database `file` to `to`. */
+  | { readonly kind: "adopt"; readonly file: string; readonly to: string; readonly keys: SharedArrayBuffer }
   /** Instead of "open": creates an empty database at `to`. "append" adds keys to it, and "index" finishes it. */
   | { readonly kind: "create"; readonly to: string; readonly keys: SharedArrayBuffer }
   | { readonly kind: "append"; readonly records: readonly Uint8Array[]; readonly checkpointBytes: number }
@@ -77,14 +79,21 @@ function open(job: PreviewJob & { kind: "open" }, tell: ReportProgress): Snapsho
     { keys, compression },
   );
   rmSync(file);
-  snapshot = withKeys(new Database(to, { create: false, readwrite: true }), keys);
+  openDatabase(job, half(tell, 1));
+  return facts;
+}
+
+function openDatabase(
+  { file, to, keys }: PreviewJob & { kind: "open" | "adopt" },
+  tell: ReportProgress,
+): void {
+  snapshot = withKeys(new Database(to, { create: false, readwrite: true }), new DataKeys(keys));
   // Turns WAL mode off, because the other members download only the database file.
   snapshot.run("PRAGMA trusted_schema = OFF; PRAGMA journal_mode = DELETE; PRAGMA query_only = ON");
   using expected = openStateDatabase(":memory:");
   if (schemaOf(snapshot) !== schemaOf(expected))
     throw new Error(`${file} was modified: its tables do not match Keelson's schema`);
-  index(snapshot, half(tell, 1));
-  return facts;
+  index(snapshot, tell);
 }
 
 function index(database: Database, tell: ReportProgress): void {
@@ -147,6 +156,9 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
   switch (job.kind) {
     case "open":
       return open(job, tell);
+    case "adopt":
+      renameSync(job.file, job.to);
+      return openDatabase(job, tell);
     case "create":
       return create(job.to, new DataKeys(job.keys));
     case "append":

@@ -1,0 +1,54 @@
+/** Converts a backup's snapshot to a state database, in little more disk space than that database takes. */
+import { rmSync } from "node:fs";
+import { noKeys } from "../base/crypto/data-keys";
+import type { ReportProgress } from "../base/ports";
+import { BackupError, isDamage } from "../destination/backup-error";
+import type { Store } from "../destination/store";
+import { EtcdDatabase } from "../storage/etcd-files/database";
+import { type ImportCompression, importEtcdDatabase } from "../storage/etcd-files/import";
+import { BadSnapshot, half, openUnfinishedDatabase } from "../storage/snapshot-file";
+import { Spool } from "../storage/spool";
+import { readSnapshot } from "./encryption";
+import type { Backup } from "./manifest";
+
+const digestBytes = 32;
+
+/** A backup's snapshot is damaged or missing. `fallback.ts` then tries an earlier backup. */
+export class UnusableBackup extends BackupError {
+  constructor(message: string) {
+    super("damaged", message);
+  }
+}
+
+/** Returns the SHA-256 with which the snapshot ends. The database is not synced, and is removed after a failure. */
+export async function importBackup(
+  store: Store,
+  backup: Backup,
+  path: string,
+  progress: ReportProgress,
+  compression: ImportCompression,
+): Promise<string> {
+  const { localKeys: keys = noKeys } = store;
+  const name = `${store.destination}/${backup.name}.db`;
+  using spool = new Spool(`${path}.snapshot`, keys);
+  try {
+    const hash = new Bun.CryptoHasher("sha256");
+    let end = Buffer.alloc(0);
+    for await (const chunk of readSnapshot(store, backup)) {
+      half(progress, 0)(Math.min(backup.bytes, spool.bytes), backup.bytes);
+      spool.append(chunk);
+      const unhashed = Buffer.concat([end, chunk]);
+      hash.update(unhashed.subarray(0, -digestBytes));
+      end = unhashed.subarray(-digestBytes);
+    }
+    const sha256 = hash.digest("hex");
+    if (sha256 !== end.toHex())
+      throw new BadSnapshot(`${name} was modified or damaged: expected sha256 ${end.toHex()}, got ${sha256}`);
+    using database = openUnfinishedDatabase(path, keys);
+    importEtcdDatabase(new EtcdDatabase(name, keys, spool), database, half(progress, 1), { compression });
+    return sha256;
+  } catch (error) {
+    rmSync(path, { force: true });
+    throw isDamage(error) || error instanceof BadSnapshot ? new UnusableBackup(error.message) : error;
+  }
+}
