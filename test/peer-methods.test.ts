@@ -156,6 +156,10 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
   "rotate-data-key": [text("{}"), json(["ab"])],
   "short-of-room": [none, none],
   snapshots: [json({ ask: "read", name: "s", offset: 0, length: 2 }), raw("00ff")],
+  "trial-restore": [
+    json({ destination: "/backups" }),
+    json({ obstacle: { reason: "a", isConfigured: true } }),
+  ],
   watchers: [json({ key: "a" }), json({ watches: 1, clients: [{ user: "", address: "", watches: 1 }] })],
   "write-for-me": [
     raw("0806121509bcf3f76a1ccd8a2d10bcd281a1c3a5bbcf241803308ea696ffbc3160018201070a056b65792d30"),

@@ -6,7 +6,6 @@ import { BackupError, MissingIdentity } from "../destination/backup-error";
 import type { Backup } from "./manifest";
 import type { RestorePlan } from "./restore-plan";
 import { checkEncryptedSegment, decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
-import type { StateHash } from "./state-hash";
 import { readChecked, readWhole } from "../destination/checked";
 import type { Store } from "../destination/store";
 
@@ -66,14 +65,18 @@ export async function* readSnapshot(store: Store, backup: Backup): AsyncIterable
   }
 }
 
-/** Returns the key-value store's hash from the backup's manifest, or undefined if the manifest has none. */
-export async function recordedHashOf(store: Store, backup: Backup): Promise<StateHash | undefined> {
+/** Returns a hash from the backup's manifest, or undefined if the manifest has none. */
+export async function recordedHashOf<Field extends "hashkv" | "tables">(
+  store: Store,
+  backup: Backup,
+  field: Field,
+): Promise<Backup[Field]> {
   requireIdentity(store, backup);
-  const encrypted = backup.encryption?.hashkv;
-  if (encrypted === undefined) return backup.hashkv;
+  const encrypted = backup.encryption?.[field];
+  if (encrypted === undefined) return backup[field];
   try {
     const text = await decryptBytes(Buffer.from(encrypted, "base64"), store.identities ?? []);
-    return JSON.parse(text.toString()) as StateHash;
+    return JSON.parse(text.toString()) as Backup[Field];
   } catch (error) {
     if (!(error instanceof AgeError)) throw error;
     throw new BackupError("damaged", `${store.destination}/${backup.name}.json ${error.message}`);

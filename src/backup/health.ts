@@ -2,7 +2,13 @@
 import { parseDurationMs } from "../base/text/duration";
 import { messageOf } from "../base/errors";
 import type { BackupSchedule } from "../destination/options";
-import { type Progress, type Records, storedProgress, storedSchedule } from "../state/backup-records";
+import {
+  type Progress,
+  type Records,
+  storedProgress,
+  storedSchedule,
+  storedVerifications,
+} from "../state/backup-records";
 import { parseTiming } from "../config/backups/cron";
 
 /** Tolerated clock skew. A stored backup time that lies further in the future must have come from a wrong clock. */
@@ -30,7 +36,7 @@ export interface DestinationHealth {
   readonly overdue: boolean;
   /** True if the last check found files missing or damaged, or could not read the destination. */
   readonly unrestorable?: boolean;
-  /** True if the destination may lack backups or log entries that it should have by now. */
+  /** True if the destination may lack backups or log entries that it should have by now, or has failed a verification. */
   readonly failing: boolean;
   /** Why it is failing. Otherwise, why old files cannot be removed. */
   readonly problem: string | undefined;
@@ -118,7 +124,9 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
       progress !== undefined && hasOtherRecipients(progress, recipients, recipientChanges)
         ? "no backup has finished since the recipients changed; keep any previous identity until then"
         : undefined;
-    const failure = [...new Set([restoreProblem, writeProblem, recipientProblem])]
+    const verification = storedVerifications(records)[destination]?.failure;
+    const verifyProblem = verification && `the last verification failed: ${verification.problem}`;
+    const failure = [...new Set([restoreProblem, writeProblem, recipientProblem, verifyProblem])]
       .filter((one) => one !== undefined)
       .join("; ");
     return {

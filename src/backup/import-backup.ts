@@ -4,11 +4,13 @@ import { noKeys } from "../base/crypto/data-keys";
 import type { ReportProgress } from "../base/ports";
 import { BackupError, isDamage } from "../destination/backup-error";
 import type { Store } from "../destination/store";
+import { Journal } from "../state/database/position";
 import { EtcdDatabase } from "../storage/etcd-files/database";
+import { exportedHashes } from "../storage/etcd-files/exported-hashes";
 import { type ImportCompression, importEtcdDatabase } from "../storage/etcd-files/import";
 import { BadSnapshot, half, openUnfinishedDatabase } from "../storage/snapshot-file";
 import { Spool } from "../storage/spool";
-import { readSnapshot } from "./encryption";
+import { readSnapshot, recordedHashOf } from "./encryption";
 import type { Backup } from "./manifest";
 
 const digestBytes = 32;
@@ -46,7 +48,14 @@ export async function importBackup(
       throw new BadSnapshot(`${name} was modified or damaged: expected sha256 ${end.toHex()}, got ${sha256}`);
     using database = openUnfinishedDatabase(path, keys);
     importEtcdDatabase(new EtcdDatabase(name, keys, spool), database, half(progress, 1), { compression });
-    return sha256;
+    const recorded = await recordedHashOf(store, backup, "tables");
+    const differing = Object.entries(exportedHashes(new Journal(database))).flatMap(([part, found]) =>
+      found === (recorded?.[part] ?? found) ? [] : [part],
+    );
+    if (differing.length === 0) return sha256;
+    throw new BadSnapshot(
+      `${name} restores other data than the cluster recorded (${differing.join(", ")}); take a new backup, or restore this file as a snapshot`,
+    );
   } catch (error) {
     rmSync(path, { force: true });
     throw isDamage(error) || error instanceof BadSnapshot ? new UnusableBackup(error.message) : error;

@@ -4,6 +4,7 @@ import type { LogIndex, Revision, Term } from "../base/ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
 import type { Rng } from "../base/rng";
 import type { Progress } from "../state/backup-records";
+import type { StoredHashes } from "../state/database/stored-hashes";
 import type { Lineage } from "../state/lineage";
 import type { HashSource } from "./state-hash";
 
@@ -13,6 +14,7 @@ export interface SnapshotSource {
   readonly appliedIndex: LogIndex;
   readonly appliedTerm: Term;
   readonly alarms: readonly AlarmMember[];
+  readonly tables?: StoredHashes;
   read(offset: number, length: number): Promise<Uint8Array>;
   close(): unknown;
 }

@@ -43,6 +43,8 @@ const ManifestShape = Type.Object({
   sha256: Type.String({ pattern: "^[0-9a-f]{64}$" }),
   /** The hash of the live store. Absent before release 0.3.0, and if a compaction came first. */
   hashkv: Type.Optional(StateHashShape),
+  /** The hashes of all other tables and kinds in the snapshot. Absent up to release 0.4.0. */
+  tables: Type.Optional(Type.Record(Type.String(), Type.String())),
   /** Present if the snapshot is an age file. */
   encryption: Type.Optional(
     Type.Object({
@@ -52,6 +54,8 @@ const ManifestShape = Type.Object({
        * value.
        */
       hashkv: Type.Optional(Type.String()),
+      /** The same for `tables`. */
+      tables: Type.Optional(Type.String()),
     }),
   ),
   /** How often the cluster's recipients had changed when the backup started. Absent before release 0.4.0. */

@@ -106,7 +106,7 @@ test.each<[string, number, (cluster: TestCluster) => unknown]>([
   ],
   ["the log has forked", 2, (cluster) => cluster.entries.at(-2)!.data.fill(50, -1)],
   ["its tail is damaged", 2, (cluster) => [...cluster.files.values()].at(-1)!.fill(0)],
-])("archiving continues from a new backup when %s", async (_, seriesCount, happen) => {
+])("archiving continues from a new backup when %s", async (event, seriesCount, happen) => {
   const cluster = new TestCluster();
   const first = cluster.elect(archiving);
   await first.tick();
@@ -121,7 +121,7 @@ test.each<[string, number, (cluster: TestCluster) => unknown]>([
   const spans = spansOf(await cluster.contents());
   expect(spans).toMatchObject([
     { fromRevision: 3, untilRevision: 4 },
-    { fromRevision: 1, untilRevision: 2 },
+    { fromRevision: 1, untilRevision: event === "the store was replaced" ? 3 : 2 },
   ]);
   expect(new Set(spans.map(({ series }) => series)).size).toBe(seriesCount);
 });

@@ -221,6 +221,7 @@ export class Runner {
         revision,
         bytes,
         tookMs,
+        databaseBytes: backup.databaseBytes,
         recipientChanges,
         ...(recipients && { recipients }),
       },

@@ -15,6 +15,7 @@ import { Catalog } from "./catalog";
 import { type DestinationHealth, healthByDestination } from "./health";
 import type { Leader, Origin } from "./leader";
 import {
+  backupProgressKind,
   backupScheduleKind,
   changedSchedule,
   type Progress,
@@ -192,7 +193,8 @@ export class TestCluster {
 export function recordsOf(stored: StoredSchedule, progress?: Progress): Records {
   return {
     get({ id, codec }, name) {
-      const value = id === backupScheduleKind.id ? stored : progress;
+      const value =
+        id === backupScheduleKind.id ? stored : id === backupProgressKind.id ? progress : undefined;
       return value && { name, version: 1, value: codec.decode(JSON.stringify(value)) };
     },
   };

@@ -8,7 +8,7 @@ import { refuse } from "../base/errors";
 import { hex16 } from "../base/ids";
 import type { Leader, SnapshotSource } from "./leader";
 import { type Backup, encodeManifest, newBackupName } from "./manifest";
-import { hashState, type StateHash } from "./state-hash";
+import { hashState } from "./state-hash";
 import { readChecked, writeChecked } from "../destination/checked";
 import type { Store } from "../destination/store";
 
@@ -34,7 +34,7 @@ export async function uploadBackup(
   const snapshot = await leader.pin();
   // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
   const takenAtMs = leader.wallMs();
-  const { revision, appliedIndex, appliedTerm } = snapshot;
+  const { revision, appliedIndex, appliedTerm, tables } = snapshot;
   const name = newBackupName(takenAtMs, run.series, leader.rng);
   const hashing = hashState(leader, revision);
   const hash = createHash("sha256");
@@ -72,6 +72,7 @@ export async function uploadBackup(
     await Promise.allSettled([store.remove(`${name}.db`)]);
     throw error;
   }
+  const hashes = { ...(hashkv && { hashkv }), ...(tables && { tables }) };
   const backup: Backup = {
     name,
     ...run,
@@ -86,9 +87,7 @@ export async function uploadBackup(
     databaseBytes,
     sha256,
     recipientChanges,
-    ...(recipients.length === 0
-      ? hashkv && { hashkv }
-      : { encryption: await encryptionOf(recipients, hashkv) }),
+    ...(recipients.length === 0 ? hashes : { encryption: await encryptionOf(recipients, hashes) }),
   };
   await writeChecked(store, `${name}.json`, encodeManifest(backup));
   return backup;
@@ -103,7 +102,13 @@ async function* chunksOf(snapshot: SnapshotSource): AsyncIterable<Uint8Array> {
   }
 }
 
-async function encryptionOf(recipients: readonly string[], hash: StateHash | undefined) {
-  const encrypted = hash && (await encryptBytes(Buffer.from(JSON.stringify(hash)), recipients));
-  return { recipients: [...recipients], ...(encrypted && { hashkv: encrypted.toString("base64") }) };
+async function encryptionOf(recipients: readonly string[], hashes: Pick<Backup, "hashkv" | "tables">) {
+  const encryption: Backup["encryption"] = { recipients: [...recipients] };
+  for (const field of ["hashkv", "tables"] as const) {
+    if (hashes[field] === undefined) continue;
+    encryption[field] = (await encryptBytes(Buffer.from(JSON.stringify(hashes[field])), recipients)).toString(
+      "base64",
+    );
+  }
+  return encryption;
 }

@@ -2,7 +2,13 @@ import { expect, spyOn, test } from "bun:test";
 import { join } from "node:path";
 import { scratchDir } from "../../test/tools/server";
 import { extractArchive } from "../../test/tools/archive";
+import { generateIdentity, parseIdentities } from "../base/crypto/age/keys";
+import { EtcdDatabase } from "../storage/etcd-files/database";
+import { SettingsTable } from "../state/database/settings-table";
+import { TimeMarks } from "../state/history/time-marks";
+import { StoredResults } from "../state/idempotency/stored-results";
 import { Catalog } from "./catalog";
+import { withIdentities } from "./encryption";
 import { planRestore } from "./restore-plan";
 import { decodeSegment, encodeEntries, encodeSegment, hashOfSegment, pathOf } from "./segment";
 import { ArchiveHasher } from "./state-hash";
@@ -114,4 +120,35 @@ test("a series of release 0.2.0 is restored, and the result says that it has no 
   const result = await verified(new FolderStore(join(folder, "backups")));
   expect(result).toMatchObject({ sound: true, revision: "9", compared: expect.stringContaining("no hash") });
   expect(result.comparedRevision).toBeUndefined();
+});
+
+const noUsers = { enabled: false, revision: 2n, users: [], roles: [] };
+
+test.each<[string, () => Disposable]>([
+  ["leases", () => spyOn(EtcdDatabase.prototype, "leases").mockReturnValue([])],
+  ["auth user", () => spyOn(EtcdDatabase.prototype, "auth").mockReturnValue(noUsers)],
+  ["auth password revision", () => spyOn(SettingsTable.prototype, "import").mockReturnValue()],
+  ["time_marks", () => spyOn(TimeMarks.prototype, "add").mockReturnValue()],
+  ["kept_results", () => spyOn(StoredResults.prototype, "insert").mockImplementation((row) => row)],
+])("a restore that loses the rows of %s fails the verification", async (part, loseRows) => {
+  for (const identities of [[], parseIdentities(generateIdentity().text)]) {
+    const cluster = new TestCluster();
+    cluster.recipients = identities.map(({ recipient }) => recipient);
+    const runner = cluster.elect();
+    const key = Buffer.from("a");
+    cluster.apply({
+      operation: { case: "put", value: { key } },
+      idempotencyKey: key,
+      requestHash: new Uint8Array(32),
+    });
+    cluster.apply({ operation: { case: "leaseGrant", value: { ID: 1n, TTL: 60n } } });
+    cluster.apply({
+      operation: { case: "auth", value: { change: { case: "userAdd", value: { name: "alice" } } } },
+    });
+    await runner.tick();
+    const store = withIdentities(cluster.store, identities);
+    expect(await verified(store)).toMatchObject({ sound: true, verification: "restore" });
+    using _ = loseRows();
+    expect(await verified(store)).toMatchObject({ sound: false, problem: expect.stringContaining(part) });
+  }
 });

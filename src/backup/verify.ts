@@ -111,7 +111,7 @@ export async function newestHashIn(
   store: Store,
   { backup, segments }: RestorePlan,
 ): Promise<StateHash | undefined> {
-  const ofBackup = await recordedHashOf(store, backup);
+  const ofBackup = await recordedHashOf(store, backup, "hashkv");
   for (const segment of segments.slice(-searchedSegmentsMax).toReversed()) {
     // Skip an unusable file here. The replay reports it, together with the newest restorable point before it.
     const file = await readSegment(store, segment).catch((error: unknown) => {
@@ -165,7 +165,7 @@ export async function trialRestore(
     keys: state.sizes().keys,
     hashkv,
     ...(matched !== undefined && { comparedRevision: String(matched.revision) }),
-    compared: comparedText(plan, revision, matched),
+    compared: comparedText(plan, revision, matched, state.digest !== undefined),
   };
 }
 
@@ -176,10 +176,15 @@ function hashOf(state: StateMachine, sliced: () => void): number {
   }
 }
 
-function comparedText({ segments }: RestorePlan, revision: number, matched: StateHash | undefined): string {
+function comparedText(
+  { segments }: RestorePlan,
+  revision: number,
+  matched: StateHash | undefined,
+  hasDigest: boolean,
+): string {
   if (matched?.revision === revision)
     return `the hash at revision ${revision} matches the hash recorded by the cluster`;
-  const log = "the checksums and revisions of the archived log";
+  const log = `the checksums${hasDigest ? ", digests" : ""} and revisions of the archived log`;
   if (matched !== undefined)
     return `the hash at revision ${matched.revision} matches the hash recorded by the cluster; after that revision, only ${log} were checked`;
   const checked = `the snapshot's SHA-256${segments.length > 0 ? ` and ${log} were` : " was"} checked`;

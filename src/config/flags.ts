@@ -942,7 +942,7 @@ const flags = {
   "restore-identity-file": backups(
     text,
     "",
-    "with --restore-from: file containing the age private keys for encrypted backups; read only during a restore",
+    "file containing the age private keys for encrypted backups; read only for --restore-from and trial restores",
   ),
   "restore-from-file": backups(
     text,

@@ -87,6 +87,7 @@ const ProgressShape = Type.Object({
       revision: Type.Number(),
       bytes: Type.Number(),
       tookMs: Type.Number(),
+      databaseBytes: optional(Type.Number()),
       /** Absent if the backup is not encrypted. */
       recipients: optional(Type.Array(Type.String())),
       /** The schedule's `recipientChanges` when the backup started. Absent before release 0.4.0. */
@@ -117,6 +118,46 @@ export const backupProgressKind = declareRecords({
   rebase: "drop",
   export: "keep",
 });
+
+export const ObstacleShape = Type.Object({
+  /** All users see this, so only `detail` may name a destination. */
+  reason: Type.String(),
+  detail: optional(Type.String()),
+  /** True if the configuration rules the trial out, so that it is never overdue. */
+  isConfigured: Type.Boolean(),
+});
+/** Why a trial restore cannot run. */
+export type Obstacle = JsonOf<typeof ObstacleShape>;
+
+const VerificationsShape = Type.Object({
+  firstTriedAtMs: optional(Type.Number()),
+  triedAtMs: optional(Type.Number()),
+  /** When the newest state was last restored successfully. */
+  passedAtMs: optional(Type.Number()),
+  /** With `needsRestore`, a restore has found the problem, so matching checksums do not refute it. */
+  failure: optional(
+    Type.Object({ atMs: Type.Number(), problem: Type.String(), needsRestore: Type.Boolean() }),
+  ),
+  obstacle: optional(ObstacleShape),
+});
+/** The results of trial restores and of `keelson backup verify` for one destination. */
+export type Verifications = JsonOf<typeof VerificationsShape>;
+
+/** The name of the only record of `verificationsKind`. */
+export const verificationsName = "destinations";
+
+/** Written from `digestLevel` on. It is separate from `Progress`, which only the leader writes. */
+export const verificationsKind = declareRecords({
+  id: "backup-verifications",
+  codec: jsonCodec(Type.Record(Type.String(), VerificationsShape)),
+  restore: "from-cluster",
+  rebase: "drop",
+  export: "keep",
+});
+
+export function storedVerifications(records: Records): Readonly<Record<string, Verifications>> {
+  return records.get(verificationsKind, verificationsName)?.value ?? {};
+}
 
 /** The ancestors of a series that follows this one. */
 export function lineOf({ series, ancestors = [] }: Progress): Ancestor[] {

@@ -4,7 +4,7 @@
  */
 import { authStateKind, issuersKind, passwordRevisionKind, roleKind, userKind } from "./auth/auth-table";
 import { sessionKeyKind, signOutsKind } from "./auth/session-records";
-import { backupProgressKind, backupScheduleKind } from "./backup-records";
+import { backupProgressKind, backupScheduleKind, verificationsKind } from "./backup-records";
 import { clusterVersionKind, featureLevelKind } from "./cluster-table";
 import { Catalog } from "./database/kinds";
 import { recordRowKind, recordVersionKind } from "./database/named-records";
@@ -65,5 +65,6 @@ export const storedKinds = new Catalog([
   sessionKeyKind,
   signOutsKind,
   userKind,
+  verificationsKind,
   writerBlockKind,
 ]);

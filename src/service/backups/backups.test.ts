@@ -11,6 +11,7 @@ import { noMember } from "../../base/ids";
 import { backupProgressKind } from "../../state/backup-records";
 import { Backups } from "./backups";
 import type { SchedulerParts } from "./scheduler";
+import type { TrialParts } from "./trial-restores";
 
 const root = mkdtempSync(join(tmpdir(), "keelson-backups-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -55,7 +56,7 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
       },
     },
   };
-  const backups = new Backups({ member } as unknown as SchedulerParts, {
+  const backups = new Backups({ member } as unknown as SchedulerParts & TrialParts, {
     backupSchedule: undefined,
     backupRecipients: undefined,
     s3: { endpoint: undefined, region: undefined, credentialsFile: undefined },

@@ -1,5 +1,4 @@
 /** The service for scheduled backups, used by REST, the console and flags. The backup code is loaded lazily. */
-import { join } from "node:path";
 import type { Call } from "../../api/call";
 import { thisMember } from "../../api/caller";
 import { BackupError, MissingIdentity } from "../../destination/backup-error";
@@ -26,19 +25,19 @@ import type { Verification } from "../../backup/verify";
 import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
 import { digestLevel, hardeningLevel } from "../../base/feature-level";
-import { hex16 } from "../../base/ids";
 import { systemRng } from "../../base/system";
 import type { ServerOptions } from "../../config/server-options";
 import type { BackupSchedule } from "../../destination/options";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
-import { type FileSource, previewFolderOf } from "../restore/previews";
+import type { FileSource } from "../restore/previews";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
 import { originOf } from "./origin";
 import { olderMemberProblem, RecipientFlags } from "./recipient-flags";
 import { type RecentListing, RecentListings } from "./recent-listings";
 import { scheduleWrites } from "./schedule-writes";
 import type { Scheduler, SchedulerParts } from "./scheduler";
+import type { TrialParts } from "./trial-restores";
 
 export type { RestorePoint };
 
@@ -83,8 +82,9 @@ export class Backups {
   #scheduler: Scheduler | undefined;
 
   constructor(
-    private readonly parts: Omit<SchedulerParts, "rng" | "origin" | "pin">,
-    private readonly options: Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3">,
+    private readonly parts: Omit<SchedulerParts, "rng" | "origin" | "pin"> & TrialParts,
+    private readonly options: Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3"> &
+      Partial<Pick<ServerOptions, "restoreIdentityFile">>,
   ) {
     const { member, log } = parts;
     this.#records = new RecordService(member);
@@ -339,32 +339,13 @@ export class Backups {
   ): Promise<Verification> {
     const { member } = this.parts;
     return this.#using(async (destinations) => {
-      const { failedVerification } = await import("../../backup/verify");
-      const { requireIdentity } = await import("../../backup/encryption");
+      const { Verifier } = await import("./verifier");
       const isScheduled = this.#stored?.schedule?.to.includes(destination) === true;
       // If archiving fails, what the destination has is verified. The result says how far that reaches.
       if (isScheduled) await Promise.allSettled([askLeader(member, "archive")]);
       const own = isScheduled ? this.seriesAt(destination) : undefined;
-      const path = join(previewFolderOf(member), `${hex16(member.randomId())}.verify`);
-      try {
-        const plan = await destinations.plan(destination, { series: series ?? own });
-        if (identities.length > 0) requireIdentity({ destination, identities }, plan.backup);
-        if (job.canceled) throw refuse("canceled");
-        return await destinations.verify(
-          {
-            destination,
-            plan,
-            identities,
-            path,
-            dataKeys: member.storage.encryption.keys.shared,
-            checkpointBytes: member.storage.housekeeping.checkpointBytes,
-          },
-          (done, total) => job.progress(done, total),
-          (listener) => job.onCancel(listener),
-        );
-      } catch (error) {
-        return failedVerification(destination, error);
-      }
+      const order = { destination, series: series ?? own, identities, isBackground: false };
+      return new Verifier(member, destinations).verify(order, job);
     });
   }
 
@@ -454,11 +435,14 @@ export class Backups {
   async #loadScheduler(): Promise<Scheduler> {
     if (this.#scheduler !== undefined) return this.#scheduler;
     const { member } = this.parts;
-    const [loaded, destinations, origin] = await Promise.all([
+    const [loaded, trials, destinations, origin] = await Promise.all([
       import("./scheduler"),
+      import("./trial-restores"),
       this.#loadDestinations(),
       originOf(member),
     ]);
+    if (this.#scheduler !== undefined) return this.#scheduler;
+    new trials.TrialRestores(this.parts, destinations, this.options.restoreIdentityFile).start();
     const uploadProblem = () => this.#recipientFlags.uploadProblem;
     const parts = {
       ...this.parts,
@@ -467,6 +451,6 @@ export class Backups {
       uploadProblem,
       pin: () => member.storage.snapshots.pin(),
     };
-    return (this.#scheduler ??= new loaded.Scheduler(parts, destinations));
+    return (this.#scheduler = new loaded.Scheduler(parts, destinations));
   }
 }

@@ -92,13 +92,19 @@ export class TimeMarks {
   /** Call this when an entry that was proposed at `proposedAtMs` has written a revision. */
   written(revision: Revision, proposedAtMs: number, compactedRevision: Revision): void {
     if (proposedAtMs < this.#lastMs + markIntervalMs) return;
+    this.add(revision, proposedAtMs);
+    this.#prune(compactedRevision);
+  }
+
+  /** Adds a mark even within a second of the previous one. A snapshot can have such a mark from a restore. */
+  add(revision: Revision, proposedAtMs: number): void {
+    if (proposedAtMs <= this.#lastMs) return;
     this.#journal.write(32);
     const checksum = this.#journal.added(noBytes, revision, proposedAtMs);
     this.#add.run(revision, proposedAtMs, checksum);
     this.#journal.kept?.wrote(() => this.#add.run(revision, proposedAtMs, checksum));
     this.#lastRevision = revision;
     this.#lastMs = proposedAtMs;
-    this.#prune(compactedRevision);
   }
 
   /**

@@ -15,9 +15,11 @@ import { decodeStored, type KeyedKind, keyOf, owns, type ValueKind } from "../..
 import { bumpsKind } from "../../state/mvcc/bumps";
 import { encodeInt64 } from "../../proto/wire";
 import { Journal } from "../../state/database/position";
+import type { StoredHashes } from "../../state/database/stored-hashes";
 import { storedKinds } from "../../state/stored-kinds";
 import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
 import { authKeys, buckets, metaKeys } from "./buckets";
+import { exportedHashes } from "./exported-hashes";
 import { KeyBucket, revisionKey } from "./key-bucket";
 import { ownBucket, type OwnFacts } from "./own-bucket";
 
@@ -34,6 +36,8 @@ export interface ExportFacts extends OwnFacts {
    * they affect how later log entries are applied.
    */
   readonly alarms: readonly AlarmMember[];
+  /** See `exported-hashes.ts`. */
+  readonly tables?: StoredHashes;
 }
 
 /** Entries that etcd's buckets have in a data directory, but not in a snapshot. */
@@ -55,7 +59,7 @@ export function planExport(
   step: () => void,
   added: MemberEntries = { meta: [], members: [] },
 ): { readonly facts: ExportFacts; readonly parts: readonly FilePart[] } {
-  const { journal, leases, settings, results, members, alarms, sums } =
+  const { journal, leases, settings, results, members, alarms, sums, tables } =
     database.transaction(copyChangingRows)(database);
   journal.endsTransactionAfterRead = true;
   const { appliedIndex, appliedTerm, revision, compactedRevision, sweptRevision, rows } = journal.position;
@@ -64,6 +68,7 @@ export function planExport(
   const exported = new ExportedSettings(settings.map((row) => settingRows.decode(row)));
   const keys = new KeyBucket(journal, exported.takeValue(bumpsKind) ?? [], step);
   const auth = authBuckets(exported);
+  let missingMarks = sums[otherTables.indexOf("time_marks")]![0];
   const parts = planBoltFile([
     keys,
     metaBucket(compactedRevision, sweptRevision, added.meta),
@@ -75,7 +80,7 @@ export function planExport(
       facts: { ...facts, versions: sums.reduce((left, table) => left - table[0], rows.count) },
       results: results.map((row) => decodeResultRow(row, journal.sealer)),
       settings: exported.kept(),
-      times: timesUpTo(database, revision, step),
+      times: timesUpTo(database, revision, step).map((mark) => (missingMarks--, mark)),
     }),
   ]);
   const count = sums.reduce((total, table) => total + table[0], keys.found.count);
@@ -83,7 +88,9 @@ export function planExport(
   if (sums.reduce((total, table) => total + table[1], keys.found.sum) >>> 0 !== rows.sum) {
     throw new DamagedStateError("the rows do not match their checksum");
   }
-  return { facts: { ...facts, alarms }, parts };
+  // Time marks are read after the transaction, and the member may have pruned some by then.
+  const { time_marks: _, ...withoutMarks } = tables;
+  return { facts: { ...facts, alarms, tables: missingMarks === 0 ? tables : withoutMarks }, parts };
 }
 
 /**
@@ -92,8 +99,10 @@ export function planExport(
  */
 function copyChangingRows(database: Database) {
   const all = <Row>(sql: string) => database.query(sql).values() as Row[];
+  const journal = new Journal(database);
   return {
-    journal: new Journal(database),
+    journal,
+    tables: exportedHashes(journal),
     leases: all<LeaseRow>("SELECT * FROM leases"),
     settings: database.query<StoredSetting, []>("SELECT * FROM settings").all(),
     results: all<ResultRow>("SELECT * FROM kept_results"),

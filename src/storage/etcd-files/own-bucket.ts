@@ -143,8 +143,7 @@ export function restoreOwnBucket(
   for (const { key, value } of reader.entries(bucketName)) {
     const [kind] = key.toString().split("/");
     if (kind === "times") {
-      for (const step of rowsOf(reader, value, 0, 0))
-        times.written((revision += step[0]), (timeMs += step[1]), -1);
+      for (const step of rowsOf(reader, value, 0, 0)) times.add((revision += step[0]), (timeMs += step[1]));
     } else if (kind === "settings") {
       for (const [name, text] of rowsOf(reader, value, "", "")) {
         importSetting(reader, settings, name, text, wasCompacted);

@@ -1,0 +1,87 @@
+/** When trial restores are due, and what the recorded verifications mean for the status. */
+import { type Condition, failed, notChecked, overdue, verified } from "../base/domain/condition";
+import {
+  type Records,
+  storedProgress,
+  storedSchedule,
+  storedVerifications,
+  type Verifications,
+} from "../state/backup-records";
+import { clockErrorMs } from "./health";
+
+const intervalMs = 24 * 3_600_000;
+/** The delay of the first trial, and of the next one if a trial has failed, was interrupted or could not run. */
+const retryMs = 3_600_000;
+const evidenceMsMax = 3 * intervalMs;
+const name = "trial-restore";
+
+export function isTrialDue(records: Records, destination: string, nowMs: number): boolean {
+  const progress = storedProgress(records, destination);
+  if (progress?.newest === undefined) return false;
+  const {
+    triedAtMs = progress.beganAtMs,
+    passedAtMs = 0,
+    failure,
+  } = storedVerifications(records)[destination] ?? {};
+  // A time in the future is from a wrong clock, which must not stop the trials.
+  const isOlder = (atMs: number, ageMs: number) => nowMs >= atMs + ageMs || atMs > nowMs + clockErrorMs;
+  return isOlder(triedAtMs, retryMs) && (failure !== undefined || isOlder(passedAtMs, intervalMs));
+}
+
+function scheduled(records: Records): (Verifications & { readonly destination: string })[] {
+  const all = storedVerifications(records);
+  return (storedSchedule(records)?.schedule?.to ?? []).map((destination) => ({
+    destination,
+    ...all[destination],
+  }));
+}
+
+/** Undefined unless a verification has failed, and none has passed since. */
+export function verificationCondition(records: Records): Condition | undefined {
+  const problems = scheduled(records).flatMap(({ destination, failure }) =>
+    failure === undefined ? [] : [`The last verification of ${destination} failed: ${failure.problem}.`],
+  );
+  if (problems.length === 0) return undefined;
+  return {
+    ...failed(
+      "backup-verification",
+      "The last verification of the backups failed.",
+      "Run keelson backup now, and then keelson backup verify, with --identity if backups are encrypted.",
+    ),
+    forRoot: { text: problems.join(" ") },
+  };
+}
+
+/** The condition of the destination with the weakest evidence. Undefined without a schedule. */
+export function trialCondition(records: Records, nowMs: number): Condition | undefined {
+  const all = scheduled(records)
+    .sort((a, b) => (a.passedAtMs ?? 0) - (b.passedAtMs ?? 0))
+    .map((one) => conditionOf(one.destination, one, nowMs));
+  return all.find(({ isOverdue }) => isOverdue) ?? all.find(({ state }) => state !== "verified") ?? all[0];
+}
+
+function conditionOf(destination: string, record: Verifications, nowMs: number): Condition {
+  const { firstTriedAtMs, passedAtMs, failure, obstacle } = record;
+  const ageMs = passedAtMs === undefined ? undefined : Math.max(0, nowMs - passedAtMs);
+  const age = ageMs !== undefined && { ageMs };
+  if (failure !== undefined)
+    return { ...notChecked(name, "No trial restore has passed since a verification failed."), ...age };
+  const isOld = nowMs - (passedAtMs ?? firstTriedAtMs ?? nowMs) > evidenceMsMax;
+  const remedy = "Run keelson backup verify.";
+  if (obstacle !== undefined) {
+    const text = `The trial restore cannot run: ${obstacle.reason}.`;
+    return {
+      ...(isOld && !obstacle.isConfigured ? overdue(name, text, remedy) : notChecked(name, text)),
+      ...age,
+      forRoot: {
+        text: `The trial restore of ${destination} cannot run: ${obstacle.detail ?? obstacle.reason}.`,
+      },
+    };
+  }
+  if (isOld) return overdue(name, "No trial restore has finished in the last three days.", remedy, ageMs);
+  if (ageMs !== undefined) return verified(name, "The backups passed a trial restore.", ageMs);
+  return notChecked(
+    name,
+    `The first trial restore ${firstTriedAtMs === undefined ? "is not due yet" : "has not finished"}.`,
+  );
+}
