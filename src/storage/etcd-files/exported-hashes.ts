@@ -30,7 +30,9 @@ export function exportedHashes(journal: Journal): StoredHashes {
   const hashes = hashTables(journal, { decode });
   // The rows of the plain map of records belong to kinds that only another release knows. An export may add
   // a bump to state its revision.
-  const kinds = storedKinds.where((kind) => kind.export !== "drop" && kind !== recordRowKind && kind !== bumpsKind);
+  const kinds = storedKinds.where(
+    (kind) => kind.export !== "drop" && kind !== recordRowKind && kind !== bumpsKind,
+  );
   return Object.fromEntries(
     [...exportedTables, ...kinds.map(labelOf)].map((part) => [
       part,

@@ -1,0 +1,167 @@
+/** Real members prove that their backups restore, and report when they do not or would not fit. */
+import { expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Catalog } from "../../src/backup/catalog";
+import {
+  decodeSegment,
+  encodeEntries,
+  encodeSegment,
+  hashOfSegment,
+  pathOf,
+  stateOfSegment,
+} from "../../src/backup/segment";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
+import { FolderStore } from "../../src/destination/folder-store";
+import { runCommand } from "../rest/commands";
+import { RestoreClient } from "../tools/restores";
+import { untilArchived, untilBackedUp } from "../tools/backups";
+import { Calendar } from "../tools/calendar";
+import { startCluster } from "../tools/cluster";
+import { isFullLevel } from "../tools/level";
+import { scratchDir, startKeelson } from "../tools/server";
+import { untilAnswered } from "../tools/until";
+import { SmallDisk } from "./disks";
+
+const hourMs = 3_600_000;
+
+function flagsFor(folder: string): string[] {
+  return ["--backup-schedule=30d", `--backup-to=${folder}`, "--backup-log-interval=1s"];
+}
+
+/** Waits until the state and text of a condition match, and it was verified at `sinceMs` or later. */
+async function untilCondition(url: string, name: string, pattern: RegExp, sinceMs = 0): Promise<void> {
+  type Shown = { name: string; state: string; text: string; verifiedAt?: string };
+  await untilAnswered(
+    `${name} is ${pattern}`,
+    async () => {
+      await Bun.sleep(50);
+      const { conditions } = await new RestoreClient(url).ok<{ conditions: Shown[] }>("GET", "/overview");
+      const { state, text, verifiedAt = 0 } = conditions.find((one) => one.name === name)!;
+      return pattern.test(`${state}: ${text}`) && new Date(verifiedAt).getTime() >= sinceMs;
+    },
+    60_000,
+  );
+}
+
+/** Replaces a text in the archived entries, with valid checksums. */
+async function alterLog(folder: string, from: string, to: string): Promise<void> {
+  const store = new FolderStore(folder);
+  for (const segment of (await new Catalog(store).contents()).segments) {
+    const path = join(folder, pathOf(segment));
+    const file = readFileSync(path);
+    const entries = encodeEntries(await decodeSegment(segment, file));
+    if (!entries.includes(from)) continue;
+    entries.write(to, entries.indexOf(from));
+    await store.write(pathOf(segment), [
+      await encodeSegment(segment, [entries], hashOfSegment(file), stateOfSegment(file)),
+    ]);
+  }
+  await store.close();
+}
+
+test("a replay that differs keeps backups unhealthy until a verification passes, and a trial finds it", async () => {
+  const folder = scratchDir("trial");
+  const calendar = new Calendar(scratchDir("calendar"));
+  const server = await startKeelson({ flags: flagsFor(folder), env: calendar.env });
+  try {
+    const api = new RestoreClient(server.url);
+    const status = () => runCommand(server.url, ["backup", "status"]);
+    await untilBackedUp(server.url);
+    await api.put({ key: "original" });
+    await untilArchived(server.url);
+    await alterLog(folder, "original", "replaced");
+    expect(await api.run("/backups/verify")).toMatchObject({ sound: false });
+    expect(await status()).toMatchObject({ code: 1, out: expect.stringContaining("verification failed") });
+    await api.run("/backups");
+    expect((await status()).code).toBe(1);
+    await api.ok("POST", "/users", { name: "alice-1", password: "secret" });
+    expect(await api.run("/backups/verify")).toMatchObject({ sound: true });
+    expect((await status()).code).toBe(0);
+
+    await alterLog(folder, "alice-1", "alice-2");
+    calendar.leap(25 * hourMs);
+    await untilCondition(server.url, "backup-verification", /^failed: .* replays differently/);
+    expect((await status()).code).toBe(1);
+  } finally {
+    await server.kill();
+  }
+});
+
+test("the member with the identity runs the daily trial, under any leader", async () => {
+  const folder = scratchDir("trial-cluster");
+  const calendar = new Calendar(folder);
+  const [identity, keyFile] = [generateIdentity(), join(folder, "key.txt")];
+  writeFileSync(keyFile, identity.text, { mode: 0o600 });
+  const flags = [...flagsFor(join(folder, "backups")), `--backup-recipient=${identity.recipient}`];
+  const cluster = await startCluster({ size: 3, flags, env: calendar.env });
+  try {
+    const first = await cluster.leader();
+    const url = first.clientUrl;
+    await untilBackedUp(url);
+    await untilCondition(url, "trial-restore", /^not-checked: .* not due yet/);
+    calendar.leap(2 * hourMs);
+    await untilCondition(url, "trial-restore", /^not-checked: .* no member has their identity/);
+    await first.stop();
+    await first.start({ flags: [`--restore-identity-file=${keyFile}`] });
+    for (const hours of isFullLevel ? [2, 25, 365 * 24] : [2]) {
+      calendar.leap(hours * hourMs);
+      await untilCondition(url, "trial-restore", /^verified/, calendar.nowMs() - hourMs);
+    }
+    expect(readdirSync(join(first.dataDir, "previews"))).toEqual([]);
+  } finally {
+    await cluster.kill();
+  }
+});
+
+/** With less than 64 MiB free a member refuses writes, so the disk cannot be much smaller. */
+const quotaMiB = 96;
+
+test.each([
+  ["compress tenfold", 0.1, 220] as const,
+  ...(isFullLevel ? [["do not compress", 1, 64] as const] : []),
+])(
+  "a verification, a preview and a recovery fit in three times the quota if values %s",
+  async (_, randomShare, count) => {
+    const folder = scratchDir("recovery-space");
+    const disk = SmallDisk.mount(join(folder, "disk"), 3 * quotaMiB);
+    const [dataDir, backups] = [join(disk.path, "data"), join(folder, "backups")];
+    const quota = `--quota-backend-bytes=${quotaMiB * 1024 ** 2}`;
+    let server = await startKeelson({ dataDir, logFile: join(folder, "log"), flags: [quota] });
+    try {
+      const api = new RestoreClient(server.url);
+      for (let at = 0; at < count; at++) {
+        const value = Buffer.concat([randomBytes(Math.floor(randomShare * 1024 ** 2))], 1024 ** 2);
+        await api.ok("PUT", `/kv/large/${at}`, new Blob([value]));
+      }
+      await api.ok("PUT", "/backups/schedule", { when: "30d", to: [backups], logInterval: "1s" });
+      await untilBackedUp(server.url);
+      await api.put({ last: "archived" });
+      expect(await api.run("/backups/verify")).toMatchObject({ sound: true, keys: count + 1 });
+      const preview = await api.ok<{ id: string; job: string }>("POST", "/backups/previews", {});
+      await api.resultOf(preview.job);
+      await api.send("DELETE", `/previews/${preview.id}`);
+      await untilCondition(server.url, "recovery-space", /^verified/);
+      await untilAnswered(
+        "the preview is deleted",
+        async () => readdirSync(join(dataDir, "previews")).length === 0,
+      );
+
+      disk.fill(76 * 1024 ** 2);
+      const amount = /requires about [\d.]+ MiB.*, but only [\d.]+ MiB is available/;
+      await untilCondition(server.url, "recovery-space", amount);
+      await expect(api.run("/backups/verify")).rejects.toThrow(amount);
+      await api.put({ accepted: "1" });
+
+      await server.kill();
+      for (const name of readdirSync(disk.path)) rmSync(join(disk.path, name), { recursive: true });
+      const flags = [quota, `--restore-from=${backups}`, "--backup-schedule=off"];
+      server = await startKeelson({ dataDir, logFile: join(folder, "log"), flags, readyTimeoutMs: 120_000 });
+      expect(await new RestoreClient(server.url).values("last")).toEqual({ last: "archived" });
+    } finally {
+      await server.kill();
+      disk.unmount();
+    }
+  },
+);
