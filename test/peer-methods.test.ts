@@ -59,8 +59,14 @@ const report = {
   counts: ones("slowRequests watchers slowWatchers grpcConnections httpConnections"),
 };
 
+const history = { mark: ones("index entries outcomes anchor"), agreedIndex: 1 };
+
 const samples: Readonly<Record<string, readonly [request: Body, response: Body]>> = {
   activity: [json({ windowMs: 60_000 }), json(report)],
+  "compare-history": [
+    json({ history, differs: true }),
+    json({ history, comparison: "forked", outvotes: true }),
+  ],
   "audit-entries": [
     json({ kind: "login", text: "", before: "", user: "alice" }),
     json([

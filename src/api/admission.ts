@@ -81,9 +81,11 @@ export class Admission {
     return this.member.awaitCurrentState?.(withoutQuorum).then(() => this.#judgeCaller(rules, call.caller));
   }
 
-  /** Throws if the member has not received the cluster's data, unless the rules allow that. */
+  /** Throws if the member has not received the cluster's data or is fenced, unless the rules allow that. */
   checkData(rules?: Rules): void {
-    if (this.member.hasData?.() === false && rules?.withoutData !== true) throw refuse("noDataYet");
+    if (rules?.withoutData === true) return;
+    if (this.member.hasData?.() === false) throw refuse("noDataYet");
+    if (this.member.isFenced?.() === true && rules?.whenFenced !== true) throw refuse("fenced");
   }
 
   /** Throws if the caller of a download has lost its login or the role for it, or if a login has become necessary. */

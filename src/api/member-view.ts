@@ -25,6 +25,8 @@ export interface MemberView {
   leaderKnown(): boolean;
   /** False until a new member has received the cluster's data. Without this method, the member has it. */
   hasData?(): boolean;
+  /** True if the data differs from that of the majority. */
+  isFenced?(): boolean;
   /** True while this member is a learner. Learners serve only a few methods. */
   isLearner(): boolean;
   /**

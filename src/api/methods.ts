@@ -58,6 +58,8 @@ export interface Rules {
   readonly learner: LearnerRule;
   /** True if a member serves the call before it has received the cluster's data, and so without authentication. */
   readonly withoutData?: boolean;
+  /** True if a fenced member serves the call, because it helps to diagnose that member. */
+  readonly whenFenced?: boolean;
 }
 
 /** One RPC. */
@@ -92,6 +94,7 @@ interface Facts {
   /** The default is `refuse`, because a learner refuses most calls. */
   readonly learner?: LearnerRule;
   readonly withoutData?: true;
+  readonly whenFenced?: true;
   readonly worksWithoutQuorum?: true;
 }
 
@@ -121,6 +124,7 @@ function declare<Service extends Pick<DescService, "typeName" | "method">>(
       permission: row.permission,
       learner: row.learner ?? "refuse",
       withoutData: row.withoutData === true,
+      whenFenced: row.whenFenced === true,
       worksWithoutQuorum: row.worksWithoutQuorum === true,
       labels: {
         grpc_type: grpcTypes[desc.methodKind],
@@ -181,8 +185,18 @@ const table: Readonly<Record<ServiceKey, readonly Method[]>> = {
     alarm: { gateway: ["/v3/maintenance/alarm"], permission: "alarm" },
     status: { gateway: ["/v3/maintenance/status"], permission: "user", learner: "serve", withoutData: true },
     defragment: { gateway: ["/v3/maintenance/defragment"], permission: "root", worksWithoutQuorum: true },
-    hash: { gateway: ["/v3/maintenance/hash"], permission: "root", worksWithoutQuorum: true },
-    hashKV: { gateway: ["/v3/maintenance/hashkv"], permission: "root", worksWithoutQuorum: true },
+    hash: {
+      gateway: ["/v3/maintenance/hash"],
+      permission: "root",
+      worksWithoutQuorum: true,
+      whenFenced: true,
+    },
+    hashKV: {
+      gateway: ["/v3/maintenance/hashkv"],
+      permission: "root",
+      worksWithoutQuorum: true,
+      whenFenced: true,
+    },
     snapshot: {
       gateway: ["/v3/maintenance/snapshot"],
       permission: "root",

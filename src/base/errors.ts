@@ -202,6 +202,11 @@ export const refusals = {
     code: GrpcCode.unavailable,
     text: "keelson: this member has not received the cluster's data yet: use another member, or wait until a leader is elected and this member has caught up",
   },
+  /** Only Keelson has this error. The code makes clients try another member. */
+  fenced: {
+    code: GrpcCode.unavailable,
+    text: "keelson: this member is fenced, because its data differs from that of the majority: use another member, and see keelson status",
+  },
   /** Only Keelson has this error. It ends a stream that has no login. The code makes clients log in and resume. */
   authJustEnabled: {
     code: GrpcCode.unavailable,

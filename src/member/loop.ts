@@ -40,6 +40,8 @@ export interface LoopHost {
   fatal(error: unknown): void;
 }
 
+type Sender = Pick<Peers, "send" | "flush">;
+
 interface PendingBatch {
   readonly batch: LogBatch;
   /**
@@ -70,7 +72,7 @@ export class ConsensusLoop {
   readonly #raft: Raft;
   readonly #log: DurableLog;
   readonly #clock: Clock;
-  readonly #peers: Peers;
+  readonly #peers: Sender;
   #host!: LoopHost;
   readonly #commitNotices: CommitNotices;
   #scheduled = false;
@@ -95,7 +97,7 @@ export class ConsensusLoop {
   #queueHead = 0;
   readonly #olderEntries: OlderEntries;
 
-  constructor(raft: Raft, log: DurableLog, clock: Clock, peers: Peers, durableCommit: LogIndex = 0) {
+  constructor(raft: Raft, log: DurableLog, clock: Clock, peers: Sender, durableCommit: LogIndex = 0) {
     this.#durableCommit = durableCommit;
     this.#raft = raft;
     this.#log = log;

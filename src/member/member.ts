@@ -242,6 +242,7 @@ export class Member {
    */
   propose(operation: Command["operation"], author?: Author, term?: Term): Promise<ApplyResult> {
     if (this.#core.lifecycle.stopping) throw refuse("stopped");
+    if (this.fence.reason !== undefined) throw refuse("fenced");
     return this.#parts.writes.propose(operation, author, term);
   }
 
@@ -261,6 +262,7 @@ export class Member {
   /** Resolves when the local state contains every write that was acknowledged before this call. */
   linearizable(): Promise<void> {
     if (this.#core.lifecycle.stopping) return Promise.reject(refuse("stopped"));
+    if (this.fence.reason !== undefined) return Promise.reject(refuse("fenced"));
     const confirmed = this.#parts.reads.confirm(this.#core.clock);
     this.#core.loop.wake();
     return confirmed;

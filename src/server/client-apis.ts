@@ -121,7 +121,8 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   let isStopping = false;
   if (parts.becomesReady === undefined) await publishBoundUrls(parts);
   else void publishWhenReady(parts, () => health.setServing(!isStopping));
-  health.setServing(member.hasData);
+  health.setServing(member.hasData && member.fence.reason === undefined);
+  member.fence.onRaise(() => health.setServing(false));
   ports.client.open(servesOnlyGrpc(options) ? { grpc } : { grpc, http });
   ports.http?.open({ http: options.hasPasswordListeners ? forPasswordListener(http) : http });
   serving.add(member);
@@ -177,6 +178,7 @@ function memberView(member: Member, access: Access, audit: AuditLog): MemberView
   return {
     leaderKnown: () => member.keepsUp,
     hasData: () => member.hasData && (access.enabled || !access.isRequired),
+    isFenced: () => member.fence.reason !== undefined,
     isLearner: () => member.view.isLearner,
     awaitCurrentState: (withoutQuorum) => awaitCurrentState(member, withoutQuorum),
     callers: access,

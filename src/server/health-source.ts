@@ -25,7 +25,10 @@ export function healthSource(member: Member): HealthSource {
       if (cause === "log-sync") return "an fsync of the Raft log is not completing";
       return cause === "commit" ? "the leader cannot commit" : undefined;
     },
-    notServing: () => (member.hasData ? undefined : "this member has not received the cluster's data yet"),
+    notServing() {
+      if (member.fence.reason !== undefined) return `this member is fenced: ${member.fence.reason}`;
+      return member.hasData ? undefined : "this member has not received the cluster's data yet";
+    },
     damage: () => member.health.damage.current,
     hasLeader: () => member.view.leader !== 0n,
     isLearner: () => member.view.isLearner,

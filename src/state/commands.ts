@@ -161,3 +161,7 @@ function branchSpaceBytes(operations: readonly RequestOp[]): number {
   }
   return bytes;
 }
+
+export function isLogin({ operation }: Command): boolean {
+  return operation.case === "auth" && operation.value.change.case === "login";
+}

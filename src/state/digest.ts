@@ -8,6 +8,7 @@ import { digestLevel } from "../base/feature-level";
 import type { LogIndex } from "../base/ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { sessionKeyKind } from "./auth/session-records";
+import { isLogin } from "./commands";
 import { jsonCodec } from "./database/codecs";
 import { declareValue } from "./database/kinds";
 import type { Journal } from "./database/position";
@@ -158,9 +159,9 @@ export class Digest {
 }
 
 /** The archive does not store logins and session keys (`backup/archived-entry.ts`). They count as empty entries. */
-function hasSecret({ operation }: Command): boolean {
-  if (operation.case === "record") return operation.value.kind === sessionKeyKind.id;
-  return operation.case === "auth" && operation.value.change.case === "login";
+function hasSecret(command: Command): boolean {
+  const { operation } = command;
+  return isLogin(command) || (operation.case === "record" && operation.value.kind === sessionKeyKind.id);
 }
 
 /** The part of a result that is equal on all members and in a replay, whether or not a client waits for it. */

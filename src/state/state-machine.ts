@@ -11,6 +11,7 @@ import { emptyBytes } from "../base/bytes";
 import type { ConfigurationChange } from "../consensus/types";
 import type { RefusalName } from "../base/errors";
 import {
+  digestLevel,
   firstLevel,
   hardeningFormat,
   hardeningLevel,
@@ -35,7 +36,9 @@ import { type Conversion, type ConversionStep, type ConversionTarget, waitingSte
 import type { SweepStep } from "./mvcc/sweep";
 import { Journal, type JournalReader, type IsDiskFullError } from "./database/position";
 import type { ClusterReader } from "./cluster-table";
+import { isLogin } from "./commands";
 import type { Digest } from "./digest";
+import { fenceKind, type FenceRecord } from "./fence-record";
 import { KeyReader } from "./key-reader";
 import type { RecordReader } from "./database/named-records";
 import type { Applied, ApplyResult } from "./results";
@@ -232,7 +235,9 @@ export class StateMachine {
     this.#context.isAwaited = isAwaited;
     this.#context.copied.bytes = 0;
     this.#proposedAtMs = Number(command?.proposedAtMs ?? 0n);
-    if (level >= timeGoesBackLevel) this.#now.proposedAt(this.#proposedAtMs);
+    // The archive omits logins, so they must not change the state that a backup holds.
+    const isOmitted = level >= digestLevel && isLogin(command!);
+    if (level >= timeGoesBackLevel && !isOmitted) this.#now.proposedAt(this.#proposedAtMs);
     const outcome =
       command === undefined ? nothing(this.revision) : applyCommand(this.#context, term, command);
     if ("kind" in outcome) return this.#finish(index, term, outcome);
@@ -481,6 +486,17 @@ export class StateMachine {
   /** Undefined unless the cluster was restored from one that had backups. */
   get lineage(): Lineage | undefined {
     return this.#now.lineage.get();
+  }
+
+  get fence(): FenceRecord | undefined {
+    return this.#now.settings.value(fenceKind).get();
+  }
+  /** Does nothing while the database takes no writes, so the caller must check {@link fence} and try again. */
+  saveFence(fence: FenceRecord | undefined): void {
+    if (this.#pending !== undefined || this.journal.isRedoingWrites) return;
+    const stored = this.#now.settings.value(fenceKind);
+    if (fence === undefined) stored.remove();
+    else stored.set(fence);
   }
 
   sizes(): StateSizes {

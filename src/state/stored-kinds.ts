@@ -10,6 +10,7 @@ import { Catalog } from "./database/kinds";
 import { recordRowKind, recordVersionKind } from "./database/named-records";
 import { keyTableKind } from "./database/sealer";
 import { anchorsKind, digestKind } from "./digest";
+import { fenceKind } from "./fence-record";
 import { clockJumpsKind } from "./history/clock-jumps";
 import { comparedFromKind, writerBlockKind } from "./history/writers";
 import { labelKind } from "./label-record";
@@ -40,6 +41,7 @@ export const storedKinds = new Catalog([
   dictionaryKind,
   digestKind,
   featureLevelKind,
+  fenceKind,
   issuersKind,
   labelKind,
   leaseOwnerKind,

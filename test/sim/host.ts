@@ -159,6 +159,9 @@ export class SimulatedHost {
       log: (level, message, fields) => {
         if (life !== this.life || level === "info") return;
         this.#surroundings.trace(this, `${level}: ${message} ${fields === undefined ? "" : plain(fields)}`);
+        // No fault of a run makes the members' data differ, so these are false alarms.
+        if (/is fenced|data inconsistency/.test(message))
+          this.#surroundings.fatal(this, new Error(`P20: ${message} ${plain(fields ?? {})}`));
       },
       fatal: (error) => {
         if (life === this.life && this.state !== "down" && !this.isDying)

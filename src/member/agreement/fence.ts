@@ -1,9 +1,61 @@
-/** Takes a member out of service whose data differs from that of a majority of the voters. */
+/**
+ * Takes a member out of service whose data differs from that of a majority of the voters. It serves no clients and
+ * exchanges no Raft messages, but keeps running and answers calls of other members, so that the status can name it.
+ * Its data stays as it is, because it may hold the only copy of some writes.
+ */
+import { hexId, type MemberId } from "../../base/ids";
+import type { Raft } from "../../consensus/raft";
+import type { StateMachine } from "../../state/state-machine";
+import type { MemberEvents } from "../options";
+
+interface FenceParts {
+  readonly self: MemberId;
+  readonly state: Pick<StateMachine, "fence" | "saveFence">;
+  readonly raft: Pick<Raft, "briefStatus" | "resign" | "leaderEnded">;
+  readonly report: MemberEvents["log"];
+}
+
 export class Fence {
   /** How the data differs. Undefined unless the member is fenced. */
   reason: string | undefined;
+  readonly #parts: FenceParts;
+  readonly #listeners = new Set<() => void>();
+
+  constructor(parts: FenceParts) {
+    this.#parts = parts;
+    const stored = this.#storedReason;
+    if (stored !== undefined) this.raise(stored);
+  }
+
+  /** A snapshot may bring the row of another member. */
+  get #storedReason(): string | undefined {
+    const { fence } = this.#parts.state;
+    return fence?.member === hexId(this.#parts.self) ? fence.reason : undefined;
+  }
 
   raise(reason: string): void {
-    this.reason ??= reason;
+    if (this.reason !== undefined) return;
+    const { raft, report } = this.#parts;
+    this.reason = reason;
+    report("error", "this member is fenced, because its data differs from that of the majority", { reason });
+    raft.resign();
+    raft.leaderEnded();
+    for (const listener of this.#listeners) listener();
+  }
+
+  /** Calls `listener` when the member becomes fenced. Returns a function that removes it. */
+  onRaise(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Must be called regularly. Stores the fence, and lifts it after a forced recovery from this member's data. */
+  check(): void {
+    const { self, state, raft } = this.#parts;
+    const { voters } = raft.briefStatus().configuration;
+    if (voters.length === 1 && voters[0] === self) this.reason = undefined;
+    const { reason } = this;
+    if (reason !== this.#storedReason)
+      state.saveFence(reason === undefined ? undefined : { member: hexId(self), reason });
   }
 }

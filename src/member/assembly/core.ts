@@ -9,6 +9,7 @@ import type { AuthResult } from "../../state/results";
 import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import { Fence } from "../agreement/fence";
+import { History } from "../agreement/history";
 import { consensusOf } from "../consensus-of";
 import type { MemberData } from "../data-directory";
 import { Lifecycle } from "../lifecycle";
@@ -51,6 +52,7 @@ export interface Core {
   readonly lifecycle: Lifecycle;
   readonly conditions: Conditions;
   readonly fence: Fence;
+  readonly history: History;
   readonly authListeners: Set<AuthListener>;
   readonly report: MemberEvents["log"];
   readonly warn: (message: string, fields?: Record<string, unknown>) => void;
@@ -69,7 +71,17 @@ export function assembleCore(
   const { clock, peers, rng } = ports;
   const incarnation = rng.bits64() >> 1n;
   const raft = consensusOf(options, opened, rng);
-  const loop = new ConsensusLoop(raft, opened.log, clock, peers, opened.recovered.hardState.commit);
+  const report: Core["report"] = (level, message, fields) => events.log(level, message, fields);
+  const basics = { self: opened.memberId, state: opened.state, raft };
+  const fence = new Fence({ ...basics, report });
+  const history = new History({
+    ...basics,
+    fence,
+    peers,
+    clock,
+    electionTimeoutMs: options.electionTimeoutMs,
+  });
+  const loop = new ConsensusLoop(raft, opened.log, clock, history, opened.recovered.hardState.commit);
   const timers = new Timers(clock);
   const lifecycle = new Lifecycle();
   const logClock = new LogClock(clock);
@@ -104,9 +116,10 @@ export function assembleCore(
     timers,
     lifecycle,
     conditions: new Conditions(),
-    fence: new Fence(),
+    fence,
+    history,
     authListeners: new Set(),
-    report: (level, message, fields) => events.log(level, message, fields),
+    report,
     warn: (message, fields) => events.log("warn", message, fields),
     wake: () => loop.wake(),
     fatal(error) {

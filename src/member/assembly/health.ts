@@ -4,6 +4,7 @@ import { StoredComparison } from "../agreement/stored-comparison";
 import { defaultComparisonBounds, StoredEvidence } from "../agreement/stored-evidence";
 import { StoredScans } from "../agreement/stored-scans";
 import { Consistency } from "../consistency";
+import { HistoryDispute } from "../agreement/history-dispute";
 import { DamageWatch } from "../damage-watch";
 import { ReplicationCheck } from "../membership/replication-check";
 import { StallDetector } from "../stall-detector";
@@ -21,6 +22,7 @@ export interface HealthParts {
   readonly storedEvidence: StoredEvidence;
   readonly storedComparison: StoredComparison;
   readonly replication: ReplicationCheck;
+  readonly dispute: HistoryDispute;
   readonly stalls: StallDetector;
   readonly checkStalls: () => void;
 }
@@ -28,7 +30,7 @@ export interface HealthParts {
 export function assembleHealth(
   member: Host,
   core: Core,
-  { calls, leaderTransfer, space }: RequestParts & ClusterParts & SpaceParts,
+  { calls, raiseCorruptAlarm, leaderTransfer, space }: RequestParts & ClusterParts & SpaceParts,
 ): HealthParts {
   const { options, state, loop } = core;
   const damage = new DamageWatch({
@@ -60,6 +62,8 @@ export function assembleHealth(
     resigned: () => leaderTransfer.stepDowns++,
     isDiskIdle: () => !space.isShort && !member.isStuck && loop.unpersistedSinceMs === undefined,
   });
+  const dispute = new HistoryDispute({ ...core, calls, raiseCorruptAlarm });
+  core.conditions.add(() => dispute.condition());
   const stalls = new StallDetector();
 
   function checkStalls(): void {
@@ -79,6 +83,7 @@ export function assembleHealth(
     storedEvidence,
     storedComparison,
     replication,
+    dispute,
     stalls,
     checkStalls,
   };

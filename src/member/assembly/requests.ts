@@ -1,7 +1,10 @@
 /** Assembles the path of proposals and linearizable reads, and the calls between members. */
-import type { Term } from "../../base/ids";
+import { noMember, type Term } from "../../base/ids";
 import { committedUnappliedMax } from "../../base/limits";
+import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import { raiseAlarm } from "../operations";
+import { encodeCommand } from "../requests/command-codec";
 import { Envelopes } from "../requests/envelopes";
 import type { PeerCalls } from "../requests/peer-calls";
 import { PeerRouter } from "../requests/peer-router";
@@ -23,6 +26,8 @@ export interface RequestParts {
   readonly writes: Writes;
   /** Proposes an internal operation, such as revoking an expired lease. Logs failures instead of rejecting. */
   readonly proposeQuietly: (operation: Command["operation"], onlyInTerm?: Term) => Promise<void>;
+  /** On the leader: raises the alarm for data on which no majority agrees, although proposals are held back then. */
+  readonly raiseCorruptAlarm: () => void;
   /** Rejects the proposals and reads that have timed out. */
   readonly expireRequests: () => void;
 }
@@ -32,11 +37,21 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
   const featureLevel = () => state.featureLevel;
   const proposals = new Proposals(core.options.requestBytesMax);
   const reads = new Reads(state.appliedIndex);
+  const isCorrupt = () =>
+    state.cluster
+      .alarms()
+      .some(({ memberID, alarm }) => alarm === AlarmType.CORRUPT && memberID === noMember);
+  core.fence.onRaise(() => {
+    proposals.stop();
+    reads.stop();
+  });
   const router = new PeerRouter({
     ...core,
     proposals,
     reads,
     featureLevel,
+    // The alarm refuses writes, and the operator must still be able to remove members.
+    mayAnswer: () => core.history.isConfirmed() || isCorrupt(),
     leader: () => view.leader,
     members: () => state.cluster.members(),
     overloaded: () => loop.backlog > committedUnappliedMax,
@@ -56,6 +71,16 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
     }
   }
 
+  function raiseCorruptAlarm(): void {
+    if (!view.isLeader || isCorrupt()) return;
+    core.report("error", "data inconsistency between members; raising the CORRUPT alarm", {
+      majority: false,
+    });
+    const command = envelopes.wrap(raiseAlarm(noMember, AlarmType.CORRUPT), core.logClock.nowMs(), undefined);
+    core.raft.propose([encodeCommand(command)]);
+    loop.wake();
+  }
+
   function expireRequests(): void {
     const { electionTimeoutMs, peers } = core;
     const { leader, leaderSinceMs } = view;
@@ -70,5 +95,5 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
     if (reads.waiting) loop.wake();
   }
 
-  return { proposals, reads, router, calls, writes, proposeQuietly, expireRequests };
+  return { proposals, reads, router, calls, writes, proposeQuietly, raiseCorruptAlarm, expireRequests };
 }

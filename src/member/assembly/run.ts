@@ -49,7 +49,7 @@ export function startParts(member: ConnectedMember, core: Core, parts: MemberPar
   core.loop.wake();
 }
 
-function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
+function loopHostOf({ raft, loop, history, fatal }: Core, parts: MemberParts): LoopHost {
   const { router, applier, hub, reads, proposals, housekeeping, transfers, restore } = parts;
   return {
     submitQueued: () => router.submitQueued(),
@@ -58,6 +58,7 @@ function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
       return applier.apply(entry);
     },
     applied(index) {
+      history.applied();
       hub.flush();
       reads.applied(index);
       if (proposals.sendable) loop.wake();
@@ -82,8 +83,8 @@ function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
   };
 }
 
-function receive({ lifecycle, loop, fatal }: Core, parts: MemberParts, received: PeerMessage): void {
-  if (lifecycle.stopping || !parts.directory.accepts(received)) return;
+function receive({ lifecycle, loop, history, fatal }: Core, parts: MemberParts, received: PeerMessage): void {
+  if (lifecycle.stopping || !parts.directory.accepts(received) || !history.accepts(received)) return;
   const message = parts.managed.filter(received);
   if (message === undefined) return;
   try {
@@ -115,7 +116,10 @@ function startTimers(core: Core, parts: MemberParts): void {
     parts.housekeeping.deferredCompression.tick();
     parts.hub.tick(clock.monotonicMs());
     parts.clockSync.check();
+    core.history.check();
+    core.fence.check();
   });
+  timers.every(250, () => parts.dispute.check());
   timers.every(500, () => {
     parts.expireRequests();
     parts.stepDownIfDiskStalls();

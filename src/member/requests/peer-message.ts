@@ -4,6 +4,7 @@
  */
 import type { Message } from "../../consensus/types";
 import type { LogIndex, MemberId, Term } from "../../base/ids";
+import type { HistoryMark } from "../../state/digest";
 
 interface Envelope {
   readonly from: MemberId;
@@ -83,5 +84,11 @@ export type MemberMessage = Envelope &
       }
   );
 
-/** All messages between members. */
-export type PeerMessage = Message | MemberMessage;
+/** The sender's history, and the index up to which it knows that a quorum has the same (`member/agreement/history.ts`). */
+export interface SentHistory {
+  readonly mark: HistoryMark;
+  readonly agreedIndex: LogIndex;
+}
+
+/** All messages between members. `history` is set when a message is sent, from `digestLevel` on. */
+export type PeerMessage = (Message | MemberMessage) & { history?: SentHistory };

@@ -19,6 +19,9 @@ interface PeerRouterParts {
   readonly clock: Clock;
   readonly logClock: LogClock;
   readonly peers: Peers;
+  readonly history: Pick<Peers, "send">;
+  /** While this is false, the proposals and reads of this member stay queued. */
+  readonly mayAnswer: () => boolean;
   readonly raft: Raft;
   readonly proposals: Proposals;
   readonly reads: Reads;
@@ -48,8 +51,8 @@ export class PeerRouter {
     this.#parts = parts;
     const { self, clock, logClock, peers, raft, reads, overloaded, stuck, electionTimeoutMs } = parts;
     const stuckMaxMs = stuckElectionTimeouts * electionTimeoutMs;
-    const send = (message: PeerMessage) => peers.send([message]);
-    this.calls = new PeerCalls({ ...parts, send });
+    const send = (message: PeerMessage) => parts.history.send([message]);
+    this.calls = new PeerCalls({ ...parts, send: (message) => peers.send([message]) });
     this.#forwarded = new ReceivedProposals({
       self,
       raft,
@@ -102,15 +105,16 @@ export class PeerRouter {
    * them to the leader.
    */
   submitQueued(): void {
-    const { self: from, incarnation, clock, peers, raft, proposals, reads } = this.#parts;
+    const { self: from, incarnation, clock, history, raft, proposals, reads } = this.#parts;
     this.#forwarded.propose();
+    if (!this.#parts.mayAnswer()) return;
     proposals.proposeQueued(raft, (to, term, batch, payloads) =>
-      peers.send([{ kind: "propose", from, to, term, incarnation, batch, payloads }]),
+      history.send([{ kind: "propose", from, to, term, incarnation, batch, payloads }]),
     );
     if (!reads.waiting) return;
     reads.requestIndex(raft, clock.monotonicMs(), (to, context, term) => {
       const request = { kind: "read-index", from, to, incarnation, context } as const;
-      peers.send([this.#parts.featureLevel() >= readsWithTermLevel ? { ...request, term } : request]);
+      history.send([this.#parts.featureLevel() >= readsWithTermLevel ? { ...request, term } : request]);
     });
   }
 

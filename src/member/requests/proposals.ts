@@ -357,7 +357,7 @@ export class Proposals {
   }
 
   /**
-   * Rejects all proposals, because the member stops. Those still in the queue certainly had no effect. For the others
+   * Rejects all proposals, because the member stops or is fenced. Those still in the queue certainly had no effect. For the others
    * the outcome is unknown.
    */
   stop(): void {

@@ -11,6 +11,7 @@ import { messageOf } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
 import { hexId, type LogIndex, type MemberId } from "../../base/ids";
 import { diskReserveBytes, snapshotPieceBytes, snapshotSilenceMs } from "../../base/limits";
+import type { StateMachine } from "../../state/state-machine";
 import type { LoadingState } from "../../state/database/generation";
 import { mayContainPlain, neededKeysOf, withKeys } from "../../state/database/sealer";
 import type { KeyRing } from "../../storage/encryption/key-ring";
@@ -45,6 +46,7 @@ interface SnapshotReceiverParts {
   readonly disk: Disk;
   readonly peers: Peers;
   readonly dataDirectory: string;
+  readonly state: Pick<StateMachine, "digests">;
   readonly pieceBytesMin: number;
   readonly appliedIndex: () => LogIndex;
   readonly openDatabase: (path: string) => Database;
@@ -233,6 +235,13 @@ export class SnapshotReceiver {
       const database = openDatabase(path);
       await this.#obtainKeys(from, database);
       const loaded = await loadInSlices(database, this.#parts.clock, () => this.#check());
+      const own = this.#parts.state.digests.mark;
+      if (own !== undefined && loaded.generation.digest.compare(own) === "forked") {
+        database.close();
+        throw new Error(
+          "the snapshot is from another history, and would overwrite writes that it does not have",
+        );
+      }
       return { position, manifest, database, path, loaded };
     } finally {
       stopTouching();

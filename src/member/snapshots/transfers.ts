@@ -26,7 +26,7 @@ interface SnapshotTransfersParts {
   readonly options: Pick<MemberOptions, "bounds" | "compression" | "dataDirectory" | "observer">;
   readonly ports: Ports;
   readonly keyRing: KeyRing;
-  readonly state: Pick<StateMachine, "appliedIndex" | "journal">;
+  readonly state: Pick<StateMachine, "appliedIndex" | "digests" | "journal">;
   readonly raft: Raft;
   readonly loop: ConsensusLoop;
   readonly log: Pick<DurableLog, "firstIndex" | "lastIndex">;
@@ -69,6 +69,7 @@ export class SnapshotTransfers {
       report,
     });
     this.receiver = new SnapshotReceiver({
+      state: parts.state,
       clock,
       disk,
       peers,

@@ -278,7 +278,7 @@ export const getOverview: Operation = operation({
   summary: "Get cluster status",
   description:
     "Returns the cluster's health and the status of each member. Polls all members, with a timeout of 1.5 s.",
-  rules: { permission: "user", learner: "serve" },
+  rules: { permission: "user", learner: "serve", whenFenced: true },
   write: "no",
   query: {
     machines: flag(

@@ -41,7 +41,7 @@ import { noteDownload } from "../status/last-backup";
 import { Gate } from "../../api/gate";
 import { checkRoot } from "../auth/permissions";
 
-type Host = MemberWith<"cluster" | "health" | "membership" | "requests" | "state" | "storage">;
+type Host = MemberWith<"fence" | "cluster" | "health" | "membership" | "requests" | "state" | "storage">;
 
 /** How many key versions are hashed before yielding to the event loop. */
 const hashSliceRows = 2_000;
@@ -108,6 +108,7 @@ export class MaintenanceService {
       errors.push(`memberID:${memberID} alarm:${AlarmType[alarm] ?? alarm} `);
     }
     if (!this.member.hasData) errors.push(refuse("noDataYet").message);
+    if (this.member.fence.reason !== undefined) errors.push(refuse("fenced").message);
     if (state.migration.isRunning) errors.push(refuse("movingIn").message);
     return create(StatusResponseSchema, {
       header: headers.message(revision),

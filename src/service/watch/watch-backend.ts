@@ -8,7 +8,7 @@ import type { WatchBackend } from "../backend";
 import { refusalOfRead } from "../auth/permissions";
 import type { HeldCalls } from "../auth/held-calls";
 
-type Host = MemberWith<"hub" | "onAuthChange" | "quotas" | "state">;
+type Host = MemberWith<"fence" | "hub" | "onAuthChange" | "quotas" | "state">;
 
 /** The smallest possible key. If a watch request has an empty key, the permission check uses this key instead. */
 const firstKey = Uint8Array.of(0);
@@ -23,7 +23,11 @@ export function watchBackendOf(member: Host, audit: Audit = noAudit, heldCalls?:
     get stopping() {
       return member.stopping;
     },
-    onStop: (listener) => member.onStop(listener),
+    // A fenced member gets no further events, so its watchers must move to another member too.
+    onStop(listener) {
+      const removers = [member.onStop(listener), member.fence.onRaise(listener)];
+      return () => removers.forEach((remove) => remove());
+    },
     refusal({ key, rangeEnd }, call) {
       const refusal = refusalOfRead(member, call, key.length === 0 ? firstKey : key, rangeEnd);
       if (refusal === undefined) return undefined;

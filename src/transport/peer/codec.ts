@@ -1,7 +1,7 @@
 /**
  * The binary format of messages between members:
  *
- *   length (4 bytes, big-endian) · CRC-32 · version · kind · fields
+ *   length (4 bytes, big-endian) · CRC-32 · version · kind · fields · the sender's history (optional)
  *
  * Length and checksum cover the version and everything after it. Messages contain neither `from` nor `to`,
  * because both are known from the connection's handshake. The checksum is needed because a command that was
@@ -11,7 +11,7 @@ import { utf8Text } from "../../base/bytes";
 import type { Run } from "../../base/compression/entry-compressor";
 import type { Entry, Message, SnapshotPosition } from "../../consensus/types";
 import type { MemberId } from "../../base/ids";
-import type { PeerMessage } from "../../member/requests/peer-message";
+import type { PeerMessage, SentHistory } from "../../member/requests/peer-message";
 import { ByteReader, ByteWriter, Malformed } from "./bytes";
 import { readRuns, type RunListener, writeRuns } from "./compressed-entries";
 
@@ -94,6 +94,7 @@ export function encodeMessage(writer: ByteWriter, message: PeerMessage, runs?: r
     writer.byte(kindNumbers.get(hasTerm ? "read-index-with-term" : message.kind)!);
     writeFields(writer, message);
   }
+  if (message.history !== undefined) writeHistory(writer, message.history);
   const { bytes, end } = writer;
   bytes.writeUInt32BE(end - start - prefixBytes, start);
   bytes.writeUInt32BE(Bun.hash.crc32(bytes.subarray(start + prefixBytes, end)), start + 4);
@@ -115,6 +116,7 @@ export function decodeMessage(
   const kind = kinds[number];
   if (kind === undefined) throw new Malformed(`unknown message type ${number}`);
   const message = readFields(reader, kind, onRun) as Fields<PeerMessage> & Partial<Ends>;
+  if (reader.at < end) message.history = readHistory(reader);
   reader.finish();
   // Set `from` and `to` in place, because copying the message would cost more than decoding it.
   message.from = from;
@@ -128,6 +130,26 @@ export function messageLength(bytes: Buffer, at: number, bytesMax: number): numb
   if (length < headBytes) throw new Malformed("message too short");
   if (length > bytesMax) throw new Malformed(`invalid message size: ${length} bytes`);
   return length;
+}
+
+function writeHistory(writer: ByteWriter, { mark, agreedIndex }: SentHistory): void {
+  writer.varint(mark.index);
+  writer.varint(mark.entries);
+  writer.varint(mark.outcomes);
+  writer.varint(mark.anchor);
+  writer.varint(agreedIndex);
+}
+
+function readHistory(reader: ByteReader): SentHistory {
+  return {
+    mark: {
+      index: reader.varint(),
+      entries: reader.varint(),
+      outcomes: reader.varint(),
+      anchor: reader.varint(),
+    },
+    agreedIndex: reader.varint(),
+  };
 }
 
 function writeFields(writer: ByteWriter, message: PeerMessage): void {

@@ -95,6 +95,7 @@ const byRefusal: Partial<Record<RefusalName, ErrorCause>> = {
   tooManyIdempotencyKeys: "overloaded",
   noLeader: "unavailable",
   noDataYet: "unavailable",
+  fenced: "unavailable",
   leaderChanged: "unavailable",
   stopped: "unavailable",
   noSpace: "no-space",
