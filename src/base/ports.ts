@@ -45,6 +45,8 @@ export interface DiskFile {
   allocate(size: number): void;
   /** Asks the operating system to drop this file from its page cache. The content does not change. */
   dropCache?(): void;
+  /** `id` equals {@link Disk.identify} of any path to this file. Present if that method is. */
+  identify?(): { readonly id: string; readonly isDeleted: boolean };
   size(): number;
   close(): void;
 }
@@ -56,6 +58,11 @@ export interface Disk {
    * The sorted names of the files and directories in a directory. Empty when the directory does not exist.
    */
   list(directory: string): string[];
+  /**
+   * Identifies the file or directory at `path`, in another thread. Resolves with undefined if there is none, and
+   * rejects if this process cannot read and write it. A disk with this method can also open a directory for reading.
+   */
+  readonly identify?: ((path: string) => Promise<string | undefined>) | undefined;
   /** Creates a directory and its missing parents. They are durable when this returns. */
   makeDirectory(path: string): void;
   /** Removes an empty directory. */

@@ -52,7 +52,8 @@ export class DataKeyRotation {
     const answers = await Promise.all(
       members.map((member) =>
         this.#ask(member, keysMethod).catch((error: unknown) => {
-          const fix = "start it, or rotate the other members one at a time";
+          const isRunning = this.#member.newestLevelOf(member.id) !== undefined;
+          const fix = `${isRunning ? "try again" : "start it"}, or rotate the other members one at a time`;
           throw new StoreError(GrpcCode.unavailable, `${messageOf(error)}; ${fix}`);
         }),
       ),

@@ -10,12 +10,14 @@ export function wrapSyncs(disk: Disk, around: (sync: () => Promise<void>) => Pro
     truncate: (size) => file.truncate(size),
     allocate: (size) => file.allocate(size),
     dropCache: () => file.dropCache?.(),
+    ...(file.identify && { identify: file.identify.bind(file) }),
     size: () => file.size(),
     close: () => file.close(),
   });
   return {
     open: (path, mode) => wrapFile(disk.open(path, mode)),
     list: (directory) => disk.list(directory),
+    identify: disk.identify,
     makeDirectory: (path) => disk.makeDirectory(path),
     removeDirectory: (path) => disk.removeDirectory(path),
     rename: (from, to) => disk.rename(from, to),

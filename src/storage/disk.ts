@@ -15,7 +15,7 @@ import {
   unlinkSync,
   writeSync,
 } from "node:fs";
-import { copyFile, link, open, rm, unlink } from "node:fs/promises";
+import { access, constants as modes, copyFile, link, open, rm, stat, unlink } from "node:fs/promises";
 import { constants } from "node:os";
 import { dirname, resolve } from "node:path";
 import { freeBytesOf, sizeBytesOf } from "../base/files/file-system-size";
@@ -100,6 +100,11 @@ class SystemFile implements DiskFile {
     this.#library()?.posix_fadvise?.(this.#descriptor, 0, 0, adviceDontNeed);
   }
 
+  identify() {
+    const { dev, ino, nlink } = fstatSync(this.#descriptor, { bigint: true });
+    return { id: `${dev} ${ino}`, isDeleted: nlink === 0n };
+  }
+
   size(): number {
     return fstatSync(this.#descriptor).size;
   }
@@ -132,6 +137,17 @@ function syncNameIn(directory: string): void {
   }
 }
 
+async function identify(path: string): Promise<string | undefined> {
+  try {
+    await access(path, modes.R_OK | modes.W_OK);
+    const { dev, ino } = await stat(path, { bigint: true });
+    return `${dev} ${ino}`;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
 /** The real disk. Its errors are those of node:fs, with a `code` such as "ENOSPC" or "EIO". */
 export function systemDisk(library = libc): Disk {
   return {
@@ -144,6 +160,7 @@ export function systemDisk(library = libc): Disk {
         throw error;
       }
     },
+    identify,
     makeDirectory: (path) => {
       const first = resolve(mkdirSync(path, { recursive: true, mode: directoryMode }) ?? path);
       // Sync the parent of each new directory, or a power cut could remove the whole path. Sync the parent of `path`

@@ -282,6 +282,7 @@ export class SimulatedHost {
     const { disk } = this;
     return new Proxy(disk, {
       get: (target, name: keyof Disk) => {
+        if (name === "identify") return undefined;
         if (name === "freeBytes") return () => (this.databases.full ? 0 : Number.MAX_SAFE_INTEGER);
         const method = target[name] as (...given: string[]) => unknown;
         return (...given: string[]) => {

@@ -149,8 +149,8 @@ export class World {
     return new Proxy<Disk>(this.disk, {
       get: (disk, name: keyof Disk) => {
         if (this.#life !== life) throw new PowerCutError("this life of the member has ended");
-        const method = disk[name] as (...given: unknown[]) => unknown;
-        return method.bind(disk);
+        const method = disk[name] as ((...given: unknown[]) => unknown) | undefined;
+        return method?.bind(disk);
       },
     });
   }

@@ -45,6 +45,7 @@ export function startParts(member: ConnectedMember, core: Core, parts: MemberPar
   parts.restore.start();
   parts.consistency.start();
   parts.encryption.check();
+  parts.restartFiles.check();
   core.raft.tick();
   core.loop.wake();
 }
@@ -139,6 +140,7 @@ function startTimers(core: Core, parts: MemberParts): void {
     parts.logScrub.check();
     parts.indexSaver.check();
     parts.encryption.check();
+    parts.restartFiles.check();
     parts.priority.check();
   });
 }
@@ -163,6 +165,7 @@ export async function stopParts(core: Core, parts: MemberParts): Promise<void> {
   parts.database.stop();
   parts.scrub.stop();
   await Promise.all([parts.housekeeping.stop(), parts.encryption.stop()]);
+  await parts.restartFiles.stop();
   await core.opened.log.close();
   core.state.close();
   parts.indexSaver.stop();

@@ -5,6 +5,7 @@ import { Encryption } from "../encryption/encryption";
 import { Housekeeping } from "../housekeeping/housekeeping";
 import { IndexSaver } from "../integrity/index-saver";
 import { LogScrub } from "../integrity/log-scrub";
+import { RestartFiles } from "../integrity/restart-files";
 import { Scrub } from "../integrity/scrub";
 import { OnlineRestore } from "../restore/online-restore";
 import { CurrentDatabase } from "../snapshots/current-database";
@@ -31,6 +32,7 @@ export interface StorageParts {
   readonly scrub: Scrub;
   readonly logScrub: LogScrub;
   readonly encryption: Encryption;
+  readonly restartFiles: RestartFiles;
 }
 
 export function assembleStorage(
@@ -138,8 +140,21 @@ export function assembleStorage(
       (receiver.status ?? restore.restorer.attempt) !== undefined || restore.files.isReceiving,
     arrivals: () => receiver.succeeded + receiver.failed + restore.files.arrivals,
   });
+  const restartFiles = new RestartFiles({
+    ...core,
+    log,
+    disk: core.ports.disk,
+    dataDirectory: core.options.dataDirectory,
+    databasePath: () => database.path,
+    replaceLog: (file) => logScrub.noteLost(file),
+  });
+  core.conditions.add(
+    () => restartFiles.condition(),
+    () => restartFiles.recheck(),
+  );
   return {
     encryption,
+    restartFiles,
     housekeeping,
     applier,
     database,

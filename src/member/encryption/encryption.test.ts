@@ -142,13 +142,16 @@ test.each<[string, (disk: Node["world"]["disk"], path: string) => void]>([
 test("a short rotation period waits until the previous data key is gone", () => {
   const { cluster, member } = single({ dataKeyRotationMs: 1_000 });
   const completed = new Set<string>();
-  for (let step = 0; step < 300; step++) {
+  let encryptedSteps = 0;
+  for (let step = 0; step < 900; step++) {
     cluster.clock.run(100);
     const { state, dataKey, dataKeyCount } = member.storage.encryption.status();
     expect(dataKeyCount).toBeLessThanOrEqual(2);
+    if (state === "encrypted") encryptedSteps++;
     if (state === "encrypted") completed.add(dataKey!.fingerprint);
   }
   expect(completed.size).toBeGreaterThan(2);
+  expect(encryptedSteps).toBeGreaterThan(600);
 });
 
 test("the status reports why an old data key is still in use", () => {

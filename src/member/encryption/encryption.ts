@@ -52,15 +52,18 @@ interface EncryptionParts {
   readonly report: MemberEvents["log"];
 }
 
-type Step =
-  "key ring" | "exposed keys" | "master key" | "data key" | "database" | "log" | "files" | "old keys";
+type Step = "exposed keys" | "master key" | "data key" | "database" | "log" | "files" | "old keys";
 
 /** The time from a failed step to its next attempt. */
 const retryMs = 5_000;
-/** The key ring file is small, and without it the next start can read nothing. So it is verified often. */
-const ringIntervalMs = 5_000;
 /** How long the leader keeps old log segments for a lagging follower. Without them, the follower needs a snapshot. */
 const followersWaitMs = 30_000;
+/**
+ * Rotation by age waits this many times as long as the last conversion took. With a period that is shorter than a
+ * conversion, the members would otherwise rewrite their data continuously, and never all be "encrypted".
+ */
+const restFactor = 4;
+const restMsMax = 3_600_000;
 
 export class Encryption {
   readonly #parts: EncryptionParts;
@@ -69,7 +72,9 @@ export class Encryption {
   readonly #exposed: ExposedKeys;
   readonly #pause: Pause;
   #masterKeyAtMs = -Infinity;
-  #ringAtMs = -Infinity;
+  /** When the last conversion started, and how long rotation by age rests after it. */
+  #convertingSinceMs: number | undefined;
+  #restsUntilMs = -Infinity;
   /** The first log segment that was begun while `key` was active. */
   #rolled:
     { readonly key: DataKey | undefined; readonly sequence: number; readonly atMs: number } | undefined;
@@ -98,15 +103,16 @@ export class Encryption {
     this.#run("exposed keys", () => this.#exposed.report());
     const isInUse = ring.hasMasterKey || ring.isStored || state.journal.sealer.hasOtherForms;
     if (!isInUse && (this.#reportedState ?? "off") === "off") return;
-    if (clock.monotonicMs() >= this.#ringAtMs + ringIntervalMs)
-      this.#run("key ring", () => this.#repairRing());
     if (
       ring.hasMasterKey &&
       (!ring.isMasterKeyVerified || clock.monotonicMs() >= this.#masterKeyAtMs + masterKeyIntervalMs)
     )
       this.#run("master key", () => this.#rewrap());
     this.#run("data key", async () => {
-      const isSettled = this.#reportedState === "encrypted" && this.#pending().length === 0;
+      const isSettled =
+        this.#reportedState === "encrypted" &&
+        this.#pending().length === 0 &&
+        clock.monotonicMs() >= this.#restsUntilMs;
       await chooseActiveKey({ ring, options, nowMs: clock.wallMs(), state, isSettled, report });
       await ring.saveUses();
     });
@@ -126,6 +132,11 @@ export class Encryption {
     return this.keys.all().flatMap((key) => (key === this.keys.active ? [] : key.fingerprint));
   }
 
+  /** Why the source of the master key failed when it was last asked. */
+  get masterKeyProblem(): string | undefined {
+    return this.#failures.get("master key")?.problem;
+  }
+
   /** Why the steps after the conversion of rows are not advancing. */
   get pauseReason(): string | undefined {
     return this.#pause.reason;
@@ -143,12 +154,6 @@ export class Encryption {
     return (
       (index === undefined ? undefined : housekeeping.whyLogIsKept(index)) ?? (held && pendingTexts[held])
     );
-  }
-
-  async #repairRing(): Promise<void> {
-    const { keyRing, ports, report } = this.#parts;
-    if (await keyRing.repair()) report("warn", "the key ring file was damaged or missing, and was rewritten");
-    this.#ringAtMs = ports.clock.monotonicMs();
   }
 
   #run(step: Step, work: () => Promise<void>): void {
@@ -334,6 +339,10 @@ export class Encryption {
     const [before, report] = [this.#reportedState, this.#parts.report];
     this.#reportedState = state;
     if (state === before) return;
+    const nowMs = this.#parts.ports.clock.monotonicMs();
+    const tookMs = nowMs - (this.#convertingSinceMs ?? nowMs);
+    this.#restsUntilMs = nowMs + Math.min(restFactor * tookMs, restMsMax);
+    this.#convertingSinceMs = state === "encrypting" ? nowMs : undefined;
     if (state === "waiting") report("warn", "the data directory is not encrypted yet", { reason: problem });
     else if (state === "encrypted") report("info", "the data directory is encrypted");
     else if (state === "off")
@@ -348,8 +357,5 @@ export class Encryption {
   async stop(): Promise<void> {
     this.#running.delete("master key");
     await Promise.all(this.#running.values());
-    await this.#repairRing().catch((error: unknown) =>
-      this.#parts.report("warn", "could not rewrite the damaged key ring file", { error: messageOf(error) }),
-    );
   }
 }

@@ -34,6 +34,7 @@ export class LogScrub {
   readonly #evidence: Evidence;
   #failure: string | undefined;
   #dueAtMs: number;
+  #lostFile: string | undefined;
 
   constructor(parts: LogScrubParts) {
     this.#parts = parts;
@@ -49,6 +50,14 @@ export class LogScrub {
       return this.#evidence.condition("log-scrub", "The Raft log", this.#failure);
     const remedy = "Check the disk. The damaged part of the log is replaced automatically.";
     return failed("log-scrub", `The repair of the Raft log is paused: ${this.pauseReason}.`, remedy);
+  }
+
+  /** Starts to replace the log because one of its files is gone, unless a scrub is running. */
+  noteLost(file: string): void {
+    if (this.#dueAtMs === Infinity) return;
+    this.#lostFile = file;
+    this.#dueAtMs = -Infinity;
+    this.check();
   }
 
   /** Must be called every second. */
@@ -75,7 +84,10 @@ export class LogScrub {
 
   async #run(): Promise<void> {
     const { log, report } = this.#parts;
+    const lost = this.#lostFile;
+    this.#lostFile = undefined;
     try {
+      if (lost !== undefined) throw new LogDamagedError(lost, 0, "the file was deleted or replaced");
       for (const _ of log.verify()) await this.#pause(stepPauseMs);
     } catch (error) {
       if (!(error instanceof LogDamagedError)) throw error;

@@ -64,6 +64,14 @@ test("a call returns a result, a rejection or a failure", () => {
   expect(String(pair.call("no such method"))).toContain("unknown method");
 });
 
+test("a starting member answers the calls that it can, and reports that it is starting for the others", () => {
+  const pair = new Pair();
+  pair.answerer.isStarting = true;
+  expect(pair.call("echo")).toMatchObject({ message: "member 2: still starting" });
+  pair.answerer.answer(echo, (text) => text);
+  expect(pair.call("echo", "hello")).toBe("hello");
+});
+
 test("a member calls itself without sending a message", () => {
   const pair = new Pair();
   pair.asker.answer(echo, (text) => text);

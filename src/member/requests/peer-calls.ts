@@ -60,6 +60,8 @@ interface PendingCall {
 }
 
 export class PeerCalls {
+  /** True while handlers are still being registered. A call without one is then not mistaken for an unsupported one. */
+  isStarting = false;
   readonly #parts: PeerCallsParts;
   readonly #methods = new Map<string, Handler<Uint8Array, Uint8Array>>();
   readonly #pending = new Map<number, PendingCall>();
@@ -179,7 +181,12 @@ export class PeerCalls {
         const name = error instanceof StoreError ? error.refusal : undefined;
         if (error instanceof QuotaError)
           this.#reply(request, "refused", Buffer.from(breachPrefix + JSON.stringify(error.breach)));
-        else if (name === undefined) this.#reply(request, "failed", Buffer.from(String(error)));
+        else if (name === undefined)
+          this.#reply(
+            request,
+            "failed",
+            Buffer.from(error instanceof PeerCallError ? error.message : String(error)),
+          );
         else this.#reply(request, "refused", Buffer.from(name));
       },
     );
@@ -187,6 +194,7 @@ export class PeerCalls {
 
   async #handle(from: MemberId, method: string, body: Uint8Array): Promise<Uint8Array> {
     const handler = this.#methods.get(method);
+    if (handler === undefined && this.isStarting) throw new PeerCallError("still starting", true);
     if (handler === undefined) throw new PeerCallError(`unknown method ${JSON.stringify(method)}`, true);
     return handler(body, from);
   }

@@ -110,6 +110,7 @@ export class SegmentedLog implements DurableLog {
   #failed: LogFailedError | undefined;
   #full: LogFullError | undefined;
   #closed = false;
+  #isSuspended = false;
 
   constructor(options: LogOptions, segmentBytes: number, state: LogState) {
     this.#disk = options.disk;
@@ -147,6 +148,15 @@ export class SegmentedLog implements DurableLog {
 
   get queuedBytes(): number {
     return this.#pending?.plainBytes ?? 0;
+  }
+
+  get files(): readonly Segment[] {
+    return this.#index.segments;
+  }
+
+  suspend(isSuspended: boolean): void {
+    this.#isSuspended = isSuspended;
+    if (this.#pending !== undefined && !this.#closed) this.#pumping ??= this.#pump();
   }
 
   get #active(): Segment {
@@ -207,7 +217,7 @@ export class SegmentedLog implements DurableLog {
   async #pump(): Promise<void> {
     // Batches that are appended in the same turn of the event loop share the first write.
     await undefined;
-    while (this.#pending !== undefined && this.#failed === undefined) {
+    while (this.#pending !== undefined && this.#failed === undefined && !this.#isSuspended) {
       const compression = compressionOf(this.#pending.batches[0]!);
       if (compression !== undefined) {
         await compression;
@@ -527,6 +537,7 @@ export class SegmentedLog implements DurableLog {
   }
 
   async roll(): Promise<number> {
+    if (this.#isSuspended) throw new Error("the Raft log is suspended");
     const sequence = this.#active.sequence + 1;
     this.#sequenceMin = sequence;
     try {
@@ -554,6 +565,7 @@ export class SegmentedLog implements DurableLog {
       index <= this.lastIndex,
       () => `the log ends at ${this.lastIndex} and cannot be truncated at ${index}`,
     );
+    if (this.#isSuspended) return;
     if (this.#snapshot !== undefined && this.#snapshot.index <= index) this.#snapshot = undefined;
     // The frame being synced may overwrite older entries. If its sync fails, those entries are needed again. So
     // removing segments is left to the next `cut`.

@@ -3,6 +3,7 @@ import type { DataKeys } from "../../base/crypto/data-keys";
 import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import type { Entry, HardState, SnapshotPosition } from "../../consensus/types";
 import type { ClusterId, LogIndex, MemberId, Term } from "../../base/ids";
+import type { DiskFile } from "../../base/ports";
 
 /** Whose log this is. Written at the beginning of every segment. */
 export interface LogIdentity {
@@ -61,6 +62,10 @@ export interface DurableLog {
   cutIndexFor(sequence: number): LogIndex | undefined;
   /** Reads all synced frames again, and yields after each short step. @throws {LogDamagedError} */
   verify(): Generator<void, void>;
+  /** While the log is suspended, appended batches wait as they would for a hanging disk. Closing drops them. */
+  suspend(isSuspended: boolean): void;
+  /** The open segment files, oldest first. */
+  readonly files: readonly { readonly path: string; readonly file: DiskFile }[];
   /** The sequence number of the oldest segment file. */
   readonly oldestSequence: number;
   readonly firstIndex: LogIndex;
