@@ -118,6 +118,7 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
   "console-settings": [none, json([{ name: "name", value: "m1", from: "flag" }])],
   "compare-stored": [none, none],
   "console-status": [none, json(status)],
+  "shared-settings": [text("{}"), json({ version: "0.5.0", settings: { a: "1" }, tokenKey: "simple" })],
   "data-keys": [text("{}"), json({ fingerprints: ["ab"], isActive: true, progress: 0.5 })],
   "exposed-data-keys": [json(["ab"]), none],
   "hash-kv": [json({ revision: 7 }), json({ hash: 123, compactRevision: -1 })],

@@ -227,6 +227,7 @@ export class Runner {
       },
       ...(dueMs !== undefined && { doneUntilMs: Math.max(dueMs, takenAtMs) }),
       mountPoint,
+      oldIdentityBackups: undefined,
       lost: undefined,
       backupProblem: undefined,
       ...this.#problemWith(after, segments),
@@ -241,6 +242,9 @@ export class Runner {
     });
     await this.#series.update(series, {
       cleanupProblem: pruneProblem ?? leftoverProblem,
+      oldIdentityBackups: remaining.filter(({ encryption }) =>
+        encryption?.recipients.some((one) => !recipients?.includes(one)),
+      ).length,
       unencryptedBackups: recipients && remaining.filter((one) => one.encryption === undefined).length,
     });
     if (wasEncrypted && recipients === undefined)

@@ -7,7 +7,7 @@ import { systemDisk } from "../storage/disk";
 import { readMasterKeyFile } from "../storage/encryption/master-key";
 import { silentLogger } from "../base/log";
 import type { ServerOptions } from "../config/server-options";
-import { setupWarnings } from "../service/setup/setup";
+import { applyFileWarnings } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
 import { readSecretFile } from "../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../transport/peer/peer-authentication";
@@ -83,7 +83,7 @@ function checkFiles(options: ServerOptions): { problem?: string; warnings: reado
     const secrets = secretFile
       ? readSecretFile(secretFile, isSecure, (warning) => warnings.push(warning)).cas
       : undefined;
-    warnings.push(...setupWarnings(openApplyFile(options, process.env) ?? {}));
+    warnings.push(...applyFileWarnings(openApplyFile(options, process.env) ?? {}));
     // A command is not run, and a KMS is not called.
     for (const source of [options.encryption.key, options.encryption.oldKey]) {
       if (source?.kind !== "file") continue;

@@ -73,7 +73,7 @@ const fileOf = (given: Given): string => `--config-file=${written("config.json",
 function outcome(argv: readonly string[], environment: Given = {}): unknown {
   const parsed = parseCommandLine(argv, environment);
   if (parsed.kind !== "server" || parsed.options.bootstrapProblem !== undefined) return "refused";
-  return { ...parsed.options, effectiveFlags: undefined, settingOrigins: undefined };
+  return { ...parsed.options, configFile: undefined, effectiveFlags: undefined, settingOrigins: undefined };
 }
 
 test.each(flagNames.filter(isOwnFlag))("%s is used or refused, from every source", (name) => {

@@ -95,7 +95,10 @@ function parseServer(argv: readonly string[], environment: Environment): ParsedC
       ? mergeFlagsOverVariables(fromFlags, fromVariables.settings())
       : withConfigFile(configFile, fromFlags, fromVariables);
   const warnings = [...settings.warnings];
-  const options = buildOptions(settings, warnings, environment);
+  const options = {
+    ...buildOptions(settings, warnings, environment),
+    ...(configFile && { configFile: { path: configFile.text, argv } }),
+  };
   if (wants === "check") return { kind: "check", options, warnings, json: isJson(writeOut) };
   return { kind: "server", options, warnings };
 }

@@ -315,6 +315,8 @@ export interface ServerOptions {
   readonly logRotation: LogRotation | undefined;
   readonly metrics: "basic" | "extensive";
 
+  /** The configuration file, and the command line with which it is read. */
+  readonly configFile?: { readonly path: string; readonly argv: readonly string[] };
   /** Maps each flag name to its effective value. The server logs these at startup. */
   readonly effectiveFlags: Readonly<Record<string, string>>;
   /** Maps each flag name to the source of its value: a flag, an environment variable or a configuration file line. */

@@ -8,6 +8,7 @@ import { openApplyFile } from "../service/setup/setup-file";
 import type { SetupService } from "../service/setup/setup-service";
 import { StartupApply } from "../service/setup/startup";
 import { BootstrapError } from "../bootstrap/choose-bootstrap";
+import type { StartFiles } from "./start-files/start-files";
 
 export class ApplyFile {
   /** The member that may serve clients. In managed mode, a process runs one member after another. */
@@ -16,13 +17,14 @@ export class ApplyFile {
   private constructor(
     private readonly path: string,
     private readonly setup: Setup,
+    private readonly files: StartFiles,
   ) {}
 
   /** Undefined without the flag. Throws {@link BootstrapError} if the file is invalid. */
-  static read(options: ServerOptions): ApplyFile | undefined {
+  static read(options: ServerOptions, files: StartFiles): ApplyFile | undefined {
     try {
       const setup = openApplyFile(options, process.env);
-      return setup && new ApplyFile(options.applyFile!, setup);
+      return setup && new ApplyFile(options.applyFile!, setup, files);
     } catch (error) {
       throw error instanceof BadUsage ? new BootstrapError(error.message) : error;
     }
@@ -31,7 +33,14 @@ export class ApplyFile {
   /** Resolves when the member may serve clients. Calls `waiting` repeatedly until then. */
   async apply(member: Member, service: SetupService, log: Logger, waiting: () => void): Promise<void> {
     const { path, setup } = this;
-    await new StartupApply({ member, service, log, path, setup }).allowsClients(waiting);
+    await new StartupApply({
+      member,
+      service,
+      log,
+      path,
+      setup,
+      onDisk: () => this.files.setupFile,
+    }).allowsClients(waiting);
     this.#released = member;
   }
 

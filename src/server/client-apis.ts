@@ -11,11 +11,14 @@ import { AuditLog } from "../service/audit/audit-log";
 import { rpcEvent } from "../service/audit/audited-rpcs";
 import type { Access } from "../service/auth/access";
 import { awaitCurrentState } from "../service/auth/current-state";
+import { tokenKeyOf } from "../service/auth/jwt";
 import { RequiredAuthentication } from "../service/auth/required";
 import { auditSteps } from "../service/managed/audit";
 import { Sampler } from "../service/status/activity/sampler";
 import { deploymentOf } from "../service/status/advice";
 import type { Measures } from "../service/status/member-status";
+import { watchOldKeys } from "../service/status/old-keys";
+import { compareSharedSettings } from "../service/status/shared-settings";
 import { slowRequestMs } from "../service/status/slowness";
 import type { DirectoryLock } from "../storage/lock";
 import { createClientHttpServer } from "../transport/http/client-server";
@@ -81,7 +84,18 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const { options, log, member, metrics, ports, ends } = parts;
   const audit = createAuditLog(parts);
   auditSteps(member.managed, audit);
-  const { auth, services, methods, health, access, logins } = createServices(member, options, log, audit);
+  const { auth, services, methods, health, access, logins, jwt } = createServices(
+    member,
+    options,
+    log,
+    audit,
+  );
+  void compareSharedSettings(
+    member,
+    parts.measures.settings,
+    jwt ? tokenKeyOf(jwt, hex16(member.clusterId)) : "simple",
+  );
+  void watchOldKeys(member, options);
   if (access.isRequired)
     await new RequiredAuthentication(member, services.setup, log).enabled(() => ends.progressed?.());
   // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.

@@ -11,6 +11,7 @@ import { tokenOf } from "../transport/http/access/admin-access";
 import { listenerTls } from "../transport/tls/security";
 import type { TlsAcceptorOptions } from "../transport/tls/tls-acceptor";
 import { ApplyFile } from "./apply-file";
+import { StartFiles } from "./start-files/start-files";
 import type { ServerTls } from "./tls";
 import { messageOf } from "../base/errors";
 import { readSmallFile } from "../base/files/secret-file";
@@ -28,6 +29,7 @@ export interface ServerPorts {
    * callers on this machine have access.
    */
   readonly adminToken: string | undefined;
+  readonly startFiles: StartFiles;
   readonly applyFile: ApplyFile | undefined;
   /** Sets who is told about connections to the client ports that are rejected before their first request. */
   onRejected(listener: RejectionListener): void;
@@ -81,8 +83,9 @@ export async function bindServerPorts(
   };
   const { listenClientEndpoints, listenClientHttpEndpoints, listenMetricsEndpoints } = options;
   const hasHttpPorts = listenClientHttpEndpoints.length > 0;
+  const startFiles = new StartFiles(options);
   const adminToken = options.adminTokenFile === undefined ? undefined : tokenFrom(options.adminTokenFile);
-  const applyFile = ApplyFile.read(options);
+  const applyFile = ApplyFile.read(options, startFiles);
   try {
     return {
       adminToken,
@@ -92,6 +95,7 @@ export async function bindServerPorts(
       ...(listenMetricsEndpoints.length > 0
         ? { metrics: await bind(listenMetricsEndpoints, ["http/1.1"], reservedFor.metrics) }
         : {}),
+      startFiles,
       onRejected: (listener) => void (rejected = listener),
       stopAccepting: () => {
         for (const ports of bound) ports.stopAccepting();

@@ -199,6 +199,8 @@ export async function serveMember(
   ends: ServerEnds,
   { member, peers, metrics, onReady }: StartedMember,
 ): Promise<Server> {
+  member.calls.isStarting = true;
+  member.storage.restartFiles.include(() => ports.startFiles.check(member));
   const latency = latencyHistogram();
   const committed = member.raft.status().commit;
   try {
@@ -247,6 +249,7 @@ export async function serveMember(
     // quorum.
     void keepJoining(options.dataDirectory, member, disk, log);
     log.answerFor(member);
+    member.calls.isStarting = false;
     return server;
   } catch (error) {
     if (!member.stopping) await member.stop();

@@ -1,6 +1,5 @@
 /** Creates the services, which carry out the calls. All APIs of a member share them. */
-import { readFileSync } from "node:fs";
-import type { JwtFiles, ServerOptions } from "../config/server-options";
+import type { ServerOptions } from "../config/server-options";
 import { type Logger, silentLogger } from "../base/log";
 import { Member } from "../member/member";
 import { Access } from "../service/auth/access";
@@ -9,7 +8,7 @@ import { ClusterService } from "../service/rpc/cluster";
 import { ElectionService } from "../service/locks/election";
 import { HeldCalls } from "../service/auth/held-calls";
 import { HttpLogins } from "../service/auth/http-logins";
-import type { JwtOptions } from "../service/auth/jwt";
+import { readJwtOptions } from "../service/auth/jwt";
 import { Issuers } from "../service/auth/oidc/issuers";
 import { KvService } from "../service/kv/kv";
 import { LeaseService } from "../service/rpc/lease";
@@ -42,12 +41,13 @@ export function createServices(
   const lease = new LeaseService(member);
   const issuers = new Issuers(member, log, ownSecretFiles(options));
   const requiresAuth = options.managed?.isSecure === true;
+  const jwt = options.jwt && readJwtOptions(options.jwt);
   const access = new Access(member, {
     audit,
     isRequired: requiresAuth,
     issuers,
     tokenTtlMs: options.tokenTtlMs,
-    jwt: options.jwt === undefined ? undefined : jwtOptions(options.jwt),
+    jwt,
   });
   const heldCalls = new HeldCalls(member, access.root);
   const watching = watchBackendOf(member, audit, heldCalls);
@@ -85,6 +85,7 @@ export function createServices(
     services,
     methods: withAudit(heldCalls.guard(requiresAuth ? withPrivateReflection(methods) : methods), audit),
     health,
+    jwt,
     access,
     logins: new HttpLogins(member, access, options.namesUsers, issuers),
   };
@@ -109,11 +110,6 @@ function withPrivateReflection(methods: BoundMethods): BoundMethods {
       path.startsWith("/grpc.reflection.") ? guarded(bound) : bound,
     ]),
   );
-}
-
-function jwtOptions({ method, publicKeyFile, privateKeyFile, ttlMs }: JwtFiles): JwtOptions {
-  const read = (path: string | undefined) => (path === undefined ? undefined : readFileSync(path));
-  return { method, publicKey: read(publicKeyFile), privateKey: read(privateKeyFile), ttlMs };
 }
 
 export type Services = ReturnType<typeof createServices>["services"];

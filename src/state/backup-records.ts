@@ -96,6 +96,8 @@ const ProgressShape = Type.Object({
   ),
   /** If the newest backup is encrypted: how many older ones of the series are not. */
   unencryptedBackups: optional(Type.Number()),
+  /** How many older backups of the series have a recipient that the newest one lacks. */
+  oldIdentityBackups: optional(Type.Number()),
   /** Why the last backup, or the last attempt to archive the log, has failed. */
   backupProblem: optional(Type.String()),
   archiveProblem: optional(Type.String()),

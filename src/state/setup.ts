@@ -22,6 +22,19 @@ export const appliedFilesKind = declareRecords({
   export: "keep",
 });
 
+/** The name of the only record of `grantedAccessKind`. */
+export const grantedAccessName = "setup";
+
+/** Short hashes of the users, roles and issuers that `--apply-file` lists, and of those that it no longer lists. */
+export const grantedAccessKind = declareRecords({
+  id: "granted-access",
+  codec: jsonCodec(Type.Object({ listed: Type.Array(Type.String()), dropped: Type.Array(Type.String()) })),
+  restore: "from-cluster",
+  // A recovery brings back the access that the file granted at the time of the backup.
+  rebase: "keep",
+  export: "keep",
+});
+
 interface SetupContext {
   readonly store: MvccStore;
   readonly auth: AuthTable;

@@ -26,7 +26,7 @@ import { restoreKind } from "./restore/restores";
 import { momentKind, momentUsageKind, momentVersionKind } from "./safeguards/moments";
 import { protectedKind } from "./safeguards/protected-prefixes";
 import { rollbackKind, rollbackVersionKind } from "./safeguards/rollback-records";
-import { appliedFilesKind } from "./setup";
+import { appliedFilesKind, grantedAccessKind } from "./setup";
 
 export const storedKinds = new Catalog([
   anchorsKind,
@@ -42,6 +42,7 @@ export const storedKinds = new Catalog([
   digestKind,
   featureLevelKind,
   fenceKind,
+  grantedAccessKind,
   issuersKind,
   labelKind,
   leaseOwnerKind,

@@ -169,3 +169,62 @@ test("an invalid file stops the start before any data is written", async () => {
   }
   expect(existsSync(join(directory, "default.keelson", "log"))).toBe(false);
 });
+
+/** Starts a member with an issuer whose rule grants root, and restarts it after `edit` has changed the file. */
+async function restartedAfter(edit: (issuers: string) => string) {
+  const directory = newSetup();
+  const path = join(directory, "setup.yaml");
+  const base = readFileSync(path, "utf8");
+  const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  const issuers = `\nissuers: [{name: corp, url: "${url}", audience: a, rules: [{group: admins, user: root}]}]`;
+  const options = {
+    dataDir: join(directory, "data"),
+    flags: [`--apply-file=${path}`, "--bcrypt-cost=4"],
+    env,
+  };
+  writeFileSync(path, base + issuers);
+  await (await startKeelson(options)).stop();
+  writeFileSync(path, base + edit(issuers));
+  const server = await startKeelson(options);
+  const asRoot = async (words: readonly string[], input?: string): Promise<string> => {
+    const { out } = await keelson(
+      directory,
+      [...words, `--endpoints=${server.url}`, "--user=root:s3cret-one"],
+      input,
+    );
+    return out.replaceAll(/\s+/g, " ");
+  };
+  return {
+    directory,
+    url: server.url,
+    asRoot,
+    [Symbol.asyncDispose]: async () => void (await server.kill()),
+  };
+}
+
+test("a file that cannot be applied is reported everywhere, but fails no probe", async () => {
+  await using member = await restartedAfter((issuers) => issuers.replace("user: root", "user: wbe"));
+  for (const command of ["status", "doctor"])
+    expect(await member.asRoot([command])).toContain(
+      'is not applied: issuer "corp": user "wbe" does not exist',
+    );
+  const headers = { authorization: `Basic ${btoa("web:s3cret-web")}` };
+  const page = (path: string) => fetch(member.url + path, { headers });
+  expect(await (await page("/metrics")).text()).toContain(
+    'keelson_condition{name="setup-file",state="failed"} 1',
+  );
+  expect(await (await page("/api/v1/overview")).text()).not.toContain("wbe");
+  for (const probe of ["/livez", "/readyz", "/health"]) expect((await page(probe)).status).toBe(200);
+  const { error } = await keelson(member.directory, ["--apply-file=setup.yaml", "--check"]);
+  expect(error).toContain('user "wbe" is not in "users"');
+});
+
+test("an issuer that was deleted from the file is reported, with the command that removes it", async () => {
+  await using member = await restartedAfter(() => "");
+  for (const command of ["status", "doctor"])
+    expect(await member.asRoot([command])).toMatch(
+      /still in effect: issuer "corp".*echo 'issuers: \[\]' \| keelson apply --prune -f -/,
+    );
+  await member.asRoot(["apply", "--prune", "-f", "-"], "issuers: []");
+  await until("the report ends", async () => !(await member.asRoot(["status"])).includes("still in effect"));
+});

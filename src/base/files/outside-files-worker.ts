@@ -25,6 +25,7 @@ function tailOf(path: string, bytesMax: number): Uint8Array {
 
 serveJobs<FileJob>((job, tell) => {
   if (job.kind === "tail") return tailOf(job.path, job.bytesMax);
+  if (job.kind === "fingerprint") return fingerprintOf(job.paths);
   let known = job.fingerprint;
   setInterval(() => {
     const current = fingerprintOf(job.paths);

@@ -2,12 +2,14 @@
  * Reads files outside the data directory while the server runs. Their file system may hang, for example NFS. The event
  * loop must not wait for it, and neither must the thread pool, which syncs the Raft log. So a Worker does.
  */
-import { statSync } from "node:fs";
+import { type BigIntStats, statSync } from "node:fs";
+import { stat } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { WorkerThread } from "../worker-thread";
+import { OnDemandThread, WorkerThread } from "../worker-thread";
 
 export type FileJob =
   | { readonly kind: "watch"; readonly paths: readonly string[]; readonly fingerprint: string }
+  | { readonly kind: "fingerprint"; readonly paths: readonly string[] }
   | { readonly kind: "tail"; readonly path: string; readonly bytesMax: number };
 
 /**
@@ -29,13 +31,14 @@ function nearestExisting(path: string) {
   }
 }
 
+const textOf = ({ ino, size, mtimeNs, ctimeNs }: BigIntStats) => `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
+
 /** A fingerprint of the files' metadata. It follows symbolic links, which Kubernetes swaps to update a volume. */
 export function fingerprintOf(paths: readonly string[]): string {
   return paths
     .map((path) => {
       try {
-        const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
-        return `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
+        return textOf(statSync(path, { bigint: true }));
       } catch {
         // The error is reported later, when reading the file fails too.
         return "";
@@ -46,6 +49,16 @@ export function fingerprintOf(paths: readonly string[]): string {
 
 const newWorker = (): Worker =>
   new Worker(new URL("./outside-files-worker.ts", import.meta.url), { smol: true });
+
+const fingerprinter = new OnDemandThread<FileJob>(newWorker, 10_000);
+
+/** Like {@link fingerprintOf}, in another thread. Files beside the data do not need the memory of a Worker. */
+export async function fingerprintLater(paths: readonly string[], isOutside: boolean): Promise<string> {
+  if (isOutside) return fingerprinter.run({ kind: "fingerprint", paths });
+  const texts: string[] = [];
+  for (const path of paths) texts.push(await stat(path, { bigint: true }).then(textOf, () => ""));
+  return texts.join();
+}
 
 /**
  * Calls `changed` when the files differ from `fingerprint`, and after each further change. The Worker has just read them

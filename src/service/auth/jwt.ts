@@ -5,12 +5,15 @@ import {
   createPrivateKey,
   createPublicKey,
   type KeyObject,
+  scrypt,
   sign,
   timingSafeEqual,
   verify,
 } from "node:crypto";
+import { readFileSync } from "node:fs";
 import type { Caller } from "../../api/caller";
 import { refuse } from "../../base/errors";
+import type { JwtFiles } from "../../config/server-options";
 import type { Tokens } from "./tokens";
 
 export interface JwtOptions {
@@ -19,6 +22,28 @@ export interface JwtOptions {
   readonly publicKey: Uint8Array | undefined;
   readonly privateKey: Uint8Array | undefined;
   readonly ttlMs: number;
+}
+
+export function readJwtOptions({ method, publicKeyFile, privateKeyFile, ttlMs }: JwtFiles): JwtOptions {
+  const read = (path: string | undefined) => (path === undefined ? undefined : readFileSync(path));
+  return { method, publicKey: read(publicKeyFile), privateKey: read(privateKeyFile), ttlMs };
+}
+
+/**
+ * A check value that is equal for members that accept each other's tokens. A shared secret may be weak, so its value is
+ * slow to compute, and too short to confirm a guess. One in 65,536 differences between such secrets goes unnoticed.
+ */
+export function tokenKeyOf({ method, publicKey, privateKey }: JwtOptions, salt: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const done = (value: Buffer): void => resolve(`${method} ${value.toHex()}`);
+    if (method.startsWith("HS"))
+      return scrypt(privateKey!, salt, 2, (error, value) => (error ? reject(error) : done(value)));
+    const key = createPublicKey(Buffer.from((publicKey ?? privateKey)!)).export({
+      type: "spki",
+      format: "der",
+    });
+    done(createHmac("sha256", salt).update(key).digest());
+  });
 }
 
 /** Size of the cache of verified tokens. The cache helps because a client sends the same token with every call. */

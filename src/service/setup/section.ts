@@ -62,6 +62,8 @@ export class Plan {
   /** What pruning would delete. */
   readonly unlisted: SetupObject[] = [];
   readonly command: SetupChange;
+  /** Whether a listed issuer replaces an unlisted one with the same URL and audience, even without pruning. */
+  renamesIssuers = false;
 
   constructor(
     readonly member: MemberWith<"state" | "time">,
@@ -79,10 +81,11 @@ export class Plan {
   }
 
   /** Notes an object that the setup does not list. Returns whether to delete it. */
-  prune(object: SetupObject): boolean {
-    if (this.prunes) this.changes.push({ action: "delete", ...object, details: [] });
+  prune(object: SetupObject, isReplaced = false): boolean {
+    const isDeleted = this.prunes || isReplaced;
+    if (isDeleted) this.changes.push({ action: "delete", ...object, details: [] });
     else this.unlisted.push(object);
-    return this.prunes;
+    return isDeleted;
   }
 
   /** Writes or deletes a record. The command is refused if the record no longer has `ifVersion`, by default its current one. */

@@ -17,21 +17,26 @@ export const setupBytesMax = 1024 ** 2;
 const passwordFileBytesMax = 4_096;
 
 /** Throws {@link BadUsage} with the line and the fix. */
-export function openSetupFile(path: string, environment: Environment): Setup {
+export function openSetupFile(
+  path: string,
+  environment: Environment,
+  beforeRead?: Origin["beforeRead"],
+): Setup {
   const bytes = readOrRefuse(path, setupBytesMax, (problem) => {
     throw new BadUsage(problem);
   });
-  return parseSetupFile(bytes, { name: path, directory: dirname(path), environment });
+  return parseSetupFile(bytes, { name: path, directory: dirname(path), environment, beforeRead });
 }
 
 /** Reads a server's `--apply-file`. Undefined without that flag. Throws {@link BadUsage}. */
 export function openApplyFile(
   { applyFile, backupSchedule, managed, settingOrigins }: ServerOptions,
   environment: Environment,
+  beforeRead?: Origin["beforeRead"],
 ): Setup | undefined {
   if (applyFile === undefined) return undefined;
   try {
-    const setup = openSetupFile(applyFile, environment);
+    const setup = openSetupFile(applyFile, environment, beforeRead);
     if (managed?.isSecure === true && setup.authentication === false)
       throw new BadUsage(
         `${applyFile} has "authentication: false", which --secure does not allow; remove it`,
@@ -53,6 +58,8 @@ interface Origin {
   /** Where relative paths of password files start. */
   readonly directory: string;
   readonly environment: Environment;
+  /** Called with the path of each password file. */
+  readonly beforeRead?: ((path: string) => void) | undefined;
 }
 
 /** Throws {@link BadUsage} with the line and the fix. */
@@ -109,10 +116,11 @@ function yamlSource(file: YamlFile, document: Document, name: string): Source {
   };
 }
 
-function passwordSources({ directory, environment }: Origin): PasswordSources {
+function passwordSources({ directory, environment, beforeRead }: Origin): PasswordSources {
   return {
     fromFile(field) {
       const path = resolve(directory, field.text());
+      beforeRead?.(path);
       const bytes = readOrRefuse(path, passwordFileBytesMax, (problem) => field.refuse(problem));
       try {
         return onlySecretOf(bytes, "password");

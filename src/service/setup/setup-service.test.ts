@@ -6,7 +6,7 @@ import { type Caller, nobody, thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { BadSchedule } from "../../config/backups/schedule";
 import { generateIdentity } from "../../base/crypto/age/keys";
-import { hardeningLevel } from "../../base/feature-level";
+import { digestLevel, hardeningLevel } from "../../base/feature-level";
 import { silentLogger } from "../../base/log";
 import type { Member } from "../../member/member";
 import { storedRecipients, storedSchedule } from "../../state/backup-records";
@@ -35,6 +35,7 @@ const validated = (setup: Setup): Setup => readSetup(new Field(jsonSource, setup
 
 class Scene {
   readonly audited: AuditEvent[] = [];
+  onDisk: Setup | undefined;
 
   constructor(readonly cluster = new Cluster(3).start()) {}
 
@@ -78,6 +79,7 @@ class Scene {
       service: this.service(member),
       log: silentLogger,
       path: "f",
+      onDisk: () => ({ setup: this.onDisk }),
       setup: validated(setup),
     };
     await new StartupApply(parts).allowsClients(() => {});
@@ -281,6 +283,80 @@ describe("at member startup", () => {
     expect(await scene.hasRootPassword("manual")).toBe(true);
     await scene.apply({ authentication: false });
     expect(await scene.settle(scene.start(newcomer, setupWith("one")))).toBe(true);
+  });
+
+  const issuer = (name: string, user = "web") => ({
+    name,
+    url: "https://login.example.com",
+    audience: "keelson",
+    rules: [{ group: "staff", user }],
+  });
+
+  /** Waits until a condition has this state, and resolves with what root sees. */
+  async function reported(scene: Scene, name: string, state: string): Promise<string> {
+    for (let step = 0; step < 2_000; step++) {
+      await scene.settle(Bun.sleep(1));
+      const found = scene.member.conditions.list().find((one) => one.name === name)!;
+      if (found.state !== state) continue;
+      expect(`${found.text} ${found.remedy}`).not.toMatch(/web|corp/);
+      return `${found.forRoot?.text} ${found.forRoot?.remedy}`;
+    }
+    return expect.unreachable(`${name} is not ${state}`);
+  }
+
+  test("an edited file is reported until another member has applied it", async () => {
+    const scene = await secured();
+    scene.onDisk = validated(setupWith("two"));
+    expect(await reported(scene, "setup-file", "failed")).toContain('not applied: user "root"');
+    expect(await scene.hasRootPassword("one")).toBe(true);
+    await scene.restart(scene.cluster.nodes[2]!, setupWith("two"));
+    await reported(scene, "setup-file", "verified");
+  });
+
+  test("a blocked file is given up once it is reverted on disk", async () => {
+    const scene = await secured();
+    await scene.restart(scene.cluster.nodes[0]!, setupWith("two", { issuers: [issuer("corp", "wbe")] }));
+    expect(await reported(scene, "setup-file", "failed")).toContain('"wbe" does not exist');
+    scene.onDisk = validated(setupWith("one"));
+    await reported(scene, "setup-file", "verified");
+    await scene.apply({ users: [{ name: "wbe", noPassword: true }] });
+    await scene.settle(scene.member.pause(3_000));
+    expect(await scene.hasRootPassword("one")).toBe(true);
+  });
+
+  test("a renamed issuer replaces the old one", async () => {
+    const scene = await secured();
+    for (const name of ["corp", "company"])
+      await scene.restart(scene.cluster.nodes[0]!, setupWith("one", { issuers: [issuer(name)] }));
+    expect(scene.member.state.auth.issuers.map(({ name }) => name)).toEqual(["company"]);
+    await reported(scene, "setup-access", "verified");
+  });
+
+  test("only access that came from the file is reported, until it is deleted or applied on purpose", async () => {
+    const scene = await secured();
+    await scene.apply({ users: [{ name: "manual", noPassword: true }] });
+    // The second edit must not make the cluster forget the first.
+    for (const password of ["one", "two"])
+      await scene.restart(scene.cluster.nodes[1]!, { users: [{ name: "root", password }] });
+    expect(await reported(scene, "setup-access", "failed")).toEndWith(
+      'in effect: user "web", role "web". To remove it, run: keelson ctl user delete web; keelson ctl role delete web',
+    );
+    await scene.apply({ roles: [{ name: "web" }] });
+    expect(await reported(scene, "setup-access", "failed")).toContain('in effect: user "web".');
+    await scene.apply({ users: [] }, { prune: true });
+    await reported(scene, "setup-access", "verified");
+  });
+
+  test("access is tracked from the end of an upgrade on, without another restart", async () => {
+    const cluster = new Cluster(3);
+    const old = cluster.nodes[2]!;
+    Object.assign(old.options, { newestLevel: digestLevel - 1 });
+    const scene = new Scene(cluster.start());
+    await scene.settle(scene.start(scene.member, setupWith("one")));
+    await reported(scene, "setup-access", "not-checked");
+    Object.assign(old.options, { newestLevel: digestLevel });
+    await scene.restart(old, setupWith("one"));
+    await reported(scene, "setup-access", "verified");
   });
 
   test("members of an older release do not stop a rolling upgrade", async () => {

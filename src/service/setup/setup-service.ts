@@ -7,6 +7,7 @@ import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { checkRoot } from "../auth/permissions";
 import { changeText } from "./diff";
+import { planKept } from "./granted-access";
 import { PasswordHashes } from "./password-hashes";
 import { type Change, Plan, type SetupObject } from "./section";
 import { scheduleOf } from "./sections/backup";
@@ -46,6 +47,7 @@ export class SetupService {
     return this.commit(options, call, async (plan) => {
       if (this.parts.requiresAuth === true && setup.authentication === false) throw refuse("authRequired");
       await planSetup(setup, plan);
+      planKept(setup, plan);
       const schedule = setup.backup && scheduleOf(setup.backup);
       if (schedule !== undefined && !options.dryRun) await options.probe(schedule);
     });

@@ -1,11 +1,12 @@
 /** A setup: the users, roles and other settings that a cluster should have. Lists its sections. */
 import { type Static, type TOptional, type TSchema, Type } from "@sinclair/typebox";
 import { wildcardWarning } from "../../base/text/wildcard";
+import { rootName } from "../../state/auth/auth-table";
 import type { Field } from "./field";
 import { closedObject, type PasswordSources, type Plan, type Section } from "./section";
 import { authentication } from "./sections/authentication";
 import { backup } from "./sections/backup";
-import { issuers } from "./sections/issuers";
+import { issuers, issuerWarnings } from "./sections/issuers";
 import { protectedPrefixes } from "./sections/protected-prefixes";
 import { quotas } from "./sections/quotas";
 import { roles } from "./sections/roles";
@@ -47,6 +48,12 @@ export function setupWarnings({
       return warning === undefined ? [] : `prefix ${JSON.stringify(prefix)}: ${warning}`;
     },
   );
+}
+
+/** For `--check` and the log. Also warns of what only the cluster can decide. */
+export function applyFileWarnings(setup: Setup): string[] {
+  const known = new Set([rootName, ...(setup.users ?? []).map(({ name }) => name)]);
+  return [...setupWarnings(setup), ...issuerWarnings(setup.issuers ?? [], known)];
 }
 
 export async function planSetup(setup: Setup, plan: Plan): Promise<void> {

@@ -1,21 +1,38 @@
 /** Applies `--apply-file` when a member starts, and holds clients back until then. `README.md` explains the rules. */
 import { createHash } from "node:crypto";
 import { ownCall } from "../../api/plain-call";
+import { type Condition, failed, notChecked, overdue, verified } from "../../base/domain/condition";
 import { isRefusal, messageOf, refuse } from "../../base/errors";
 import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
+import { shortened } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
 import { appliedFilesKind, appliedFilesName } from "../../state/setup";
-import { changeText } from "./diff";
+import { changeText, objectText } from "./diff";
+import { BadSetup } from "./field";
+import { GrantedAccess, planGranted } from "./granted-access";
 import type { Plan } from "./section";
-import { planSetup, type Setup, setupWarnings } from "./setup";
+import { planSetup, type Setup, applyFileWarnings } from "./setup";
 import type { SetupService } from "./setup-service";
 
-type Host = MemberWith<"cluster" | "state">;
+type Host = MemberWith<"cluster" | "conditions" | "state">;
 
 const retryMs = 500;
 const pollMs = 20;
+const followRetryMs = 5_000;
+/** How long attempts may fail for a reason that is usually temporary. */
+const patienceMs = 30_000;
+const conditionName = "setup-file";
+const correctIt = "Correct the file, and restart this member.";
+
+/** What the file contains now. Neither field is set if it cannot be read again, because it is a pipe. */
+export interface FileOnDisk {
+  readonly setup?: Setup | undefined;
+  readonly problem?: string | undefined;
+}
+
+class ChangesPending extends Error {}
 
 interface StartupParts {
   readonly member: Host;
@@ -23,27 +40,38 @@ interface StartupParts {
   readonly log: Logger;
   readonly path: string;
   readonly setup: Setup;
+  readonly onDisk: () => FileOnDisk | undefined;
 }
 
 export class StartupApply {
   readonly #parts: StartupParts;
-  #isDone = false;
+  readonly #access: GrantedAccess;
+  /** The version of the file that the cluster is known to have applied. */
+  #applied: Setup | undefined;
+  /** Why the file from the start is not applied. */
+  #unapplied = notChecked(conditionName, "The setup file is being applied.");
+  #failingSinceMs: number | undefined;
+  /** Why a later version of the file is not applied, and the versions of the state that it was compared with. */
+  #changed: { readonly setup: Setup; readonly versions: string; readonly condition: Condition } | undefined;
   /** Why the last attempt failed. */
   #problem: string | undefined;
   /** Whether the last attempt failed although the member could have served clients. */
   #isWaitingPointless = false;
 
-  /** Starts applying, and retries until it succeeds or the member stops. */
+  /** Starts applying, retries until it succeeds, and then follows the file until the member stops. */
   constructor(parts: StartupParts) {
     this.#parts = parts;
-    for (const warning of setupWarnings(parts.setup)) parts.log.warn(warning, { file: parts.path });
+    for (const warning of applyFileWarnings(parts.setup)) parts.log.warn(warning, { file: parts.path });
+    this.#access = new GrantedAccess(parts.member.state);
+    parts.member.conditions.add(() => this.#condition());
+    parts.member.conditions.add(() => this.#access.condition());
     void this.#run();
   }
 
   /** Resolves when clients may be served. Calls `waiting` repeatedly until then. Rejects if the member stops. */
   async allowsClients(waiting: () => void): Promise<void> {
     const { member, log, path } = this.#parts;
-    while (!this.#isDone) {
+    while (this.#applied === undefined) {
       if (member.stopping) throw refuse("stopped");
       if (this.#mayServeEarly() && (this.#isWaitingPointless || member.view.leader === 0n))
         return log.warn("serving clients before the setup file is applied; retrying in the background", {
@@ -69,34 +97,126 @@ export class StartupApply {
       : { level: hardeningLevel, release: "0.3.0" };
   }
 
+  #condition(): Condition {
+    const file = this.#parts.onDisk();
+    if (file?.problem !== undefined)
+      return this.#failure(
+        "is missing or invalid",
+        file.problem,
+        "Restore or correct the file before you restart this member.",
+      );
+    if (this.#edited !== undefined)
+      return (
+        this.#changed?.condition ??
+        notChecked(conditionName, "The setup file has changed, and is being compared with the cluster.")
+      );
+    if (this.#applied === undefined) return this.#unapplied;
+    return file === undefined
+      ? notChecked(conditionName, "The setup file was applied, but has not been read recently.")
+      : verified(conditionName, "The setup file is applied.");
+  }
+
+  /** Only root sees the cause, because it may name users and issuers. */
+  #failure(what: string, cause: string, remedy: string): Condition {
+    const forRoot = { text: `The setup file ${this.#parts.path} ${what}: ${cause}.`, remedy };
+    return { ...failed(conditionName, `The setup file ${what}.`, remedy), forRoot };
+  }
+
+  /** The file on disk, if it is not the version that this member has applied or is applying. */
+  get #edited(): Setup | undefined {
+    const setup = this.#parts.onDisk()?.setup;
+    return Bun.deepEquals(setup, this.#applied ?? this.#parts.setup) ? undefined : setup;
+  }
+
   async #run(): Promise<void> {
-    const { member, service, log, path } = this.#parts;
+    const { member, log } = this.#parts;
+    for (; !member.stopping; await member.pause(retryMs)) {
+      if (this.#applied === undefined) await this.#apply();
+      try {
+        if (!member.stopping) await this.#follow();
+      } catch (error) {
+        log.debug("could not compare the setup file with the cluster", { error: messageOf(error) });
+        await member.pause(followRetryMs);
+      }
+    }
+  }
+
+  #commit(fill: (plan: Plan) => Promise<void>) {
+    const { member, service } = this.#parts;
     const call = {
       ...ownCall,
       get canceled() {
         return member.stopping;
       },
     };
-    for (; !member.stopping; await member.pause(retryMs)) {
-      try {
-        let isNew = false;
-        const { changes } = await service.commit({ dryRun: false, prune: false }, call, async (plan) => {
-          isNew = await planAtStart(this.#parts.setup, member, plan);
-        });
-        this.#isDone = true;
-        if (isNew) log.info("applied the setup file", { file: path, changes: changes.map(changeText) });
-        else
-          log.info("skipping the setup file: it has not changed since it was last applied", { file: path });
-        return;
-      } catch (error) {
-        const problem = isRefusal(error, "olderMembers")
-          ? `all members must have connected at least once and run Keelson ${this.#needed.release} or later`
-          : messageOf(error);
-        if (problem !== this.#problem && !member.stopping)
-          log.warn("cannot apply the setup file yet", { file: path, reason: problem });
-        this.#problem = problem;
-        this.#isWaitingPointless = !member.stopping && this.#mayServeEarly();
-      }
+    return service.commit({ dryRun: false, prune: false }, call, fill);
+  }
+
+  async #apply(): Promise<void> {
+    const { member, log, path, setup } = this.#parts;
+    try {
+      let isNew = false;
+      const { changes } = await this.#commit(async (plan) => {
+        isNew = await planAtStart(setup, member, plan);
+      });
+      this.#applied = setup;
+      if (isNew) log.info("applied the setup file", { file: path, changes: changes.map(changeText) });
+      else log.info("skipping the setup file: it has not changed since it was last applied", { file: path });
+    } catch (error) {
+      const problem = isRefusal(error, "olderMembers")
+        ? `all members must have connected at least once and run Keelson ${this.#needed.release} or later`
+        : messageOf(error);
+      if (problem !== this.#problem && !member.stopping)
+        log.warn("cannot apply the setup file yet", { file: path, reason: problem });
+      this.#problem = problem;
+      this.#unapplied = this.#judge(error, problem);
+      this.#isWaitingPointless = !member.stopping && this.#mayServeEarly();
+    }
+  }
+
+  #judge(error: unknown, problem: string): Condition {
+    if (error instanceof BadSetup) return this.#failure("is not applied", problem, correctIt);
+    const text = `The setup file is not applied yet: ${problem}.`;
+    if (isRefusal(error, "olderMembers")) return notChecked(conditionName, text);
+    const nowMs = this.#parts.member.monotonicMs();
+    return nowMs < (this.#failingSinceMs ??= nowMs) + patienceMs
+      ? notChecked(conditionName, text)
+      : overdue(conditionName, text, "Fix the cause. The member retries automatically.");
+  }
+
+  async #follow(): Promise<void> {
+    const edited = this.#edited;
+    if (edited === undefined) this.#changed = undefined;
+    // Clients that wait for authentication must not be let in by a file that no longer asks for it.
+    else if (this.#applied !== undefined || this.#mayServeEarly()) await this.#compare(edited);
+    const applied = this.#applied;
+    if (applied !== undefined && this.#access.needsUpdate)
+      await this.#commit(async (plan) => this.#access.planUpdate(applied, plan));
+  }
+
+  /** Records an edited file as applied if that changes nothing, because another member or `keelson apply` came first. */
+  async #compare(setup: Setup): Promise<void> {
+    const { member } = this.#parts;
+    const versions = `${member.state.auth.revision} ${member.state.namedRecords.version}`;
+    if (this.#changed?.versions === versions && Bun.deepEquals(this.#changed.setup, setup)) return;
+    try {
+      await this.#commit(async (plan) => {
+        await planAtStart(setup, member, plan);
+        if (plan.changes.length > 0)
+          throw new ChangesPending(shortened(plan.changes.map(objectText).join(", "), 300));
+      });
+      this.#applied = setup;
+    } catch (error) {
+      if (!(error instanceof ChangesPending || error instanceof BadSetup)) throw error;
+      const condition =
+        error instanceof BadSetup
+          ? this.#failure("is not applied", error.message, correctIt)
+          : this.#failure(
+              "has changes that are not applied",
+              error.message,
+              "Restart one member, or run keelson apply with the file.",
+            );
+      this.#changed = { setup, versions, condition };
     }
   }
 }
@@ -115,7 +235,11 @@ async function planAtStart(setup: Setup, member: Host, plan: Plan): Promise<bool
     if (known === undefined && (await plan.passwords.matches(digest, Buffer.from(hash)))) known = hash;
   }
   const isNew = known === undefined || (setup.authentication === true && !auth.enabled);
-  if (isNew) await planSetup(setup, plan);
+  if (isNew) {
+    plan.renamesIssuers = true;
+    await planSetup(setup, plan);
+    planGranted(setup, plan);
+  }
   if (isNew || !(id in applied)) {
     const hash = known ?? (await plan.passwords.hash(id, digest));
     plan.record(appliedFilesKind, appliedFilesName, { ...applied, [id]: hash }, record?.version ?? 0);

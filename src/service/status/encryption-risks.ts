@@ -12,6 +12,13 @@ export interface EncryptionRisk {
   readonly fix: string;
 }
 
+export interface Leftover extends EncryptionRisk {
+  readonly path: string;
+  /** The master key that the folder needs. */
+  readonly keyId: string | undefined;
+}
+
+type Directories = Pick<ServerOptions, "dataDirectory" | "walDirectory">;
 type KeyOptions = Pick<ServerOptions, "dataDirectory" | "encryption" | "restoreIdentityFile">;
 
 /**
@@ -71,13 +78,10 @@ const leftovers = [
  * Finds folders with earlier data that were moved aside. They are never converted, so they may be unencrypted or need
  * an old key.
  */
-export async function leftoverRisks({
-  dataDirectory,
-  walDirectory,
-}: Pick<ServerOptions, "dataDirectory" | "walDirectory">): Promise<EncryptionRisk[]> {
+export async function findLeftovers({ dataDirectory, walDirectory }: Directories): Promise<Leftover[]> {
   const etcdFolder = readTakenNote(dataDirectory)?.member;
   const directories = [dataDirectory, walDirectory, etcdFolder && dirname(etcdFolder)];
-  const risks: EncryptionRisk[] = [];
+  const risks: Leftover[] = [];
   for (const directory of new Set(directories.flatMap((path) => (path ? resolve(path) : [])))) {
     for (const entry of await readdir(directory, { withFileTypes: true }).catch(() => [])) {
       const [, what, fix] = leftovers.find(([pattern]) => pattern.test(entry.name)) ?? [];
@@ -88,10 +92,14 @@ export async function leftoverRisks({
         keyId === undefined
           ? "may be unencrypted"
           : `requires master key ${keyId} and may be partly unencrypted`;
-      risks.push({ risk: `${path} contains ${what}. This data ${form}.`, fix });
+      risks.push({ risk: `${path} contains ${what}. This data ${form}.`, fix, path, keyId });
     }
   }
   return risks;
+}
+
+export async function leftoverRisks(directories: Directories): Promise<EncryptionRisk[]> {
+  return (await findLeftovers(directories)).map(({ risk, fix }) => ({ risk, fix }));
 }
 
 /** The id of the master key that a directory needs. Undefined if it needs none, or has no readable key ring. */

@@ -37,6 +37,12 @@ export interface CertificateExpiry {
   readonly atMs: number;
 }
 
+export function tlsPathsOf({ certFile, keyFile, trustedCaFile, crlFile, outgoing }: TlsSettings): string[] {
+  return [certFile, keyFile, trustedCaFile, crlFile, outgoing?.certFile, outgoing?.keyFile].filter(
+    (path) => path !== undefined,
+  );
+}
+
 export class TlsFiles {
   /** Set for the client listeners under `--secure`. */
   readonly issuedClients: IssuedClients | undefined;
@@ -56,12 +62,9 @@ export class TlsFiles {
     readonly kind: EndpointKind = "client",
     readonly issuer?: Issuer,
   ) {
-    const { certFile, keyFile, trustedCaFile, crlFile, outgoing } = settings;
     this.#log = log;
     this.issuedClients = issuer && kind === "client" ? new IssuedClients(issuer.cas, log) : undefined;
-    this.#paths = [certFile, keyFile, trustedCaFile, crlFile, outgoing?.certFile, outgoing?.keyFile].filter(
-      (path) => path !== undefined,
-    );
+    this.#paths = tlsPathsOf(settings);
     this.#state = fingerprintOf(this.#paths);
     this.#content = read(settings, kind, issuer?.cas);
     this.#warn();

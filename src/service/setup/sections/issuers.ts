@@ -60,7 +60,8 @@ export const issuers = section({
     });
     for (const issuer of stored) {
       const { name } = issuer;
-      if (!wanted.some((one) => one.name === name) && !plan.prune({ kind: "issuer", name }))
+      const isRenamed = plan.renamesIssuers && wanted.some((one) => acceptSameTokens(one, issuer));
+      if (!wanted.some((one) => one.name === name) && !plan.prune({ kind: "issuer", name }, isRenamed))
         list.push(issuer);
     }
     checkTogether(list);
@@ -196,12 +197,29 @@ function issuerOf(
   });
 }
 
+function acceptSameTokens(one: Wanted | Issuer, other: Wanted | Issuer): boolean {
+  return one.url === other.url && one.audience === other.audience;
+}
+
+/** What may keep the issuers from being applied, as far as the file alone shows it. */
+export function issuerWarnings(wanted: readonly Wanted[], users: ReadonlySet<string>): string[] {
+  return wanted.flatMap((issuer) => {
+    const first = wanted.find((one) => acceptSameTokens(one, issuer))!;
+    if (first !== issuer)
+      return `issuers "${first.name}" and "${issuer.name}" have the same url and audience, so the file cannot be applied; merge them`;
+    return [...new Set(issuer.rules.map(({ user }) => user)).difference(users)].map(
+      (user) =>
+        `issuer "${issuer.name}": user ${JSON.stringify(user)} is not in "users"; unless it exists in the cluster, the file cannot be applied`,
+    );
+  });
+}
+
 /** Also covers the issuers that the setup does not list. */
 function checkTogether(list: readonly Issuer[]): void {
   if (list.length > issuersMax)
     throw new BadSetup(`the cluster would have ${list.length} issuers; the limit is ${issuersMax}`);
   for (const issuer of list) {
-    const first = list.find(({ url, audience }) => url === issuer.url && audience === issuer.audience)!;
+    const first = list.find((one) => acceptSameTokens(one, issuer))!;
     if (first !== issuer)
       throw new BadSetup(
         `issuers "${first.name}" and "${issuer.name}" have the same url and audience; merge them, or remove one with --prune`,

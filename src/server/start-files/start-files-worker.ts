@@ -1,0 +1,79 @@
+/** Reads the files that the settings name, as the next start would. A Worker does this, because they may hang. */
+import { readFileSync } from "node:fs";
+import { readRecipientsFile } from "../../base/crypto/age/keys";
+import { messageOf } from "../../base/errors";
+import { fingerprintOf, isBesideData } from "../../base/files/outside-files";
+import { readSmallFile } from "../../base/files/secret-file";
+import { silentLogger } from "../../base/log";
+import { serveJobs } from "../../base/worker-thread";
+import { parseCommandLine } from "../../config/parse";
+import { Jwt, readJwtOptions } from "../../service/auth/jwt";
+import { openApplyFile } from "../../service/setup/setup-file";
+import { readMasterKeyFile } from "../../storage/encryption/master-key";
+import { tokenOf } from "../../transport/http/access/admin-access";
+import { readSecretFile } from "../../transport/peer/cluster-secret";
+import { TlsFiles } from "../../transport/tls/tls-files";
+import { type FileKind, filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
+
+/** Files that belong together, such as a certificate and its key, are not replaced at the same instant. */
+const settleMs = 300;
+
+class PipeError extends Error {}
+
+function readAll({ options: running, environment, pipes }: ReadJob): Findings {
+  const found: Findings = { fingerprints: new Map(), problems: new Map(), masterKeyIds: new Map() };
+  let options = running;
+  const note = (path: string): void => {
+    if (pipes.includes(path) || isPipe(path)) throw new PipeError();
+    found.isOutside ||= !isBesideData(path, running.dataDirectory);
+    if (!found.fingerprints.has(path)) found.fingerprints.set(path, fingerprintOf([path]));
+  };
+  const read = (kind: FileKind, use: (path: string) => unknown): void => {
+    const paths = filesOf(options)[kind];
+    try {
+      paths.forEach(note);
+      if (paths.length > 0) use(paths[0]!);
+    } catch (error) {
+      if (!(error instanceof PipeError)) found.problems.set(kind, messageOf(error));
+    }
+  };
+  read("configuration file", (path) => {
+    // Parsing reads some of the other files.
+    if (pipes.length > 0) return void readFileSync(path);
+    const parsed = parseCommandLine(running.configFile!.argv, environment);
+    if (parsed.kind === "refused") throw new Error(parsed.line.replace(/^keelson: /, ""));
+    if (parsed.kind === "server") options = parsed.options;
+  });
+  const { key, oldKey } = options.encryption;
+  for (const [kind, source] of [
+    ["master key file", key],
+    ["old master key file", oldKey],
+  ] as const) {
+    read(kind, (path) => found.masterKeyIds.set(kind, readMasterKeyFile(path, source!.flag).id));
+    if (source !== undefined && !found.masterKeyIds.has(kind) && !found.problems.has(kind))
+      found.hasUnreadKey = true;
+  }
+  read("cluster secret file", (path) => {
+    const { proofs } = readSecretFile(path, options.managed!.isSecure);
+    found.secretIds = proofs.map((secret) => secret.prove("dialer", new Uint8Array(0)).toHex());
+  });
+  read("client TLS files", () => new TlsFiles(options.clientTls!, silentLogger, "client"));
+  read("peer TLS files", () => new TlsFiles(options.peerTls!, silentLogger, "peer"));
+  read("admin token file", (path) => tokenOf(readSmallFile(path)));
+  read("token signing key", () => new Jwt(readJwtOptions(options.jwt!)));
+  read("backup recipients file", readRecipientsFile);
+  // A deployment adds a variable together with the line that names it, and only the next process gets it.
+  const variables = new Proxy(environment, {
+    get: (target, name: string) => target[name] ?? crypto.randomUUID(),
+    getOwnPropertyDescriptor: () => ({ configurable: true }),
+  });
+  read("setup file", () => (found.setup = openApplyFile(options, variables, note)));
+  return found;
+}
+
+serveJobs<ReadJob>((job) => {
+  const found = readAll(job);
+  if ([...found.problems.keys()].every((kind) => job.failing.includes(kind))) return found;
+  Bun.sleepSync(settleMs);
+  return readAll(job);
+});

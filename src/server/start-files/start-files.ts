@@ -1,0 +1,105 @@
+/** Follows the files that the settings name, and judges whether the next start could use them. */
+import { type Condition, failed } from "../../base/domain/condition";
+import { fingerprintLater } from "../../base/files/outside-files";
+import { OnDemandThread } from "../../base/worker-thread";
+import type { ServerOptions } from "../../config/server-options";
+import { restartFilesName } from "../../member/integrity/restart-files";
+import type { Member } from "../../member/member";
+import type { FileOnDisk } from "../../service/setup/startup";
+import { filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
+
+/** Longer than the time between two checks, so that a lasting problem does not start a Worker for each. */
+const workerIdleMs = 3_000;
+const evidenceMsMax = 30_000;
+const fix = "Restore or correct it before you restart this member.";
+
+export class StartFiles {
+  readonly #thread = new OnDemandThread<ReadJob>(
+    () => new Worker(new URL("./start-files-worker.ts", import.meta.url), { smol: true }),
+    workerIdleMs,
+  );
+  readonly #pipes: readonly string[];
+  readonly #hasFiles: boolean;
+  #found: Findings | undefined;
+  #checkedAtMs = -Infinity;
+  #runningSecretIds: readonly string[] | undefined;
+
+  constructor(private readonly options: ServerOptions) {
+    const paths = Object.values(filesOf(options)).flat();
+    this.#pipes = paths.filter(isPipe);
+    this.#hasFiles = paths.length > this.#pipes.length;
+  }
+
+  /** Undefined if the file has not been read recently. */
+  get setupFile(): FileOnDisk | undefined {
+    if (performance.now() > this.#checkedAtMs + evidenceMsMax) return undefined;
+    return { setup: this.#found?.setup, problem: this.#found?.problems.get("setup file") };
+  }
+
+  /** Resolves with undefined if `member` could start again. */
+  async check(member: Member): Promise<Condition | undefined> {
+    if (this.#hasFiles && !(await this.#isUnchanged())) await this.#read();
+    this.#checkedAtMs = performance.now();
+    const { masterKeyProblem } = member.storage.encryption;
+    if (masterKeyProblem === undefined) return this.#found && this.#judge(this.#found, member);
+    const remedy = "Do not restart this member until the source of the key works again.";
+    return failure("The master key that a restart requires is unavailable", masterKeyProblem, remedy);
+  }
+
+  async #isUnchanged(): Promise<boolean> {
+    // A problem may end without a change of the file, for example a shortage of file descriptors.
+    if (this.#found?.problems.size !== 0) return false;
+    const { fingerprints, isOutside } = this.#found;
+    const paths = [...fingerprints.keys()];
+    const current = await fingerprintLater(paths, isOutside === true);
+    return current === [...fingerprints.values()].join();
+  }
+
+  async #read(): Promise<void> {
+    const { options } = this;
+    const failing = [...(this.#found?.problems.keys() ?? [])];
+    const job = { options, environment: { ...process.env }, pipes: this.#pipes, failing };
+    this.#found = await this.#thread.run<Findings>(job);
+    this.#runningSecretIds ??= this.#found.secretIds;
+  }
+
+  #judge(
+    { problems, masterKeyIds, hasUnreadKey, secretIds }: Findings,
+    member: Member,
+  ): Condition | undefined {
+    for (const [kind, problem] of problems)
+      if (kind !== "old master key file") return failure(`A restart could not use the ${kind}`, problem, fix);
+    const { masterKeyId } = member.storage.encryption.status();
+    if (masterKeyId !== undefined && !hasUnreadKey && ![...masterKeyIds.values()].includes(masterKeyId)) {
+      const text = "No master key file contains the key that a restart requires";
+      return failure(
+        text,
+        `key ${masterKeyId}`,
+        "Restore the key, or pass it with --encryption-old-key-file at the next start.",
+      );
+    }
+    const hasPeers = member.state.cluster.members().length > 1;
+    if (hasPeers && secretIds?.some((id) => this.#runningSecretIds!.includes(id)) === false) {
+      const text =
+        "The cluster secret file contains none of the secrets in use, so this member could not rejoin after a restart.";
+      return failed(
+        restartFilesName,
+        text,
+        "Restore the secret. To rotate it, first add the new one as a second line.",
+      );
+    }
+    const problem = problems.get("old master key file");
+    if (problem === undefined) return undefined;
+    // A rotation ends with removing the flag and the file, and a running member can see only the latter.
+    const remedy = "Remove --encryption-old-key-file before you restart this member.";
+    return {
+      ...failure("The old master key file is unusable, but no longer required", problem, remedy),
+      isAdvisory: true,
+    };
+  }
+}
+
+/** Only root sees the cause, because it may quote a file. */
+function failure(text: string, cause: string, remedy: string): Condition {
+  return { ...failed(restartFilesName, `${text}.`, remedy), forRoot: { text: `${text}: ${cause}.`, remedy } };
+}

@@ -1,0 +1,131 @@
+/**
+ * Remembers the users, roles and issuers that `--apply-file` has listed, and reports those that outlive their entry.
+ * Rules, permissions and a user's roles need no such memory: applying the file replaces them.
+ */
+import { hash } from "node:crypto";
+import { type Condition, failed, notChecked, verified } from "../../base/domain/condition";
+import { digestLevel } from "../../base/feature-level";
+import { plural } from "../../base/text/format";
+import { shellQuoted } from "../../base/text/shell-words";
+import { rootName } from "../../state/auth/auth-table";
+import { grantedAccessKind, grantedAccessName } from "../../state/setup";
+import type { StateMachine } from "../../state/state-machine";
+import { objectText } from "./diff";
+import type { Plan, SetupObject } from "./section";
+import type { Setup } from "./setup";
+
+type State = Pick<StateMachine, "auth" | "featureLevel" | "namedRecords">;
+type Granted = Required<SetupObject>;
+
+const conditionName = "setup-access";
+/** This many ids fit into a record beside those of the largest file. */
+const droppedMax = 3_500;
+const shownMax = 10;
+
+/** The names themselves might not fit into a record. */
+const idOf = ({ kind, name }: Granted): string => hash("sha256", `${kind} ${name}`, "base64").slice(0, 8);
+const namesOf = (list: readonly { readonly name: string }[] = []) => list.map(({ name }) => name);
+const recordOf = ({ namedRecords }: State) => namedRecords.get(grantedAccessKind, grantedAccessName)?.value;
+
+/** Leaves out the user and the role root, which are never pruned. */
+function objectsOf(names: Record<"issuer" | "user" | "role", readonly string[]>): Granted[] {
+  return Object.entries(names).flatMap(([kind, list]) =>
+    list.filter((name) => kind === "issuer" || name !== rootName).map((name) => ({ kind, name })),
+  );
+}
+
+function idsIn({ issuers, users, roles }: Setup): string[] {
+  return objectsOf({ issuer: namesOf(issuers), user: namesOf(users), role: namesOf(roles) }).map(idOf);
+}
+
+function existing({ auth }: State, ids: readonly string[]): Granted[] {
+  if (ids.length === 0) return [];
+  const wanted = new Set(ids);
+  const all = objectsOf({ issuer: namesOf(auth.issuers), user: auth.userNames(), role: auth.roleNames() });
+  return all.filter((one) => wanted.has(idOf(one)));
+}
+
+/** Also forgets what was deleted, so that its name can be used again. */
+function planRecord(plan: Plan, listed: readonly string[], kept: readonly string[] = []): void {
+  const { state } = plan.member;
+  const before = recordOf(state);
+  const granted = new Set([...(before?.listed ?? []), ...(before?.dropped ?? [])]);
+  const unlisted = [...granted.difference(new Set([...listed, ...kept]))];
+  const after = { listed, dropped: existing(state, unlisted).slice(0, droppedMax).map(idOf) };
+  if (state.featureLevel >= digestLevel && !Bun.deepEquals(before, after))
+    plan.record(grantedAccessKind, grantedAccessName, after);
+}
+
+/** Records `setup` as the current setup file. */
+export function planGranted(setup: Setup, plan: Plan): void {
+  planRecord(plan, idsIn(setup));
+}
+
+/** What an operator lists in `keelson apply` is wanted, even if the setup file has dropped it. */
+export function planKept(setup: Setup, plan: Plan): void {
+  const record = recordOf(plan.member.state);
+  if (record !== undefined) planRecord(plan, record.listed, idsIn(setup));
+}
+
+export class GrantedAccess {
+  #cache: { readonly of: string; readonly left: readonly Granted[] } | undefined;
+
+  constructor(private readonly state: State) {}
+
+  get #left(): readonly Granted[] {
+    const { state } = this;
+    const of = `${state.auth.revision} ${state.namedRecords.versionOf(grantedAccessKind, grantedAccessName)}`;
+    if (this.#cache?.of !== of) this.#cache = { of, left: existing(state, recordOf(state)?.dropped ?? []) };
+    return this.#cache.left;
+  }
+
+  /** Whether the record is missing after an upgrade, or names something that was deleted. */
+  get needsUpdate(): boolean {
+    return (
+      this.state.featureLevel >= digestLevel && recordOf(this.state)?.dropped.length !== this.#left.length
+    );
+  }
+
+  planUpdate(applied: Setup, plan: Plan): void {
+    planRecord(plan, recordOf(this.state)?.listed ?? idsIn(applied));
+  }
+
+  condition(): Condition {
+    const { state } = this;
+    if (recordOf(state) === undefined)
+      return notChecked(
+        conditionName,
+        `Access is tracked once the setup file is applied at feature level ${digestLevel}.`,
+      );
+    const left = this.#left;
+    if (left.length === 0)
+      return verified(conditionName, "No access remains that was removed from the setup file.");
+    const text = "Access that was removed from the setup file is still in effect";
+    const counts = [...Map.groupBy(left, ({ kind }) => kind)].map(([kind, { length }]) =>
+      plural(length, kind),
+    );
+    const shown = left.slice(0, shownMax);
+    const more = left.length > shownMax ? ` and ${left.length - shownMax} more` : "";
+    const keepsIssuers = state.auth.issuers.length > left.filter(({ kind }) => kind === "issuer").length;
+    // Pruning with the whole file would also delete the users and roles that were created in other ways.
+    const pruneIssuers = keepsIssuers
+      ? 'keelson apply --prune -f FILE, where FILE has only the "issuers" to keep'
+      : "echo 'issuers: []' | keelson apply --prune -f -";
+    const commands = shown.map(({ kind, name }) =>
+      kind === "issuer"
+        ? pruneIssuers
+        : `keelson ctl ${kind} delete ${name.startsWith("-") ? "-- " : ""}${shellQuoted(name)}`,
+    );
+    return {
+      ...failed(
+        conditionName,
+        `${text}: ${counts.join(", ")}.`,
+        "Run keelson status as root to see how to remove it.",
+      ),
+      forRoot: {
+        text: `${text}: ${shown.map(objectText).join(", ")}${more}.`,
+        remedy: `To remove it, run: ${[...new Set(commands)].join("; ")}`,
+      },
+    };
+  }
+}

@@ -1,0 +1,36 @@
+import { expect, test } from "bun:test";
+import type { EncryptionStatus } from "../../member/encryption/status";
+import { type Records, scheduleName } from "../../state/backup-records";
+import { judgeOldKeys } from "./old-keys";
+
+const encrypted: EncryptionStatus = {
+  state: "encrypted",
+  progress: 1,
+  pending: [],
+  masterKeyId: "new",
+  masterKeyVerified: true,
+  dataKey: { id: 1, fingerprint: "f", createdAtMs: 0, uses: 0 },
+  dataKeyCount: 1,
+};
+
+test.each<[string, { status?: Partial<EncryptionStatus>; keyId?: string; progress?: object }]>([
+  ["^verified", {}],
+  ["^failed.*set-aside-1-kept requires master key old", { keyId: "old" }],
+  ["^failed.*data directory requires master key new", { status: { state: "decrypting" } }],
+  ["^failed.*2 backups", { progress: { oldIdentityBackups: 2 } }],
+  ["^not-checked.*next backup", { progress: { oldIdentityBackups: undefined } }],
+  ["^not-checked.*next backup", { progress: { newest: { recipients: ["old"] } } }],
+  ["^not-checked.*the database, the Raft log", { status: { dataKeyCount: 2, pending: ["rows", "log"] } }],
+])("%s with %j", (expected, { status, keyId = "new", progress }) => {
+  const recipients = ["new"];
+  const get = (_kind: unknown, name: string) => ({
+    value:
+      name === scheduleName
+        ? { schedule: { to: ["/backups"] }, recipients }
+        : { newest: { recipients }, oldIdentityBackups: 0, ...progress },
+  });
+  const leftover = { path: "set-aside-1-kept", keyId, risk: "", fix: "" };
+  const found = judgeOldKeys({ ...encrypted, ...status }, [leftover], { get } as Records);
+  expect(`${found.state}: ${(found.forRoot ?? found).text}`).toMatch(new RegExp(expected));
+  expect(found.isAdvisory === true).toBe(found.state === "failed");
+});

@@ -1,0 +1,89 @@
+/** Reports what still requires a previous master key, data key or backup identity. */
+import { hasOtherRecipients } from "../../backup/health";
+import { type Condition, notChecked, verified, warning } from "../../base/domain/condition";
+import { plural } from "../../base/text/format";
+import type { ServerOptions } from "../../config/server-options";
+import type { EncryptionStatus, Pending } from "../../member/encryption/status";
+import type { MemberWith } from "../../member/member";
+import { type Records, storedProgress, storedSchedule } from "../../state/backup-records";
+import { findLeftovers, type Leftover } from "./encryption-risks";
+
+const conditionName = "old-keys";
+const intervalMs = 5_000;
+const evidenceMsMax = 60_000;
+
+const places: Partial<Record<Pending, string>> = {
+  rows: "the database",
+  "unused-space": "the database",
+  log: "the Raft log",
+  files: "saved snapshots",
+  previews: "open snapshots",
+  "previous-state": "the state from before a restore",
+  transfer: "a received snapshot",
+};
+
+/** Resolves when the member stops. */
+export async function watchOldKeys(
+  member: MemberWith<"conditions" | "state" | "storage">,
+  options: ServerOptions,
+): Promise<void> {
+  let leftovers: readonly Leftover[] = [];
+  let atMs = -Infinity;
+  member.conditions.add(() =>
+    member.monotonicMs() < atMs + evidenceMsMax
+      ? judgeOldKeys(member.storage.encryption.status(), leftovers, member.state.namedRecords)
+      : notChecked(conditionName, "The data directory has not been searched recently."),
+  );
+  for (; !member.stopping; await member.pause(intervalMs)) {
+    // An unreadable directory lets the evidence expire, and the check of the restart files names the cause.
+    const found = await findLeftovers(options).catch(() => undefined);
+    if (found !== undefined) [leftovers, atMs] = [found, member.monotonicMs()];
+  }
+}
+
+export function judgeOldKeys(
+  status: EncryptionStatus,
+  leftovers: readonly Leftover[],
+  records: Records,
+): Condition {
+  const { state, masterKeyId, masterKeyVerified, dataKey, dataKeyCount, pending } = status;
+  const backups = backupsWithOldIdentity(records);
+  const needs = leftovers
+    .filter(({ keyId }) => keyId !== undefined && keyId !== masterKeyId)
+    .map(({ path, keyId }) => `${path} requires master key ${keyId}`);
+  if (masterKeyId !== undefined && (state === "decrypting" || !masterKeyVerified))
+    needs.push(`the data directory requires master key ${masterKeyId}`);
+  if (backups.count > 0)
+    needs.push(`a previous identity is a recipient of ${plural(backups.count, "backup")}`);
+  if (needs.length > 0) {
+    const text = "Some data still depends on a previous key";
+    const remedy = "Keep that key until the data is converted, has expired or is deleted.";
+    return {
+      ...warning(conditionName, `${text}.`, remedy),
+      forRoot: { text: `${text}: ${needs.join("; ")}.`, remedy },
+    };
+  }
+  if (!backups.isKnown)
+    return notChecked(conditionName, "Backups may require a previous identity; the next backup checks this.");
+  // The member keeps its old data keys itself, so they need no action.
+  if (dataKeyCount > (dataKey === undefined ? 0 : 1)) {
+    const users = [...new Set(pending.flatMap((kind) => places[kind] ?? []))].join(", ");
+    return notChecked(conditionName, `A previous data key is still kept${users && ` for ${users}`}.`);
+  }
+  return verified(conditionName, "Nothing requires a previous master key, data key or backup identity.");
+}
+
+function backupsWithOldIdentity(records: Records): { count: number; isKnown: boolean } {
+  const { schedule, recipients = [], recipientChanges = 0 } = storedSchedule(records) ?? {};
+  const all = (schedule?.to ?? []).flatMap((destination) => storedProgress(records, destination) ?? []);
+  const wasEncrypted = recipients.length + recipientChanges > 0;
+  return {
+    count: all.reduce((sum, { oldIdentityBackups = 0 }) => sum + oldIdentityBackups, 0),
+    isKnown:
+      !wasEncrypted ||
+      all.every(
+        (one) =>
+          one.oldIdentityBackups !== undefined && !hasOtherRecipients(one, recipients, recipientChanges),
+      ),
+  };
+}

@@ -1,0 +1,26 @@
+/** Waits for a condition in the status of a running cluster. */
+import { until } from "./until";
+
+/** Waits until some member's condition, written as "state: text", contains `part`. */
+export async function untilCondition(
+  url: string,
+  name: string,
+  part: string,
+  headers: Record<string, string> = {},
+  timeoutMs = 10_000,
+): Promise<void> {
+  let seen: string[] = [];
+  const isReported = async (): Promise<boolean> => {
+    const response = await fetch(`${url}/api/v1/overview`, { headers });
+    const { conditions = [] } = (await response.json()) as {
+      conditions?: Record<"name" | "state" | "text", string>[];
+    };
+    seen = conditions.filter((one) => one.name === name).map(({ state, text }) => `${state}: ${text}`);
+    return seen.some((line) => line.includes(part));
+  };
+  await until(name, isReported, timeoutMs).catch((cause: unknown) => {
+    throw new Error(`expected "${part}" in the condition ${name}, but found ${JSON.stringify(seen)}`, {
+      cause,
+    });
+  });
+}
