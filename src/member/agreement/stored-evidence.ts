@@ -50,7 +50,7 @@ export const defaultComparisonBounds: ComparisonBounds = {
   delayMs: 3_000,
   intervalMs: 3_600_000,
   overdueMs: 3 * 3_600_000,
-  sliceRows: 500,
+  sliceRows: 250,
 };
 
 const overdueScans = 4;
