@@ -2,6 +2,7 @@
  * Creates a member's data directory from a snapshot or from etcd's data. The database is built in a temporary subfolder
  * and moved into place last. So after an interruption, a member cannot start from partial data.
  */
+import type { Database } from "bun:sqlite";
 import {
   closeSync,
   existsSync,
@@ -18,6 +19,8 @@ import {
 import { dirname, join, resolve } from "node:path";
 import type { DataKeys } from "../base/crypto/data-keys";
 import { decodeConfigurationChange } from "../consensus/configuration-change";
+import { Generation } from "../state/database/generation";
+import { Journal } from "../state/database/position";
 import type { Lineage } from "../state/lineage";
 import { rebaseState } from "../state/restore/rebase";
 import { StateMachine } from "../state/state-machine";
@@ -28,7 +31,7 @@ import { BadSnapshot, contentsOf } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
 import { LogFullError } from "../storage/wal/errors";
 import { createLog } from "../storage/wal/open-log";
-import type { Founding } from "../member/membership/bootstrap";
+import { type Founding, foundingTerm } from "../member/membership/bootstrap";
 import { databasePathOf, unfinishedName } from "../member/snapshots/generations";
 
 /**
@@ -103,6 +106,32 @@ export async function createMember(
   }
 }
 
+/** The revision and the compacted revision of a first state. Undefined if there is none, or if a member has changed it. */
+export function firstRevisions({ dataDirectory, dataKeys }: MemberPlaces): string | undefined {
+  const path = databasePathOf(dataDirectory, 1);
+  if (!existsSync(path)) return undefined;
+  using database = openStateDatabase(path, dataKeys);
+  const { appliedTerm, revision, compactedRevision } = new Journal(database).position;
+  return appliedTerm === foundingTerm ? `${revision} ${compactedRevision}` : undefined;
+}
+
+/** Gives a first state other founders, and creates its log, which must not exist. Can be repeated after a crash. */
+export async function refound(places: MemberPlaces, founding: Founding, sha256: string): Promise<void> {
+  const path = databasePathOf(places.dataDirectory, 1);
+  const state = { founding, sha256, bumpRevision: 0, markCompacted: false };
+  {
+    using database = openStateDatabase(path, places.dataKeys);
+    const stored = new Generation(database);
+    stored.loadMetadata();
+    // All founders must change their state equally often.
+    if (!stored.cluster.configuration().voters.includes(founding.identity.memberId))
+      rebaseOpen(database, state);
+    database.run("PRAGMA wal_checkpoint(TRUNCATE)");
+  }
+  syncFile(path);
+  await beginLog(logDirectoryOf(places), state);
+}
+
 /** Whether the Raft log is left over from an interrupted {@link createMember}. No member has ever used such a log. */
 export function hasUnfinishedLog(places: MemberPlaces): boolean {
   const unfinished = join(places.dataDirectory, unfinishedName);
@@ -137,18 +166,21 @@ export function saysFull(error: unknown): boolean {
   return error instanceof LogFullError || codes.includes(String(code)) || saysFull(error.cause);
 }
 
-/** Makes the database at `path` the first state of the new cluster. */
-export function rebase(
-  path: string,
+function rebaseOpen(
+  database: Database,
   { founding: { first }, bumpRevision, markCompacted, lineage }: FirstState,
-  keys?: DataKeys,
-): Contents {
-  using database = openStateDatabase(path, keys);
+): void {
   const { index, term } = first.entries.at(-1)!;
   const founders = first.entries.map(({ data }) => decodeConfigurationChange(data));
   if (rebaseState(database, { founders, index, term, bumpRevision, markCompacted, lineage }) > revisionMax) {
     throw new BadSnapshot(`--bump-revision: the revision would exceed ${revisionMax}`);
   }
+}
+
+/** Makes the database at `path` the first state of the new cluster. */
+export function rebase(path: string, first: FirstState, keys?: DataKeys): Contents {
+  using database = openStateDatabase(path, keys);
+  rebaseOpen(database, first);
   // Checks all rows and checksums, as a starting member does.
   const state = StateMachine.open(database);
   const contents = contentsOf(state);

@@ -6,6 +6,7 @@
 import { join } from "node:path";
 import type { Database } from "bun:sqlite";
 import { assert } from "../base/assert";
+import { EncryptionKeyError } from "../base/crypto/data-keys";
 import { messageOf } from "../base/errors";
 import type { Entry } from "../consensus/types";
 import { EntryCompressor } from "../base/compression/entry-compressor";
@@ -27,6 +28,7 @@ import { foundCluster, type Founding, type InitialMember, standAlone } from "./m
 import {
   closingOnError,
   type LogFindings,
+  MissingDatabaseError,
   openGeneration,
   removeOtherGenerations,
 } from "./snapshots/generations";
@@ -158,9 +160,18 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
     encoding: options.logEncoding,
     keyRing: options.keyRing,
   }).catch((error: unknown) => {
+    const wasEmptied =
+      error instanceof EncryptionKeyError &&
+      !options.keyRing.isStored &&
+      found?.state.appliedIndex === 0 &&
+      options.logDirectory !== undefined;
     found?.database.close();
     found?.indexFile?.close();
-    throw error;
+    if (!wasEmptied) throw error;
+    throw new MissingDatabaseError(
+      `${options.dataDirectory} has no database and no key ring, but ${logDirectory} contains an encrypted Raft log. ` +
+        "Check --data-dir, or empty both directories and add this member to the cluster again",
+    );
   });
   assert(found !== undefined, "the log was opened without reading its state");
   const isForced = options.forceNewCluster === true && !begins;
@@ -285,6 +296,8 @@ export async function openMemberData(
     },
     ports,
   );
+  // A member that is repaired after losing its key ring must not store its first entries unencrypted.
+  if (opened.recovered.lastIndex === 0) await keyRing.begin(ports.clock.wallMs());
   if (keyRing.hasMasterKey || keyRing.isStored) {
     await chooseActiveKey({
       ring: keyRing,

@@ -1,9 +1,10 @@
-/** How empty volumes agree to form one cluster. `bootstrap/managed/README.md` has the safety argument. */
+/** How empty volumes, or identically restored ones, agree to form one cluster. `bootstrap/managed/README.md` has the safety argument. */
 import { messageOf } from "../../base/errors";
 import { plural } from "../../base/text/format";
 import type { Waiting, WaitReason } from "../../member/managed/protocol";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { type Formation, type Founder, type Hello, isSameFormation } from "./messages";
+import { offlineSource, restoreConflict, restoredDataOf } from "./restored-data";
 import { incompleteness, type Survey } from "./survey";
 import { type Volume, volumeFileName } from "./volume";
 
@@ -25,6 +26,8 @@ export const notListed = ({ peerUrls }: NodeOptions): Waiting =>
   );
 
 export class Forming {
+  /** The fingerprint of the volume's data, while that is an offline restore that waits to form a cluster. */
+  restoredData: string | undefined;
   readonly #options: NodeOptions;
   readonly #io: NodeIo;
   readonly #volume: Volume;
@@ -65,6 +68,7 @@ export class Forming {
     const { volumeId, promise } = this.#volume.note;
     for (const { founded } of answers.values()) {
       if (founded === undefined || !founded.founders.some((one) => one.volumeId === volumeId)) continue;
+      if (restoredDataOf(founded) !== this.restoredData) continue;
       if (promise !== undefined && !isSameFormation(promise.formation, founded)) continue;
       await this.#volume.store({ volumeId, founded });
       return true;
@@ -124,15 +128,21 @@ export class Forming {
       this.#candidate = undefined;
       return obstacle;
     }
-    const founders = peers.map(({ volumeId, name, peerUrls }) => ({ volumeId, name, peerUrls }));
+    const { restoredData } = this;
+    const founders = peers
+      .filter((peer) => peer.restoredData === restoredData)
+      .map(({ volumeId, name, peerUrls }) => ({ volumeId, name, peerUrls }));
     const hasFounders = (formation: Pick<Formation, "founders"> | undefined) =>
       formation !== undefined && isSameFormation({ founders: formation.founders }, { founders });
     if (!hasFounders(this.#candidate)) this.#candidate = { founders, sinceMs: clock.monotonicMs() };
     const candidate = this.#candidate!;
+    const all = `all expected members ${restoredData === undefined ? "are empty" : "have responded"}`;
     if (clock.monotonicMs() - candidate.sinceMs < this.#options.settleMs)
-      return wait("forming", "all expected members are empty; waiting for the DNS records to stabilize");
+      return wait("forming", `${all}; waiting for the DNS records to stabilize`);
     if (clock.monotonicMs() - this.#listeningSinceMs < listenMs(this.#options.size))
-      return wait("forming", "all expected members are empty; listening for an existing cluster");
+      return wait("forming", `${all}; listening for an existing cluster`);
+    if (restoredData !== undefined)
+      return { founders, restore: { source: offlineSource, point: restoredData } };
     if (restore === undefined) {
       const refusal = await this.#io.checkEmptyStart?.();
       return refusal === undefined ? { founders } : wait("restore", refusal);
@@ -163,7 +173,11 @@ export class Forming {
         .sort()
         .join(", ");
     const used = namesOf(({ volume }) => volume === "used");
-    if (used !== "") {
+    const { restoredData } = this;
+    if (restoredData !== undefined) {
+      const conflict = restoreConflict(restoredData, peers, options);
+      if (conflict !== undefined) return conflict;
+    } else if (used !== "") {
       return wait(
         "not-empty",
         `not forming a new cluster, because ${used} has data but no running member; see the log on that host`,
@@ -196,7 +210,7 @@ export class Forming {
       );
     }
     const otherSource = namesOf(({ restoreSource }) => restoreSource !== source);
-    if (otherSource !== "")
+    if (otherSource !== "" && restoredData === undefined)
       return wait("restore", `--restore-from differs on ${otherSource}; use the same value on all members`);
     const { seen } = this.#volume.note;
     const gone = (seen?.peers === options.peers ? seen.voterUrls : []).filter(

@@ -44,6 +44,11 @@ export interface NodeIo {
   readonly disk: Disk;
   /** May change while the member waits. */
   readonly restore?: RestoreHook | undefined;
+  /** The database that `snapshot restore` has created. See `firstRevisions` and `refound` in `bootstrap/first-state.ts`. */
+  readonly firstState?: {
+    revisions(): string | undefined;
+    refound(founding: Founding, sha256: string): Promise<void>;
+  };
   /** Resolves with the reason why no cluster may form without a restore, if there is one. */
   readonly checkEmptyStart?: (() => Promise<string | undefined>) | undefined;
   /** The peer URLs that `--peers` stands for now, including this member's. Rejects if any lookup fails. */

@@ -43,13 +43,13 @@ export class Joining {
   }
 
   /** Asks once. At least one peer of `survey` must run a member. Resolves with undefined if there is no need to wait. */
-  async advance(survey: Survey, reason: string): Promise<Waiting | undefined> {
+  async advance(survey: Survey, reason: string, hasDiverged: boolean): Promise<Waiting | undefined> {
     const options = this.#options;
     const io = this.#io;
     const volume = this.#volume;
     const clusterId = volume.note.member?.clusterId;
-    const running = [...survey.answers].flatMap(([url, { cluster }]) =>
-      cluster ? [{ url, ...cluster }] : [],
+    const running = [...survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>
+      cluster ? [{ url, memberId, incarnation, ...cluster }] : [],
     );
     const wanted = running.filter(({ id }) => id === (clusterId ?? running[0]!.id));
     const clusters = running.map(({ url, id }) => `${id} at ${url}`).join(", ");
@@ -64,6 +64,15 @@ export class Joining {
       const message =
         `a forced recovery has split the cluster, which has leaders at ${leaders.map(({ url }) => url).join(" and ")}; ` +
         "stop the members of one side and empty their data directories";
+      return { reason: "other-cluster", message };
+    }
+    const twins = wanted.filter(({ memberId, incarnation }) =>
+      wanted.some(
+        (other) => memberId !== undefined && other.memberId === memberId && other.incarnation !== incarnation,
+      ),
+    );
+    if (twins.length > 0) {
+      const message = `${twins.map(({ url }) => url).join(" and ")} run separate clusters with the same IDs; see their status`;
       return { reason: "other-cluster", message };
     }
     if (clusterId === undefined) {
@@ -82,6 +91,7 @@ export class Joining {
     if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });
     const memberId = (this.#memberId ??= hexId(io.rng.bits64()));
     const { dataDirectory, walDirectory } = options;
+    const retains = volume.divergedPath();
     const request: JoinRequest = {
       name: options.name,
       peerUrls: [...options.peerUrls],
@@ -90,6 +100,7 @@ export class Joining {
       ...(volume.hasDatabase() && {
         space: freeSpace(dataDirectory, io.disk.freeBytes(dataDirectory), walDirectory),
       }),
+      ...(hasDiverged && { diverged: retains === undefined ? {} : { retains: printable(retains) } }),
       ...(clusterId !== undefined && { clusterId }),
       ...(this.#replaces !== undefined && { replaces: this.#replaces }),
     };
@@ -111,14 +122,19 @@ export class Joining {
         const members = answer.members.map(({ id, peerUrls }) => ({ id: idOf(id), peerUrls }));
         const ids = { clusterId: idOf(answer.clusterId), memberId: idOf(memberId) };
         // The leader promotes the learner, so that the pause switch holds that too.
-        await this.#begin({ ...ids, name: options.name, members, promote: false }, answer.fork, reason);
+        await this.#begin(
+          { ...ids, name: options.name, members, promote: false },
+          answer.fork,
+          reason,
+          hasDiverged,
+        );
         return undefined;
       }
     }
   }
 
   /** Sets the old data aside, and creates the log of the new learner. */
-  async #begin(plan: JoinPlan, fork: Fork | undefined, reason: string): Promise<void> {
+  async #begin(plan: JoinPlan, fork: Fork | undefined, reason: string, hasDiverged: boolean): Promise<void> {
     const { dataDirectory, logSegmentBytes: segmentBytes } = this.#options;
     const { disk } = this.#io;
     const volume = this.#volume;
@@ -128,14 +144,23 @@ export class Joining {
       wasAdmitted: true,
       ...(fork && { fork }),
       ...(volume.note.mayForceAgain === true && { mayForceAgain: true }),
+      ...(volume.divergedPath() !== undefined && { divergedFolder: volume.note.divergedFolder! }),
     };
-    const { member: old, fork: own } = volume.note;
+    const { member: old, fork: own, founded } = volume.note;
     // Without the old ids, the data may be that of any cluster.
     const isSameHistory = old !== undefined && own?.id === fork?.id;
-    const keeps = !isSameHistory && (old === undefined || !containsLog(fork, own, volume.logEnd()));
+    const keeps = !isSameHistory && (old === undefined || !containsLog(fork, own, volume.readLog()?.end));
+    // Clusters that were restored from one snapshot have the same ids.
+    const mayBeTwin =
+      founded === undefined &&
+      this.#replaces !== old?.memberId &&
+      volume.readLog()?.restoredAlone !== undefined;
     if (!isSameHistory) volume.keepSetAside();
     const hasData = volume.hasLog() || volume.hasDatabase();
-    await volume.store(hasData ? { ...note, settingAside: volume.nextSetAside(keeps) } : note);
+    const settingAside = volume.nextSetAside(keeps || hasDiverged || mayBeTwin);
+    await volume.store(
+      hasData ? { ...note, settingAside, ...(hasDiverged && { divergedFolder: settingAside }) } : note,
+    );
     await this.finishSettingAside();
     await writeJoinPlan(dataDirectory, disk, plan);
     this.#memberId = undefined;

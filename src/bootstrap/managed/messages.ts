@@ -61,11 +61,17 @@ export const HelloShape = Type.Object({
   memberId: Type.Optional(HexId),
   /** True while it is about to run the member on its volume. */
   isStarting: Type.Optional(Type.Boolean()),
+  /** The fingerprint of its data, while that is an offline restore that waits to form a cluster. */
+  restoredData: Type.Optional(Type.String({ maxLength: 256 })),
+  /** True while it waits because its peers have the data of another cluster or history. */
+  isForeign: Type.Optional(Type.Boolean()),
   /** Present while its member runs. */
   cluster: Type.Optional(
     Type.Object({
       id: HexId,
       isLeader: Type.Boolean(),
+      /** True if it is the only voter, and so needs nobody to become the leader. Absent up to release 0.4.0. */
+      isAlone: Type.Optional(Type.Boolean()),
       /** The first peer URL of each voter. */
       voterUrls: Type.Array(Type.String()),
       /** Absent in release 0.3.0. */

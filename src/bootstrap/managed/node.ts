@@ -11,6 +11,7 @@ import { idOf } from "../../member/managed/facts";
 import { lostQuorum } from "../../member/managed/managed-cluster";
 import {
   clusterSizeMax,
+  diverged,
   type JoinAnswer,
   NameShape,
   PeerUrlsShape,
@@ -23,17 +24,19 @@ import { removeJoinPlan } from "../../member/membership/join-plan";
 import type { Member, MemberOptions } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
 import type { Fork } from "../../state/managed-record";
-import { LogFullError } from "../../storage/wal/errors";
 import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
+import { saysFull } from "../first-state";
 import { forceDelay, forceRefusal, spentFlag } from "./forcing";
+import { rivalObstacle } from "./foreign-peers";
 import { Forming } from "./forming";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
+import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./restored-data";
 import { removalClaims, removed, supervise } from "./supervision";
 import { incompleteness, survey, type Survey } from "./survey";
-import { Volume, type VolumeNote } from "./volume";
+import { newVolumeId, Volume, type VolumeNote } from "./volume";
 
 /** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
 export type ManagedStart = Required<Pick<MemberOptions, "managed" | "initialClusterState">>;
@@ -65,6 +68,9 @@ export class ManagedNode {
   #refusal: Waiting | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
+  /** As in the volume's note, which cannot be written on a full disk. */
+  #rivals: readonly string[] | undefined;
+  #mayServe = Promise.resolve(true);
   #waiting: Waiting | undefined;
   #isClosed = false;
   #wake = () => {};
@@ -84,6 +90,11 @@ export class ManagedNode {
   /** Why {@link prepare} is waiting. */
   get waiting(): Waiting | undefined {
     return this.#waiting;
+  }
+
+  /** Await this after calling {@link supervise}. If it is false, that call ends, and no client may be served. */
+  get mayServe(): Promise<boolean> {
+    return this.#mayServe;
   }
 
   /** Whether the member on the volume was created in managed mode. Its cluster cannot be under conversion then. */
@@ -165,9 +176,16 @@ export class ManagedNode {
    */
   async supervise(member: Member): Promise<Trouble | undefined> {
     this.#member = member;
-    const trouble = await supervise(member, this.#volume, this.#options, this.#io);
+    const { promise, resolve: mayServe } = Promise.withResolvers<boolean>();
+    this.#mayServe = promise;
+    const found = await supervise(member, this.#volume, this.#options, this.#io, {
+      incarnation: this.#incarnation,
+      mayServe,
+    });
     this.#member = undefined;
-    if (trouble === undefined) return undefined;
+    if (found === undefined) return undefined;
+    // The repair of any other trouble would delete the data.
+    const trouble = member.fence.reason === undefined ? found : diverged(member.fence.reason);
     await this.#retire(trouble);
     if (trouble.cause === "damaged") this.#sawLeaderAtMs = this.#io.clock.monotonicMs();
     return trouble;
@@ -183,6 +201,9 @@ export class ManagedNode {
     const { name, peerUrls, size } = this.#options;
     const { volumeId, promise, founded, member: held, retired, fork } = this.#volume.note;
     const { restore } = this.#io;
+    const { restoredData } = this.#forming;
+    const isForeign =
+      this.#rivals !== undefined || (restoredData !== undefined && this.#waiting?.reason === "other-cluster");
     const hello: Hello = {
       incarnation: this.#incarnation,
       volumeId,
@@ -192,6 +213,8 @@ export class ManagedNode {
       volume: founded === undefined ? this.#volumeState : "used",
       ...(this.#memberId !== undefined && { memberId: hexId(this.#memberId) }),
       ...(restore && { restoreSource: restore.source }),
+      ...(restoredData !== undefined && { restoredData }),
+      ...(isForeign && { isForeign }),
       ...(promise && { promise }),
       ...(founded && { founded }),
       ...(held &&
@@ -200,10 +223,15 @@ export class ManagedNode {
     if (member === undefined)
       return { ...hello, isStarting: hello.volume !== "empty" && !this.#waiting && !this.#trouble };
     const { lastIndex: index, lastTerm: term } = member.raft.briefStatus();
-    const acknowledged = about === undefined ? undefined : member.managed.acknowledgedBy(idOf(about));
+    const { voters } = member.state.cluster.configuration();
+    const acknowledged =
+      about === undefined || idOf(about) === member.id
+        ? undefined
+        : member.managed.acknowledgedBy(idOf(about));
     const cluster = {
       id: hexId(member.clusterId),
       isLeader: member.view.isLeader,
+      isAlone: voters.length === 1 && voters[0] === member.id && member.hasData,
       voterUrls: member.state.cluster
         .members()
         .flatMap(({ isLearner, peerURLs }) => (isLearner ? [] : peerURLs.slice(0, 1))),
@@ -224,12 +252,15 @@ export class ManagedNode {
     const isEmpty = volume.isEmpty();
     if (isEmpty) await volume.store(volume.note);
     this.#volumeState = isEmpty ? "empty" : "used";
+    this.#forming.restoredData ??= this.#findRestoredData();
+    if (this.#forming.restoredData !== undefined) return this.#formRestored(this.#forming.restoredData);
     const { founded, member } = volume.note;
     const isFounding = founded !== undefined && member === undefined;
     if (volume.hasLog() && !(isFounding && founded.restore !== undefined && !volume.hasDatabase())) {
       const identity = volume.logIdentity();
       if (identity !== undefined && identity.memberId !== this.#memberId) await this.#adopt(identity);
-      const trouble = this.#trouble;
+      // A log that is too damaged to name its member is not adopted.
+      const trouble = this.#trouble ?? (identity === undefined ? volume.note.retired : undefined);
       if (trouble !== undefined && this.#isForced()) {
         const message =
           `--force-new-cluster-on requires an intact member, but ${reasonOf(trouble)}; specify another ` +
@@ -254,6 +285,34 @@ export class ManagedNode {
     return this.#find(isEmpty ? "its volume is empty" : "its Raft log is missing");
   }
 
+  /** Started as it is, a restore for a cluster of one would become a separate cluster on each machine. */
+  #findRestoredData(): string | undefined {
+    const volume = this.#volume;
+    if (this.#memberId !== undefined || this.#options.size === 1 || this.#isForced()) return undefined;
+    const { founded, volumeId, member, wasAdmitted } = volume.note;
+    const id = volume.logIdentity()?.memberId;
+    if (id === undefined || (wasAdmitted === true && member?.memberId === hexId(id))) return undefined;
+    const isFounder = founded !== undefined && foundingFor(founded, volumeId).identity.memberId === id;
+    return isFounder ? undefined : fingerprintOf(volume, this.#io);
+  }
+
+  async #formRestored(fingerprint: string): Promise<Waiting | undefined> {
+    const volume = this.#volume;
+    const forming = this.#forming;
+    const { founded, member } = volume.note;
+    if (founded !== undefined && member === undefined && restoredDataOf(founded) === fingerprint) {
+      forming.restoredData = undefined;
+      return this.#found(founded);
+    }
+    // A restored `member` folder replaces the data but not the note. The old volume id may be that of a founder.
+    const isStale = founded !== undefined || member !== undefined;
+    await volume.store(isStale ? { volumeId: newVolumeId(this.#io.rng) } : volume.note);
+    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: forming.promisedUrls() });
+    if (this.#isClosed || (await forming.follow(found))) return undefined;
+    const waiting = await forming.advance(found);
+    return waiting && asRestored(waiting, this.#options);
+  }
+
   /** A flag that stays on the command line takes effect once. */
   #isForced(): boolean {
     const isArmed = () => this.#volume.note.mayForceAgain === true || !this.#wasForced();
@@ -266,12 +325,13 @@ export class ManagedNode {
 
   /** Called when this process first sees the log of a member. */
   async #adopt(identity: LogIdentity): Promise<void> {
-    const { volumeId, founded, member, retired } = this.#volume.note;
+    const { volumeId, founded, member, retired, rivals } = this.#volume.note;
     const isKnown =
       member?.memberId === hexId(identity.memberId) && member.clusterId === hexId(identity.clusterId);
     this.#memberId = identity.memberId;
     this.#sawLeaderAtMs = undefined;
     this.#trouble = isKnown && !this.#isForced() ? retired : undefined;
+    this.#rivals = isKnown && rivals?.peers === this.#options.peers ? rivals.names : undefined;
     if (isKnown) return;
     // The log is of a founder, of a member from before managed mode, or was put here by an operator.
     this.#volume.keepSetAside();
@@ -284,9 +344,15 @@ export class ManagedNode {
   /** Asks the peers what they remember of this member, before it can vote. It starts without their answers too. */
   async #checkBeforeStart(identity: LogIdentity | undefined): Promise<ManagedStart | Waiting | undefined> {
     const { name, size, forceNewCluster } = this.#options;
-    const { note } = this.#volume;
+    const { rivals: _rivals, ...note } = this.#volume.note;
     const { founded, fork } = note;
-    const formed = founded && { size: founded.founders.length, isRestored: founded.restore !== undefined };
+    const hadData = founded !== undefined && restoredDataOf(founded) !== undefined;
+    // The empty peers of a restored member are not among the founders.
+    const formed = founded && {
+      size: hadData ? size : founded.founders.length,
+      isRestored: founded.restore !== undefined,
+      hadData,
+    };
     const noQuorum = forceNewCluster === true ? spentFlag(name) : undefined;
     const start = { initialClusterState: "existing", managed: { size, formed, fork, noQuorum } } as const;
     if (identity === undefined) return start;
@@ -300,7 +366,13 @@ export class ManagedNode {
     const hellos = this.#othersIn(found);
     this.#refusal = this.#duplicateAmong(hellos);
     if (this.#refusal !== undefined) return this.#refusal;
-    const clusters = hellos.flatMap(({ cluster }) => (cluster?.id === clusterId ? [cluster] : []));
+    const obstacle = this.#rivals && rivalObstacle(this.#rivals, hellos, name);
+    if (obstacle !== undefined) return obstacle;
+    this.#rivals = undefined;
+    // A peer with the id of this member has another history.
+    const clusters = hellos.flatMap(({ cluster, memberId }) =>
+      cluster?.id === clusterId && memberId !== hexId(identity.memberId) ? [cluster] : [],
+    );
     const own = clusters.filter(({ forkId }) => forkId === (fork?.id ?? ""));
     const isMember = own.some(({ isLeader, isRemoved }) => isLeader && !isRemoved);
     if (!isMember && removalClaims(hellos, clusterId).some(({ forkId }) => forkId !== note.rejectedForkId)) {
@@ -340,7 +412,7 @@ export class ManagedNode {
   async #force(clusterId: string): Promise<Fork | Waiting | undefined> {
     const { clock, rng, disk } = this.#io;
     const volume = this.#volume;
-    const end = this.#forceCheck?.end ?? volume.logEnd();
+    const end = this.#forceCheck?.end ?? volume.readLog()?.end;
     if (end === undefined)
       return void (await this.#retire({ cause: "damaged", reason: "the log is damaged" }));
     const { sinceMs } = (this.#forceCheck ??= { end, sinceMs: clock.monotonicMs() });
@@ -350,12 +422,19 @@ export class ManagedNode {
     this.#refusal = this.#duplicateAmong(others) ?? forceRefusal(clusterId, end, found);
     const waiting = this.#refusal ?? forceDelay(found, others, waitedMs);
     if (waiting !== undefined) return waiting;
-    const { retired: _retired, rejectedForkId: _rejected, mayForceAgain: _again, ...note } = volume.note;
+    const {
+      retired: _retired,
+      rejectedForkId: _rejected,
+      mayForceAgain: _again,
+      rivals: _rivals,
+      ...note
+    } = volume.note;
     const fork = { id: hexId(rng.bits64()), ...(note.fork && { previous: note.fork.id }), ...end };
     // A learner may not have received all that it had before its repair.
     volume.keepSetAside();
     if (this.#wasForced()) disk.remove(join(this.#options.dataDirectory, forcedFileName));
     await volume.store({ ...note, fork });
+    this.#rivals = undefined;
     return fork;
   }
 
@@ -370,8 +449,9 @@ export class ManagedNode {
     }
     const isRunning = [...found.answers.values()].some(({ cluster }) => cluster !== undefined);
     if (isEmpty && !isRunning) return this.#forming.advance(found);
+    const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
     const waiting = isRunning
-      ? await this.#joining.advance(found, reason)
+      ? await this.#joining.advance(found, reason, hasDiverged)
       : (incompleteness(found) ?? lostQuorum);
     return (
       waiting && { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` }
@@ -393,8 +473,13 @@ export class ManagedNode {
     const founding = foundingFor(formation, note.volumeId);
     const { identity, first } = founding;
     const { restore } = formation;
+    const restoredData = restoredDataOf(formation);
     removeJoinPlan(dataDirectory, disk);
-    if (restore === undefined)
+    if (restoredData !== undefined) {
+      const message = `the restored database in ${dataDirectory} is missing or has changed; empty the data directory`;
+      if (!(await foundRestored(restoredData, founding, this.#volume, this.#io)))
+        return { reason: "configuration", message };
+    } else if (restore === undefined)
       await (await createLog({ directory, disk, identity, first, segmentBytes })).close();
     else {
       try {
@@ -413,7 +498,14 @@ export class ManagedNode {
     return undefined;
   }
 
-  async #retire({ cause, reason: text }: Trouble): Promise<void> {
+  async #retire({ cause, reason: text, rivals = [] }: Trouble): Promise<void> {
+    if (cause === "foreign") {
+      this.#rivals = rivals;
+      return this.#storeIfPossible({
+        ...this.#volume.note,
+        rivals: { peers: this.#options.peers, names: [...rivals] },
+      });
+    }
     // The later sentences of an error explain a repair by hand.
     const reason = text.split(/\. (?=[A-Z])/, 1)[0]!;
     this.#trouble = { cause, reason };
@@ -435,7 +527,7 @@ export class ManagedNode {
   /** Throws `error` unless it comes from the file system. */
   #diskProblem(error: unknown): Waiting {
     const { code } = Object(error) as { code?: unknown };
-    if (!(error instanceof LogFullError) && !/^E[A-Z]+$/.test(String(code))) throw error;
+    if (!saysFull(error) && !/^E[A-Z]+$/.test(String(code))) throw error;
     return { reason: "disk", message: `cannot use ${this.#options.dataDirectory}: ${messageOf(error)}` };
   }
 

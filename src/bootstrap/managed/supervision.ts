@@ -1,18 +1,21 @@
 /** What a managed process does beside its running member. */
 import { Type } from "@sinclair/typebox";
-import { messageOf, StoreError } from "../../base/errors";
+import { messageOf } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import { idOf } from "../../member/managed/facts";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberWith } from "../../member/member";
+import { confirmsRead, ForeignPeers, foreignWaiting } from "./foreign-peers";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Hello } from "./messages";
-import { ask, survey } from "./survey";
+import { ask, survey, type Survey } from "./survey";
 import { isKept, type Volume } from "./volume";
 
 const intervalMs = 2_000;
 const announceMs = 500;
+/** A member that serves clients gives a rival that has just started the time to stop first. */
+const servingRivalRounds = 3;
 
 export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
 
@@ -48,7 +51,7 @@ const kept = (name: string, folders: readonly string[]): Waiting => ({
   member: name,
   message:
     `${name} retains ${folders.join(", ")}, which may contain writes that the cluster does not have; ` +
-    "recover what you need, and then delete it",
+    "recover what you need with `keelson snapshot restore`, and then delete it",
 });
 
 function lacksSpace(name: string, directory: string, requiredBytes: number | undefined): Waiting {
@@ -59,13 +62,28 @@ function lacksSpace(name: string, directory: string, requiredBytes: number | und
   return { reason: "disk", member: name, message };
 }
 
+interface Supervisor {
+  readonly incarnation: string;
+  /** Called once it is known whether the member may begin to serve clients. */
+  readonly mayServe: (isAllowed: boolean) => void;
+}
+
 /** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
 export async function supervise(
-  member: MemberWith<"cluster" | "health" | "membership" | "requests" | "state" | "storage">,
+  member: MemberWith<"cluster" | "conditions" | "health" | "membership" | "requests" | "state" | "storage">,
   volume: Volume,
-  { name, dataDirectory }: NodeOptions,
+  options: NodeOptions,
   io: NodeIo,
+  { incarnation, mayServe }: Supervisor,
 ): Promise<Trouble | undefined> {
+  const { name, dataDirectory } = options;
+  const peers = new ForeignPeers(
+    member,
+    { incarnation, forkId: volume.note.fork?.id ?? "" },
+    options,
+    io.clock,
+  );
+  member.conditions.add(() => peers.condition());
   const ended = Promise.withResolvers<Trouble | undefined>();
   const forget = member.onStop(() => ended.resolve(undefined));
   let cancel = () => {};
@@ -82,14 +100,7 @@ export async function supervise(
 
   /** Fails on a member that was really removed, because no leader answers it. */
   async function hasQuorum(): Promise<boolean> {
-    if (member.view.leader === noMember) return false;
-    try {
-      await member.linearizable();
-      return true;
-    } catch (error) {
-      if (error instanceof StoreError) return false;
-      throw error;
-    }
+    return member.view.leader !== noMember && confirmsRead(member);
   }
 
   /** Following a peer that was forced beside a working cluster would abandon that cluster's writes. */
@@ -112,18 +123,36 @@ export async function supervise(
       ended.resolve(removed);
   }
 
-  /** A member that was removed or rolled back may have no connection over which it could learn that. */
-  async function lookForCluster(): Promise<void> {
+  function askPeers(): Promise<Survey> {
     // After scaling down, discovery may no longer list the members that this one waits for.
-    const urls = member.state.cluster.members().flatMap(({ peerURLs }) => peerURLs.slice(0, 1));
-    const { answers } = await survey(io, { timeoutMs: intervalMs, urls, memberId: hexId(member.id) });
-    const clusters = [...answers].flatMap(([url, { volumeId, cluster }]) =>
-      cluster ? [{ url, volumeId, ...cluster }] : [],
+    const urls = member.state.cluster
+      .members()
+      .flatMap(({ ID, peerURLs }) => (ID === member.id ? [] : peerURLs.slice(0, 1)));
+    return survey(io, { timeoutMs: intervalMs, urls, memberId: hexId(member.id) });
+  }
+
+  let rivalRounds = 0;
+
+  /** Ends the member, and resolves with true, if it has now had rivals for this many surveys in a row. */
+  async function yieldsToRivals(found: Survey, rounds: number): Promise<boolean> {
+    if (isOver || member.stopping) return false;
+    await peers.judge(found);
+    const { rivals } = peers;
+    rivalRounds = rivals.length === 0 ? 0 : rivalRounds + 1;
+    if (rivalRounds < rounds) return false;
+    ended.resolve({ cause: "foreign", reason: foreignWaiting(rivals).message, rivals });
+    return true;
+  }
+
+  /** A member that was removed or rolled back may have no connection over which it could learn that. */
+  async function lookForCluster({ answers }: Survey): Promise<void> {
+    const clusters = [...answers].flatMap(([url, { volumeId, memberId, cluster }]) =>
+      cluster ? [{ url, volumeId, memberId, ...cluster }] : [],
     );
     const own = hexId(member.clusterId);
     if (!isOver) await judgeRemoval(removalClaims(answers.values(), own));
-    for (const { id, forkId, acknowledged } of clusters) {
-      const isOwn = id === own && forkId === (volume.note.fork?.id ?? "");
+    for (const { id, forkId, memberId, acknowledged } of clusters) {
+      const isOwn = id === own && memberId !== hexId(member.id) && forkId === (volume.note.fork?.id ?? "");
       if (isOwn && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
     }
     for (const hello of answers.values())
@@ -189,8 +218,12 @@ export async function supervise(
       const { managed } = member;
       const isInDoubt = managed.isLeaderless || managed.isReportedRemoved || outsider !== undefined;
       managed.isReportedRemoved = false;
-      if (isInDoubt) await lookForCluster();
-      else managed.otherCluster = undefined;
+      if (!isInDoubt) managed.otherCluster = undefined;
+      if (isInDoubt || peers.isDue) {
+        const found = await askPeers();
+        if (isInDoubt) await lookForCluster(found);
+        await yieldsToRivals(found, servingRivalRounds);
+      }
       if (isOver) return;
       if (setAside.length > 0) setAside = volume.setAside();
       showNotices();
@@ -205,6 +238,8 @@ export async function supervise(
   }
 
   showNotices();
+  // Peers already see this member, so of two that start together, at least one sees the other.
+  mayServe(!peers.isAlone || !(await yieldsToRivals(await askPeers(), 1)));
   cancel = io.clock.after(intervalMs, () => void round());
   const trouble = await Promise.race([member.managed.trouble, ended.promise]);
   isOver = true;

@@ -1,5 +1,5 @@
 /** The data directory of a managed member: the file `managed.json`, and the data that a repair has set aside. */
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { crc32c } from "../../base/checksum";
@@ -49,7 +49,13 @@ const NoteShape = Type.Object({
   /** True if the member has started without `--force-new-cluster-on` since that flag last took effect. */
   mayForceAgain: Type.Optional(Type.Boolean()),
   /** Why that member must never run again. Damage is not stored: each start finds it again, unless it was fixed. */
-  retired: Type.Optional(Type.Object({ cause: oneOf("rolled-back", "removed"), reason: Type.String() })),
+  retired: Type.Optional(
+    Type.Object({ cause: oneOf("diverged", "rolled-back", "removed"), reason: Type.String() }),
+  ),
+  /** The names of the foreign peers for which that member has stopped, and the `--peers` that led to them. */
+  rivals: Type.Optional(Type.Object({ peers: Type.String(), names: Type.Array(Type.String()) })),
+  /** The folder that holds the data with which this volume last diverged. */
+  divergedFolder: Type.Optional(Type.String()),
   /** The folder into which the data is being moved. */
   settingAside: Type.Optional(Type.String({ pattern: setAsidePattern.source })),
   /** The voters of the cluster that this volume last asked to join, and the `--peers` that led there. */
@@ -58,6 +64,16 @@ const NoteShape = Type.Object({
   wasDamaged: Type.Optional(Type.Boolean()),
 });
 export type VolumeNote = Static<typeof NoteShape>;
+
+interface LogFacts {
+  readonly end: LogEnd;
+  /** The member's current term. */
+  readonly term: number;
+  /** The SHA-256 of the snapshot, if the log began with a restore for a cluster of one. */
+  readonly restoredAlone: string | undefined;
+}
+
+export const newVolumeId = (rng: NodeIo["rng"]): string => hex16(rng.bits64()) + hex16(rng.bits64());
 
 export class Volume {
   readonly logDirectory: string;
@@ -72,7 +88,7 @@ export class Volume {
     this.#options = options;
     this.#disk = disk;
     this.logDirectory = walDirectory ?? join(dataDirectory, "log");
-    this.#note = { volumeId: hex16(rng.bits64()) + hex16(rng.bits64()) };
+    this.#note = { volumeId: newVolumeId(rng) };
     if (!disk.list(dataDirectory).includes(volumeFileName)) return;
     // The previous process may have ended between the rename and the sync. Peers must see only what is durable.
     disk.syncDirectory(dataDirectory);
@@ -120,12 +136,14 @@ export class Volume {
   }
 
   /** Reads the whole log, which must not be open. Undefined if it is missing or damaged. */
-  logEnd(): LogEnd | undefined {
+  readLog(): LogFacts | undefined {
     if (!this.hasLog()) return undefined;
     try {
-      const { index } = scanLog(this.logDirectory, this.#disk);
+      const { index, hardState, snapshot } = scanLog(this.logDirectory, this.#disk);
       for (const { file } of index.segments) file.close();
-      return { index: index.lastIndex, term: index.lastTerm };
+      // A restore has one entry for each founder.
+      const restoredAlone = snapshot?.index === 1 ? snapshot.digest.toHex() : undefined;
+      return { end: { index: index.lastIndex, term: index.lastTerm }, term: hardState.term, restoredAlone };
     } catch (error) {
       if (error instanceof LogDamagedError) return undefined;
       throw error;
@@ -149,6 +167,11 @@ export class Volume {
         .list(directory)
         .flatMap((name) => (setAsidePattern.test(name) ? [join(directory, name)] : [])),
     );
+  }
+
+  /** The path of {@link VolumeNote.divergedFolder}, until an operator removes it. */
+  divergedPath(): string | undefined {
+    return this.setAside().findLast((path) => basename(path) === this.#note.divergedFolder);
   }
 
   /** Excludes all data that is set aside now from automatic deletion. */
@@ -181,6 +204,12 @@ export class Volume {
 
 export function isKept(setAsidePath: string): boolean {
   return setAsidePath.endsWith(keptEnding);
+}
+
+/** The `--wal-dir` with which the member in `dataDirectory` last started. */
+export function walDirectoryOf(dataDirectory: string, disk: Disk): string | undefined {
+  if (!disk.list(dataDirectory).includes(volumeFileName)) return undefined;
+  return readNote(join(dataDirectory, volumeFileName), disk)?.member?.walDirectory;
 }
 
 function checksumOf(note: unknown): number {

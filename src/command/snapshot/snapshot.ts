@@ -36,6 +36,7 @@ import { newMemberOf, restoreFlags, skipHashCheckFlag } from "./member-flags";
 import { requireEmpty, restore, warnIfUnencrypted } from "./restore";
 import { etcdQuotaWarning } from "./etcd-quota";
 import { save } from "./save";
+import { isSetAside, restoreSetAside } from "./set-aside";
 import { deleteCommand, downloadCommand, takeCommand, verifyStored } from "./stored";
 import { verify } from "./verify";
 
@@ -156,7 +157,7 @@ const restoreCommand = command({
   summary: "create the data directory for a member of a new cluster; run once per member",
   usage: "<file>",
   offers: ["file"],
-  examples: ["% snapshot.db --data-dir restored"],
+  examples: ["% snapshot.db --data-dir restored", "% /var/lib/keelson/set-aside-1-kept --data-dir recovered"],
   flags: {
     ...reportFlags,
     "data-dir": flag(directory, "the new data directory; must be empty or not exist yet", {
@@ -172,6 +173,11 @@ const restoreCommand = command({
     const { flags } = call;
     const [file] = call.arguments;
     const member = { ...newMemberOf(flags.dataDir, flags), masterKeys: masterKeysOf(flags) };
+    if (isSetAside(file, flags))
+      return printFacts(
+        flags,
+        await withProgress((report) => restoreSetAside(file, member, report, call.say), progressOf(flags)),
+      );
     if (isDestination(file, flags)) return restoreBackup(file, member, call);
     // Checked first, because decrypting takes time.
     requireEmpty(member);

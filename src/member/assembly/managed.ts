@@ -22,8 +22,9 @@ export function assembleManaged(
  * Closes the data and throws if it is another member's, or if the log lacks what the leader remembers. Such a member
  * must not vote even once.
  */
-export async function refuseUnusableData({ self, options, raft, opened, state }: Core): Promise<void> {
-  const acknowledged = options.managed?.acknowledged;
+export async function refuseUnusableData({ self, options, raft, opened, state, fence }: Core): Promise<void> {
+  // A fenced member does not vote either, and its repair must keep its data.
+  const acknowledged = fence.reason === undefined ? options.managed?.acknowledged : undefined;
   const loss = acknowledged && lossOf(raft, acknowledged);
   // A forced member has removed the others, but may not have applied that yet.
   const conflict =

@@ -66,6 +66,7 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
     return replaces === undefined ? { kind: "replaces" } : { kind: "replaces", id: replaces };
   const place = placesOf(facts).find((one) => one.name === name || (old !== undefined && one.member === old));
   const waiting =
+    divergedAgain(request) ??
     (old && holderObstacle(old, request, facts)) ??
     (place === undefined ? growthObstacle(name, facts) : repairObstacle(place.name, facts));
   if (waiting !== undefined) return { kind: "wait", waiting };
@@ -91,6 +92,15 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
       }
     : { record: { ...record, joins } };
   return { kind: "begin", update, replaces: old?.ID };
+}
+
+/** The cause has outlasted a repair, and each further one would leave another copy of the data on the disk. */
+function divergedAgain({ name, diverged }: JoinRequest): Waiting | undefined {
+  if (diverged?.retains === undefined) return undefined;
+  const message =
+    `${name} has diverged again after a repair; check its hardware, and then move or delete ` +
+    `${printable(diverged.retains)} to allow another repair`;
+  return { reason: "back-off", message };
 }
 
 /** Two volumes with one name must not replace each other in turns. */

@@ -15,7 +15,7 @@ import type { ApplyResult } from "../../state/results";
 import type { DurableLog } from "../../storage/wal/types";
 import type { LeaderTransfer } from "../membership/leader-transfer";
 import type { Membership } from "../membership/membership";
-import { type AdmissionFacts, decideAdmission, paused, repairObstacle } from "./admission";
+import { type AdmissionFacts, decideAdmission, paused, printable, repairObstacle } from "./admission";
 import {
   compareNames,
   hasQuorumWithout,
@@ -249,7 +249,7 @@ export class Controller {
             kind: formed.isRestored ? "restored" : "formed",
             reason:
               `the expected ${plural(size, "member")} responded, and no volume contained ` +
-              `data${formed.isRestored && restored !== undefined ? `; ${restoredText(restored)}` : ""}`,
+              `data${formed.hadData === true ? " other than the restored snapshot" : ""}${formed.isRestored && restored !== undefined ? `; ${restoredText(restored)}` : ""}`,
           };
     const lists = { joins: [], departed: [], repairs: [], steps: [] };
     await this.#write({ record: { size, isPaused: false, isShrinking: false, ...lists }, step });
@@ -284,7 +284,11 @@ export class Controller {
       const wantsFreePlace =
         namesakesOf(facts, request).length === 0 &&
         !placesOf(facts).some(({ name }) => name === request.name);
-      this.#applicants.set(request.name, { atMs, wantsFreePlace, waiting: answer.waiting });
+      const cause = request.diverged
+        ? `${request.name} is out of service (${printable(request.reason)}): `
+        : "";
+      const waiting = { ...answer.waiting, message: cause + answer.waiting.message };
+      this.#applicants.set(request.name, { atMs, wantsFreePlace, waiting });
     }
     return answer;
   }

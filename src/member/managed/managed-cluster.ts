@@ -13,6 +13,7 @@ import { probeMethod } from "./probes";
 import {
   type Acknowledged,
   clusterSizeMax,
+  diverged,
   type JoinAnswer,
   JoinAnswerShape,
   type JoinRequest,
@@ -39,6 +40,7 @@ interface ManagedParts extends ControllerParts {
   /** Undefined outside managed mode. */
   readonly managed: ManagedOptions | undefined;
   readonly view: ClusterView;
+  readonly fence: { readonly reason: string | undefined };
   readonly report: (level: "info" | "warn", message: string, fields: Record<string, unknown>) => void;
 }
 
@@ -68,6 +70,8 @@ export const lostQuorum: Waiting = {
 export class ManagedCluster {
   /** Set by the process while `--peers` leads only to another cluster. It explains why there is no leader. */
   otherCluster: Waiting | undefined;
+  /** Set by the process while all peers respond, and some belong to another cluster or history. */
+  foreignPeers: readonly Waiting[] = [];
   /** Set by the process: what only an operator can fix on this member. The leader reports it too. */
   notices: readonly Waiting[] = [];
   /** Set when a peer other than the leader says that this member was removed. The process verifies and clears it. */
@@ -91,7 +95,7 @@ export class ManagedCluster {
     this.#hadLeaderAtMs = clock.monotonicMs();
     calls.answer(probeMethod, (acknowledged) => this.#probe(acknowledged));
     calls.answer(waitingMethod, () => [
-      ...this.#leading().waiting(),
+      ...this.#waitingOf(this.#leading()),
       ...this.notices,
       ...this.#leading().staleFlags(),
     ]);
@@ -120,12 +124,23 @@ export class ManagedCluster {
   /** What this member itself knows to be waiting. The leader knows the most. */
   get waiting(): Waiting[] {
     if (!this.isEnabled) return [];
-    const own = [this.isLeaderless ? (this.otherCluster ?? this.#noQuorum) : undefined, this.#damageWaiting];
+    const own = [
+      this.isLeaderless ? (this.otherCluster ?? this.foreignPeers[0] ?? this.#noQuorum) : undefined,
+      this.#damageWaiting,
+    ];
     return [
       ...own.filter((one) => one !== undefined),
-      ...(this.#controller?.waiting() ?? []),
+      ...(this.#controller === undefined ? [] : this.#waitingOf(this.#controller)),
       ...this.notices,
     ];
+  }
+
+  /** Foreign peers are running, so the advice to start them would be wrong. */
+  #waitingOf(controller: Controller): Waiting[] {
+    if (this.foreignPeers.length === 0) return controller.waiting();
+    const asksToStart = ({ reason, member }: Waiting) =>
+      member === undefined && (reason === "missing-members" || reason === "unreachable");
+    return [...this.foreignPeers, ...controller.waiting().filter((one) => !asksToStart(one))];
   }
 
   get #noQuorum(): Waiting {
@@ -231,7 +246,9 @@ export class ManagedCluster {
 
   /** Must be called every 250 ms in managed mode. */
   check(): void {
-    const { view, clock, report } = this.#parts;
+    const { view, clock, report, fence } = this.#parts;
+    // Unlike a damaged member, a fenced one does not vote, so it needs no permission to stop.
+    if (fence.reason !== undefined) return this.#trouble.resolve(diverged(fence.reason));
     if (view.leader !== noMember) this.#hadLeaderAtMs = clock.monotonicMs();
     if (view.isRemoved)
       this.#trouble.resolve({ cause: "removed", reason: "it was removed from the cluster" });
@@ -313,9 +330,9 @@ export class ManagedCluster {
   }
 
   #probe(acknowledged: Acknowledged): Probe {
-    const { managed, member, state } = this.#parts;
+    const { managed, member, state, fence } = this.#parts;
     if (managed !== undefined) this.verify(acknowledged);
-    if (this.#isRolledBack) throw refuse("stopped");
+    if (this.#isRolledBack || fence.reason !== undefined) throw refuse("stopped");
     const isHealthy = member.health.damage.current === undefined && !member.isStuck;
     const notices = [...this.notices];
     return { ...(managed && { size: managed.size }), isHealthy, appliedIndex: state.appliedIndex, notices };

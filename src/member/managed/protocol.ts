@@ -66,11 +66,19 @@ export const PeerUrlsShape = Type.Array(
 export const reasonCharactersMax = 300;
 
 /** Why a member's data cannot be used. */
-export type TroubleCause = "damaged" | "rolled-back" | "removed";
+export type TroubleCause = "damaged" | "diverged" | "foreign" | "rolled-back" | "removed";
 export interface Trouble {
   readonly cause: TroubleCause;
   readonly reason: string;
+  /** For "foreign": the names of the peers. The data is intact, and is not repaired. */
+  readonly rivals?: readonly string[];
 }
+
+/** The trouble of a fenced member. */
+export const diverged = (how: string): Trouble => ({
+  cause: "diverged",
+  reason: `its data has diverged: ${how}`,
+});
 
 /** The disk of a member that would keep its old data during a repair. */
 const FreeSpaceShape = Type.Object({
@@ -92,6 +100,10 @@ export const JoinRequestShape = Type.Object({
   replaces: Type.Optional(HexId),
   reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
   space: Type.Optional(FreeSpaceShape),
+  /** Present if the member was fenced. `retains` is the folder that it still has from an earlier such repair. */
+  diverged: Type.Optional(
+    Type.Object({ retains: Type.Optional(Type.String({ maxLength: 2 * reasonCharactersMax })) }),
+  ),
 });
 export type JoinRequest = Static<typeof JoinRequestShape>;
 
@@ -155,7 +167,8 @@ export interface ManagedOptions {
   /** `--cluster-size`. It counts only when the cluster becomes managed. */
   readonly size: number;
   /** Present if this member formed its cluster in managed mode. */
-  readonly formed?: { readonly size: number; readonly isRestored: boolean } | undefined;
+  readonly formed?:
+    { readonly size: number; readonly isRestored: boolean; readonly hadData?: boolean } | undefined;
   /** The latest forced recovery that this member's data descends from. */
   readonly fork?: Fork | undefined;
   /** What to report without a leader, if the usual advice does not apply. */

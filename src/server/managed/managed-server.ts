@@ -191,6 +191,13 @@ class ManagedServer {
     this.#discovery.useStored(own?.peerURLs ?? []);
     tls.cover(this.#discovery.advertised);
     const troubled = node.supervise(member);
+    if (!(await node.mayServe)) {
+      await troubled;
+      await member.stop();
+      await peers.close();
+      this.#member = undefined;
+      return "waits";
+    }
     const started = serveMember(this.#currentOptions(), this.#hostForMember(), ends, {
       member,
       peers,
@@ -223,7 +230,8 @@ class ManagedServer {
       if (outcome.status === "fulfilled") return "stopped";
       if (!(await this.#node.failed(outcome.reason, isDamagedData(outcome.reason)))) throw outcome.reason;
     } else {
-      const reason = trouble.cause === "removed" ? "removed" : "busy";
+      const reason =
+        trouble.cause === "removed" ? "removed" : trouble.cause === "foreign" ? "other-cluster" : "busy";
       this.waitingApis.waiting = { reason, message: trouble.reason };
     }
     await this.#leave(member, server, started);

@@ -3,6 +3,7 @@ import { networkInterfaces } from "node:os";
 import { currentAddresses, currentServiceRecords, sourceAddressFor } from "../../client/names";
 import type { ManagedOptions, ServerOptions } from "../../config/server-options";
 import { systemClock, systemRng } from "../../base/system";
+import { firstRevisions, refound } from "../../bootstrap/first-state";
 import type { NodeIo, NodeOptions } from "../../bootstrap/managed/io";
 import { isPartialList, PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
 import type { DialOptions } from "../../transport/peer/dial";
@@ -57,10 +58,15 @@ export function nodeIoOf(options: ServerOptions, { host, discovery, gate, hasDat
   const [byName, byAddress] = dialOptionsOf(options, host, gate);
   // A member with data first asks what its peers remember of it, which needs no address of its own.
   let needsAddress = !hasData;
+  const places = { ...options, dataKeys: host.keyRing.keys };
   return {
     clock: systemClock,
     rng: systemRng,
     disk: host.disk,
+    firstState: {
+      revisions: () => firstRevisions(places),
+      refound: (founding, sha256) => refound(places, founding, sha256),
+    },
     log: (level, message, fields) => host.log[level](message, fields),
     request: (url, body, timeoutMs) =>
       sendManagedRequest(url, body, timeoutMs, discovery.isBareAddress(url) ? byAddress : byName),

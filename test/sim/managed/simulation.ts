@@ -39,6 +39,8 @@ export interface FaultListener {
 }
 
 export class ManagedSimulation {
+  /** Set by a story that runs two clusters. Otherwise the condition `peers` must never fail. */
+  mayHaveForeignPeers = false;
   readonly clock = new VirtualClock();
   readonly machines: Machine[] = [];
   readonly network: MachineNetwork;
@@ -339,6 +341,11 @@ export class ManagedSimulation {
     const { record } = judge;
     for (const machine of this.machines) {
       const { host } = machine;
+      const peers = machine.member?.conditions.list().find(({ name }) => name === "peers");
+      claim(
+        peers?.state !== "failed" || this.mayHaveForeignPeers,
+        () => `a false alarm on ${machine.name}: ${peers?.text}`,
+      );
       const isNeeded = machine.number < this.replicas;
       if (isNeeded && !this.isDeployed(machine)) this.#startAtMs.set(machine, nowMs + this.#rng.below(4_000));
       const isSurplus = !isNeeded && record?.size === this.replicas && !record.isShrinking;

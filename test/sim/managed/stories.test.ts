@@ -70,6 +70,13 @@ class Story {
     this.harm(machine, () => disk.flipBit(`${logDirectory}/${disk.list(logDirectory)[0]}`, 70, 1));
   }
 
+  fence(machine: Machine): void {
+    const member = machine.member!;
+    member.fence.raise("a planted difference");
+    this.until(() => member.stopping);
+    this.simulation.judge.faulty.set(machine, member.id);
+  }
+
   start(machine: Machine): void {
     this.simulation.restart(machine, false, 0);
   }
@@ -334,6 +341,7 @@ test("a member whose peers all run another cluster reports that, not a lost quor
   play({}, (story, simulation) => {
     const [machine] = story.followers as [Machine];
     const { network } = simulation;
+    simulation.mayHaveForeignPeers = true;
     const cluster = { id: "f00", isLeader: true, voterUrls: [], isRemoved: false, forkId: "" };
     const identity = { incarnation: "1", volumeId: "0".repeat(32), name: "x", peerUrls: ["http://x:2380"] };
     const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
@@ -501,6 +509,7 @@ test("a working majority does not follow a member that was forced during a parti
     const { leader } = story;
     const [forced, other] = story.followers as [Machine, Machine];
     const ids = [leader.host.id, other.host.id];
+    simulation.mayHaveForeignPeers = true;
     simulation.network.isolate([forced]);
     simulation.pass(2_000);
     simulation.forked.add(forced);
@@ -509,6 +518,10 @@ test("a working majority does not follow a member that was forced during a parti
     simulation.network.heal();
     simulation.pass(10_000);
     expect(story.status(other)).toContain(`${forced.name} runs as a separate cluster`);
+    for (const { member } of [leader, forced])
+      expect(member!.conditions.list()).toContainEqual(
+        expect.objectContaining({ name: "peers", state: "failed" }),
+      );
     // Unlike real followers, simulated ones do not contact each other, so only a leader notices.
     story.call(leader, (member) => member.priority.moveForOperator(other.host.id!));
     simulation.pass(5_000);
@@ -550,6 +563,43 @@ test("after a forced recovery, old files are deleted only if the forced member h
     expect(setAsideOf(newer)).toEqual(["set-aside-1-kept"]);
     void newer.host.disk.removeTree(`${dataDirectory}/set-aside-1-kept`);
     story.until(() => story.status(older) === "");
+  });
+});
+
+test("fenced members are repaired one at a time, and keep their data", () => {
+  play({ size: 5 }, (story, simulation) => {
+    const fenced = [story.leader, story.followers[0]!];
+    for (const machine of fenced) story.fence(machine);
+    story.until(() => story.steps.length === 8);
+    simulation.pass(20_000);
+    const repair = ["repair-started", "member-removed", "learner-added", "promoted"];
+    expect(story.steps.map((step) => step.split(" ")[0])).toEqual([...repair, ...repair]);
+    for (const machine of fenced) {
+      const folder = `${dataDirectory}/set-aside-1-kept`;
+      expect(machine.host.disk.list(folder)).toEqual(["log", "state-1"]);
+      expect(story.status(story.leader)).toContain(`${machine.name} retains ${folder}`);
+      void machine.host.disk.removeTree(folder);
+    }
+  });
+});
+
+test("a member that is fenced again waits until the data of its last repair is removed", () => {
+  play({}, (story, simulation) => {
+    const [machine] = story.followers as [Machine];
+    story.fence(machine);
+    story.until(() => story.steps.length === 4);
+    story.fence(machine);
+    story.waits(machine, "back-off");
+    // Neither a restart nor damage turns this into an ordinary repair.
+    story.damageLog(machine);
+    simulation.pass(40_000);
+    expect(story.steps).toHaveLength(4);
+    expect(story.status(story.leader)).toContain(`a planted difference): ${machine.name} has diverged again`);
+    const folder = `${dataDirectory}/set-aside-1-kept`;
+    void machine.host.disk.removeTree(folder);
+    story.until(() => story.steps.length === 8);
+    expect(setAsideOf(machine)).toEqual(["set-aside-1-kept"]);
+    void machine.host.disk.removeTree(folder);
   });
 });
 
