@@ -4,6 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { hardeningLevel, newestLevel } from "../../src/base/feature-level";
 import type { OverviewJson } from "../../src/rest/operations/overview";
+import { untilMembersAgree } from "../tools/agreement";
 import { ensureReleased, releases, testedReleases } from "../tools/released";
 import { freePorts, keelsonCommand, scratchDir, Server } from "../tools/server";
 import { until, untilAnswered } from "../tools/until";
@@ -163,6 +164,10 @@ test.each(withTheseFeatures)(
         await until("the level is raised", () => servers.every((server) => server.log().includes(raised)));
       await succeed(own, `rollback now ${acknowledged[0]}`);
       await moreWrites();
+      await untilMembersAgree(
+        () => request("root", 0, "/api/v1/overview"),
+        () => servers.map((server) => server.log()),
+      );
       writing.abort();
       await writer;
       const encrypted = /Encryption +encrypted on (all|m1, m2, m3)/;

@@ -8,13 +8,13 @@ import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
 import { slowestWrite } from "../faults/hard-day";
 import { writeReport } from "../faults/report";
 import { type Scenario, ScenarioRun } from "../faults/scenario-run";
+import { untilMembersAgree } from "../tools/agreement";
 import type { ClusterMember } from "../tools/cluster";
 import { buildExecutable } from "../tools/executable";
 import { GrpcClient, statusOfReply } from "../tools/grpc-client";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { startKeelson } from "../tools/server";
 import { ensureReleased, type Release, releases, testedReleases } from "../tools/released";
-import { untilStoredStateVerified } from "../tools/stored-state";
 import { until } from "../tools/until";
 
 /** Longer than by default: what waits for processors of a busy machine is not what is measured here. */
@@ -114,7 +114,10 @@ const upgradeFrom = (release: Release): Scenario => ({
     // If the feature level is unchanged, a member can still be downgraded.
     if (releaseLevel === newestLevel) await replace(run, first!, "release");
     else await refusedFromNowOn(run, first!);
-    await untilStoredStateVerified(leader.clientUrl, 3);
+    await untilMembersAgree(
+      () => fetch(`${leader.clientUrl}/api/v1/overview`),
+      () => run.members.map(({ server }) => server!.log()),
+    );
     run.note(`the slowest write took ${worst.toFixed(0)} ms`);
     run.require(worst <= heldMsMax, `writes were held up for ${worst.toFixed(0)} ms`);
   },

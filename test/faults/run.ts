@@ -19,7 +19,7 @@ const regular = ["leader-kill", "pause-leader", "partition", "slow-disk-leader",
 const names = scenarios.map(({ name }) => name);
 const usage = `usage: bun run faults -- [--scenario ${names.join(",")}] [--all] [--seconds 12] [--seed 1]
   [--rounds 1] [--subject keelson|etcd] [--keep]
-       bun run faults -- --profile everything [--seeds 1..60,75] [--jobs 1] [--seconds 30] [--keep]
+       bun run faults -- --profile everything [--seeds 1..60,75] [--jobs 1] [--seconds 20] [--keep]
   [--actions ${actionNames.join(",")}]`;
 
 function fail(reason: string): never {
@@ -52,7 +52,7 @@ if (subject !== "keelson" && subject !== "etcd") fail(`--subject: "${subject}" i
 const { profile } = values;
 if (profile !== undefined && profile !== "everything") fail(`--profile: "${profile}" is not "everything"`);
 if (profile !== undefined && subject === "etcd") fail("--profile cannot be combined with --subject etcd");
-const seconds = Number(values.seconds ?? (profile === undefined ? 12 : 30));
+const seconds = Number(values.seconds ?? (profile === undefined ? 12 : 20));
 const [seed, rounds, jobs] = [Number(values.seed), Number(values.rounds), Number(values.jobs)];
 if (!Number.isInteger(jobs) || jobs < 1 || jobs > lanesMax) fail(`--jobs must be between 1 and ${lanesMax}`);
 const seeds = (values.seeds ?? values.seed).split(",").flatMap((part) => {

@@ -24,9 +24,10 @@ export class TestCa {
   constructor(
     readonly directory: string,
     name = "ca",
+    days?: number,
   ) {
     this.caFile = join(directory, `${name}.crt`);
-    this.#pair = makeCertificate({ commonName: name, uses: ["authority"], ...period() });
+    this.#pair = makeCertificate({ commonName: name, uses: ["authority"], ...period(days) });
     writeFileSync(this.caFile, this.#pair.certificate);
   }
 
@@ -51,8 +52,8 @@ export class TestCa {
   }
 }
 
-function period(): { from: Date; until: Date } {
-  return { from: new Date(Date.now() - dayMs), until: new Date(Date.now() + 365 * dayMs) };
+function period(days = 365): { from: Date; until: Date } {
+  return { from: new Date(Date.now() - dayMs), until: new Date(Date.now() + days * dayMs) };
 }
 
 /** A revocation list in DER form. Nobody checks who signed it, so it has no real signature. */

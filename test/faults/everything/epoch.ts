@@ -128,11 +128,15 @@ export class Epoch {
     return new KvTimeline(this.auditor.log, this.start);
   }
 
+  async stopClients(): Promise<void> {
+    this.isStopped = true;
+    await Promise.all(this.#clients);
+  }
+
   /** Stops the clients, and checks their history. The cluster must have a quorum. */
   async close(): Promise<void> {
     const { journal, recorder, auditor, start } = this;
-    this.isStopped = true;
-    await Promise.all(this.#clients);
+    await this.stopClients();
     await this.write(this.members.serving[0]!);
     await journal.until("the watches have delivered all changes", () => auditor.through >= recorder.revision);
     await auditor.stop();
@@ -145,7 +149,10 @@ export class Epoch {
     const { problems, counts } = checkByRevision(
       { start, log: auditor.log, operations: [...this.#inherited, ...operations] },
       {
-        otherCompactions: [{ revision: start.revision, at: 0 }],
+        otherCompactions: [start.revision, ...this.members.autoCompactions()].map((revision) => ({
+          revision,
+          at: 0,
+        })),
         isUnrecorded: (key) =>
           [tenantPrefix, podPrefix, operatorPrefix].some((prefix) => key.startsWith(prefix)),
         problemsMax: 3,

@@ -12,6 +12,8 @@ export const checkNames = [
   "no plain data on members",
   "no plain data in backups",
   "healthy backups restore",
+  "a year of log restores",
+  "no false alarm",
   "discarded key is not needed",
   "byte limit",
   "write rate limit",

@@ -1,5 +1,6 @@
 /** The processes and volumes of a managed cluster behind the network of the faults. */
 import { mkdirSync, rmSync } from "node:fs";
+import type { Calendar } from "../../tools/calendar";
 import { Cluster, type ClusterMember } from "../../tools/cluster";
 import { readiness } from "../../tools/managed-cluster";
 import type { Server } from "../../tools/server";
@@ -37,6 +38,8 @@ function senderOf(clientHello: Buffer): string | undefined {
 export const secureUrl = ({ clientPort }: ClusterMember): string => `https://127.0.0.1:${clientPort}`;
 export const temporaryDirectory = ({ dataDir }: ClusterMember): string => `${dataDir}-tmp`;
 
+export const retainedRevisions = 50;
+
 export class Members {
   readonly network = new Network();
   /** The members that clients use. The array is updated in place, so that running clients see each change. */
@@ -60,9 +63,10 @@ export class Members {
     private readonly journal: Journal,
     private readonly secrets: Secrets,
     private readonly destinations: Destinations,
+    calendar: Calendar,
   ) {
     const advertisePeerUrl = (position: number): string => `https://127.0.0.1:${this.#peerPorts[position]}`;
-    this.#cluster = new Cluster({ size: 0, kind: "keelson", directory, advertisePeerUrl });
+    this.#cluster = new Cluster({ size: 0, kind: "keelson", directory, advertisePeerUrl, env: calendar.env });
   }
 
   async create(): Promise<void> {
@@ -82,6 +86,12 @@ export class Members {
 
   get serving(): ClusterMember[] {
     return this.all.filter(({ name }) => this.endpoints.some(({ member }) => member === name));
+  }
+
+  /** The revisions that auto compaction has asked for, including those with an unknown outcome. */
+  autoCompactions(): number[] {
+    const logs = this.all.map(({ server }) => server?.log() ?? "").join("");
+    return [...logs.matchAll(/"mode":"revision","revision":(\d+)/g)].map(([, revision]) => Number(revision));
   }
 
   /** Directs the clients to these members. */
@@ -117,6 +127,8 @@ export class Members {
       "--heartbeat-interval=250",
       "--election-timeout=1500",
       "--wait-cluster-ready-timeout=1s",
+      "--auto-compaction-mode=revision",
+      `--auto-compaction-retention=${retainedRevisions}`,
       "--bcrypt-cost=4",
       `--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_${machines[member.position]!.suite}`,
       ...this.secrets.flags(),

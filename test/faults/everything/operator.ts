@@ -1,5 +1,7 @@
 /** The operator's access to the cluster: REST calls with root's certificate, and `keelson` commands. */
 import type { SeededRng } from "../../../src/base/rng";
+import type { OverviewJson } from "../../../src/rest/operations/overview";
+import type { Calendar } from "../../tools/calendar";
 import type { ClusterMember } from "../../tools/cluster";
 import { keelsonCommand } from "../../tools/server";
 import { pick } from "./draw";
@@ -33,26 +35,31 @@ interface Overview {
   readonly members: readonly { name: string; figures: { encryption?: EncryptionJson } | null }[];
 }
 
-/** Runs a `keelson` command. The variables that configure the tests are not passed to it. */
-export async function keelson(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
-  const env = { PATH: process.env["PATH"], TMPDIR: process.env["TMPDIR"] };
-  const child = Bun.spawn([...keelsonCommand(), ...args], {
-    env,
-    stdin: "ignore",
-    stderr: "pipe",
-    timeout: 120_000,
-  });
-  const [code, stdout, stderr] = await Promise.all([child.exited, child.stdout.text(), child.stderr.text()]);
-  return { code, stdout, stderr };
-}
-
 export class Operator {
   constructor(
     private readonly journal: Journal,
     private readonly members: Members,
     private readonly secrets: Secrets,
+    private readonly calendar: Calendar,
     private readonly rng: SeededRng,
   ) {}
+
+  /** Runs a `keelson` command. The variables that configure the tests are not passed to it. */
+  async keelson(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
+    const env = { PATH: process.env["PATH"], TMPDIR: process.env["TMPDIR"], ...this.calendar.env };
+    const child = Bun.spawn([...keelsonCommand(), ...args], {
+      env,
+      stdin: "ignore",
+      stderr: "pipe",
+      timeout: 120_000,
+    });
+    const [code, stdout, stderr] = await Promise.all([
+      child.exited,
+      child.stdout.text(),
+      child.stderr.text(),
+    ]);
+    return { code, stdout, stderr };
+  }
 
   anyMember(): ClusterMember {
     return pick(this.rng, this.members.serving);
@@ -119,6 +126,10 @@ export class Operator {
       const name = (await this.listed()).find(({ leader }) => leader)?.name;
       return this.members.serving.find((member) => member.name === name);
     });
+  }
+
+  overview(): Promise<OverviewJson> {
+    return this.call("GET", "/overview");
   }
 
   /** What each member reports about its encryption, by name. Undefined for a member that does not respond. */

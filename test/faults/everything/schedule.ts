@@ -1,6 +1,7 @@
 /** The backup schedule as the operator has set it, and what the cluster reports about it. */
 import { backupStateOf } from "../../../src/backup/backup-state";
 import type { BackupStatusJson } from "../../../src/rest/operations/backups";
+import type { Calendar } from "../../tools/calendar";
 import type { Destinations } from "./destinations";
 import type { Journal } from "./journal";
 import type { Operator } from "./operator";
@@ -23,6 +24,7 @@ export class Schedule {
     private readonly journal: Journal,
     private readonly operator: Operator,
     private readonly destinations: Destinations,
+    private readonly calendar: Calendar,
     private readonly when: string,
   ) {}
 
@@ -32,7 +34,7 @@ export class Schedule {
     const recipients = keys.map(({ recipient }) => recipient);
     this.journal.note(`recipients: ${recipients.join() || "none"}`);
     const { when, destinations } = this;
-    const body = { when, to: destinations.all, keep: "last=3", maxAge: "1h", logInterval, recipients };
+    const body = { when, to: destinations.all, keep: "last=3", maxAge: "25h", logInterval, recipients };
     await this.operator.send("PUT", "/backups/schedule", body);
     // A new array, so that a check can tell that there was a change and back.
     this.keys = [...keys];
@@ -44,7 +46,7 @@ export class Schedule {
 
   /** Waits until both destinations are healthy, and hold all writes that were acknowledged before this call. */
   archived(): Promise<DestinationJson[]> {
-    const now = new Date().toISOString();
+    const now = new Date(this.calendar.nowMs()).toISOString();
     return this.journal.until("the backups are healthy and the log is archived", async () => {
       const status = await this.status(false);
       const done = healthyIn(status).filter(

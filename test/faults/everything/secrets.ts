@@ -3,7 +3,9 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity } from "../../../src/base/crypto/age/keys";
+import { dayMs } from "../../../src/base/text/duration";
 import { TestCa } from "../../../src/transport/tls/test-support";
+import type { Calendar } from "../../tools/calendar";
 import type { Identity } from "../../tools/grpc-client";
 import { KmsPlugin } from "../../tools/kms";
 
@@ -23,6 +25,7 @@ export interface AgeKey {
   readonly file: string;
 }
 
+const caDays = 20 * 365;
 const sides = ["client", "peer"] as const;
 type Authorities = Record<(typeof sides)[number], TestCa>;
 
@@ -36,11 +39,17 @@ export class Secrets {
   /** The certificate of the user root. It changes when the certificates are replaced. */
   readonly root: { tls: NonNullable<Identity["tls"]> };
   authorities: Authorities;
+  /** The age keys with which members restore and run trial restores. Each new key is added. */
+  readonly identitiesFile: string;
   readonly #plugins: KmsPlugin[] = [];
   #nextNumber = 1;
 
-  constructor(readonly directory: string) {
+  constructor(
+    readonly directory: string,
+    private readonly calendar: Calendar,
+  ) {
     mkdirSync(directory);
+    this.identitiesFile = this.write("identities", "");
     this.authorities = this.newAuthorities();
     this.root = { tls: { ca: Buffer.of(), cert: Buffer.of(), key: Buffer.of() } };
     this.trust(this.authorities);
@@ -65,8 +74,8 @@ export class Secrets {
     mkdirSync(folder);
     const number = this.#nextNumber;
     return {
-      client: new TestCa(folder, `client-ca-${number}`),
-      peer: new TestCa(folder, `peer-ca-${number}`),
+      client: new TestCa(folder, `client-ca-${number}`, caDays),
+      peer: new TestCa(folder, `peer-ca-${number}`, caDays),
     };
   }
 
@@ -75,13 +84,15 @@ export class Secrets {
     this.root.tls = { ...this.root.tls, ca: readFileSync(join(this.directory, "client-ca.crt")) };
   }
 
-  issueCertificates(authorities: Authorities): void {
+  /** They are valid from the real time on, by which the clients verify them. */
+  issueCertificates(authorities: Authorities, days = 365): void {
+    const until = new Date(this.calendar.nowMs() + days * dayMs);
     for (const side of sides) {
-      const { certFile, keyFile } = authorities[side].issue(side);
+      const { certFile, keyFile } = authorities[side].issue(side, { until });
       // With both in one file, a member that starts meanwhile cannot read a mismatched pair.
       this.write(`${side}.pem`, Buffer.concat([readFileSync(certFile), readFileSync(keyFile)]));
     }
-    const { certFile, keyFile } = authorities.client.issue("root");
+    const { certFile, keyFile } = authorities.client.issue("root", { until });
     this.root.tls = { ...this.root.tls, cert: readFileSync(certFile), key: readFileSync(keyFile) };
   }
 
@@ -103,6 +114,7 @@ export class Secrets {
 
   newAgeKey(): AgeKey {
     const { recipient, text } = generateIdentity();
+    this.write("identities", readFileSync(this.identitiesFile, "utf8") + text);
     return { recipient, text, file: this.write(`age-${this.#nextNumber++}.txt`, text) };
   }
 
@@ -110,6 +122,7 @@ export class Secrets {
     const file = (name: string): string => join(this.directory, name);
     return [
       `--cluster-secret-file=${file("cluster-secret")}`,
+      `--restore-identity-file=${this.identitiesFile}`,
       ...sides.flatMap((side) => {
         const prefix = side === "peer" ? "--peer-" : "--";
         return [

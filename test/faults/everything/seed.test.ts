@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import { buildExecutable } from "../../tools/executable";
 import { runSeed } from "./seed";
 
-test("with every feature on, a cluster keeps its guarantees through a repair, new recipients and a restore", async () => {
+test("with every feature on, a cluster keeps its guarantees through a repair, new recipients, a restore and a year", async () => {
   process.env["KEELSON_BINARY"] ??= buildExecutable();
-  const actions = ["wipe-volume", "change-recipients", "restore-store"];
+  const actions = ["wipe-volume", "change-recipients", "restore-store", "age"];
   const { problems, counts } = await runSeed(1, { actions, seconds: 400 });
   expect(problems).toEqual([]);
   const checks = [
@@ -17,6 +17,8 @@ test("with every feature on, a cluster keeps its guarantees through a repair, ne
     "no plain data on members",
     "no plain data in backups",
     "healthy backups restore",
+    "a year of log restores",
+    "no false alarm",
     "byte limit",
     "write rate limit",
   ];

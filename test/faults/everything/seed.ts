@@ -23,8 +23,8 @@ export interface SeedResult {
   readonly directory: string;
 }
 
-/** The time for the last action and the final checks, after which a seed counts as hanging. */
-const graceSeconds = 140;
+/** The time for the last action, aging and the final checks, after which a seed counts as hanging. */
+const graceSeconds = 200;
 
 function planOf(seed: number): string[] {
   const first = actionNames.at((seed - 1) % actionNames.length)!;
@@ -43,22 +43,29 @@ export async function runSeed(seed: number, options: SeedOptions): Promise<SeedR
   const world = new World(directory, journal, seed);
   const plan = options.actions ?? planOf(seed);
   const started: string[] = [];
+  async function run(name: string): Promise<void> {
+    const action = actions[name]!;
+    if (action.isCalm) {
+      await world.weather.calm();
+      await world.settle();
+    } else world.weather.start();
+    journal.note(`action: ${name}`);
+    started.push(name);
+    world.alarms.excuse(action.mayFail ?? []);
+    await action.run(world);
+    await world.settle();
+    journal.count(`action: ${name}`);
+  }
   try {
     await world.start(actions[plan[0]!]!.masterKey);
     for (const name of plan) {
       const isLate = options.actions === undefined && journal.elapsedMs > 1000 * options.seconds;
       if (started.length > 0 && (isLate || journal.problems.length > 0)) break;
-      const action = actions[name]!;
-      if (action.isCalm) {
-        await world.weather.calm();
-        await world.settle();
-      } else world.weather.start();
-      journal.note(`action: ${name}`);
-      started.push(name);
-      await action.run(world);
-      await world.settle();
-      journal.count(`action: ${name}`);
+      await run(name);
     }
+    // Aging comes last, so that the daily checks examine what the other actions have left.
+    if (options.actions === undefined && started.at(-1) !== "age" && journal.problems.length === 0)
+      await run("age");
     await world.weather.calm();
     journal.note("final checks");
     await world.settle();

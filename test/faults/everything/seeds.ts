@@ -1,12 +1,15 @@
 /** Runs seeds side by side, and prints how often each action ran and each check was evaluated. */
 import { join } from "node:path";
 import { kmsPluginTool } from "../../tools/kms";
+import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
+import { periodicJobs } from "./checks/periodic-jobs";
 import { checkNames } from "./journal";
 import type { SeedOptions, SeedResult } from "./seed";
 import { faultNames } from "./weather";
 
 const problemsShownMax = 12;
+const firstLane = Number(process.env["TEST_LANE"] ?? 0);
 
 export async function runSeeds(
   seeds: readonly number[],
@@ -17,6 +20,7 @@ export async function runSeeds(
   const names = [
     ...actionNames.map((name) => `action: ${name}`),
     ...faultNames.map((name) => `fault: ${name}`),
+    ...Object.keys(periodicJobs).map((name) => `job: ${name}`),
     ...checkNames.map((name) => `check: ${name}`),
   ];
   const totals = new Map(names.map((name) => [name, { times: 0, seeds: 0 }]));
@@ -36,7 +40,11 @@ export async function runSeeds(
       String(seed),
       JSON.stringify(options),
     ];
-    const env = { ...inherited, AWS_EC2_METADATA_DISABLED: "true", TEST_LANE: String(lane) };
+    const env = {
+      ...inherited,
+      AWS_EC2_METADATA_DISABLED: "true",
+      TEST_LANE: String((firstLane + lane) % lanesMax),
+    };
     const child = Bun.spawn(command, { env, stdin: "ignore", stderr: "pipe" });
     running.add(child);
     const [code, output, errors] = await Promise.all([

@@ -5,8 +5,10 @@ import { SeededRng } from "../../../src/base/rng";
 import { KV, Maintenance } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { StoreState } from "../../check/history";
 import { compareMembers } from "../../check/members";
+import { Calendar } from "../../tools/calendar";
 import type { ClusterMember } from "../../tools/cluster";
 import { GrpcClient } from "../../tools/grpc-client";
+import { Alarms, type WatchedCondition } from "./checks/alarms";
 import { Anonymous } from "./checks/anonymous";
 import { PlainData } from "./checks/plain-data";
 import { Pod } from "./checks/pod";
@@ -27,18 +29,22 @@ export interface Action {
   readonly isCalm?: true;
   /** The master key that saves the action a rotation, if it is the first one of a seed. */
   readonly masterKey?: MasterKeyKind;
+  /** The conditions that the action gives a real cause to fail. */
+  readonly mayFail?: readonly WatchedCondition[];
   run(world: World): Promise<void>;
 }
 
 export class World {
   /** For the choices of actions only. The other parts have their own, so that their timing does not affect these. */
   readonly rng: SeededRng;
+  readonly calendar: Calendar;
   readonly secrets: Secrets;
   readonly destinations: Destinations;
   readonly members: Members;
   readonly operator: Operator;
   readonly schedule: Schedule;
   readonly weather: Weather;
+  readonly alarms: Alarms;
   readonly anonymous: Anonymous;
   readonly plainData: PlainData;
   readonly restorable: Restorable;
@@ -47,29 +53,41 @@ export class World {
   readonly epochs: Epoch[] = [];
 
   constructor(
-    directory: string,
+    readonly directory: string,
     readonly journal: Journal,
     readonly seed: number,
   ) {
     const rngFor = (stream: number): SeededRng => new SeededRng(seed).fork(stream);
     this.rng = rngFor(1);
-    const secrets = (this.secrets = new Secrets(join(directory, "secrets")));
+    const calendar = (this.calendar = new Calendar(directory));
+    const secrets = (this.secrets = new Secrets(join(directory, "secrets"), calendar));
     const destinations = (this.destinations = new Destinations(directory, secrets));
-    const members = (this.members = new Members(directory, journal, secrets, destinations));
-    const operator = (this.operator = new Operator(journal, members, secrets, rngFor(2)));
+    const members = (this.members = new Members(directory, journal, secrets, destinations, calendar));
+    const operator = (this.operator = new Operator(journal, members, secrets, calendar, rngFor(2)));
     // A frequent backup would soon hide a broken chain, so only some seeds have one.
     const schedule = (this.schedule = new Schedule(
       journal,
       operator,
       destinations,
+      calendar,
       seed % 3 === 0 ? "15s" : "24h",
     ));
     this.weather = new Weather(journal, members, secrets, rngFor(3));
+    this.alarms = new Alarms(journal, members, operator);
     this.anonymous = new Anonymous(journal, members, rngFor(4));
     this.plainData = new PlainData(journal, members, operator, destinations, schedule);
-    this.restorable = new Restorable(directory, journal, destinations, schedule, this.epochs, rngFor(5));
+    this.restorable = new Restorable(
+      directory,
+      journal,
+      calendar,
+      operator,
+      destinations,
+      schedule,
+      this.epochs,
+      rngFor(5),
+    );
     this.tenant = new Tenant(journal, members, secrets, rngFor(6));
-    this.pod = new Pod(journal, members, this.anonymous, rngFor(7));
+    this.pod = new Pod(journal, members, this.anonymous, calendar, rngFor(7));
   }
 
   get epoch(): Epoch {
@@ -80,6 +98,7 @@ export class World {
   async start(masterKey = pick(this.rng, masterKeyKinds)): Promise<void> {
     const { secrets, members, operator } = this;
     secrets.masterKey = await secrets.newMasterKey(masterKey);
+    const ageKey = secrets.newAgeKey();
     await members.create();
     await members.launchAll(members.serving);
     await operator.converged();
@@ -99,10 +118,11 @@ export class World {
         authentication: true,
       },
     });
+    await operator.send("PUT", "/label", { name: "everything", color: "purple" });
     await this.openEpoch();
     // Enough incompressible data for a transfer over a slow link to take several seconds.
     await this.epoch.write(members.serving[0]!, randomBytes(90_000).toBase64());
-    await this.schedule.set([secrets.newAgeKey()]);
+    await this.schedule.set([ageKey]);
     await this.settle();
     this.anonymous.start();
   }
@@ -176,6 +196,7 @@ export class World {
     for (const epoch of this.epochs) epoch.isStopped = true;
     await this.weather.calm();
     await this.members.close();
+    this.alarms.checkLogs();
     await Promise.all([this.journal.end(), ...this.epochs.map(({ auditor }) => auditor.stop())]);
     await this.secrets.close();
     this.destinations.close();

@@ -1,5 +1,6 @@
 /** Everything that the operator does, by name. */
 import type { Action } from "../world";
+import { age } from "./aging";
 import * as backups from "./backups";
 import * as features from "./features";
 import * as keys from "./keys";
@@ -47,6 +48,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "stale-size": volumes.staleSize,
   "stop-majority": restarts.stopMajority,
   "kill-all": restarts.killAll,
+  age,
 };
 
 export const actionNames = Object.keys(actions);

@@ -1,4 +1,5 @@
 /** Changes of the backup recipients, and mistakes with the destinations. */
+import { backupConditions } from "../checks/alarms";
 import { pick } from "../draw";
 import type { AgeKey } from "../secrets";
 import type { Action, World } from "../world";
@@ -72,6 +73,7 @@ export const switchBackups: Action = {
 
 /** The operator deletes a file that a restore of the latest state needs. Only a check can find that. */
 export const deleteBackupFile: Action = {
+  mayFail: backupConditions,
   isCalm: true,
   async run({ schedule, destinations, restorable, rng }) {
     const { destination, newest, series } = pick(rng, await schedule.archived());
@@ -86,6 +88,7 @@ export const deleteBackupFile: Action = {
 };
 
 export const unmountBackups: Action = {
+  mayFail: backupConditions,
   async run({ schedule, destinations, restorable, journal, rng }) {
     await schedule.archived();
     destinations.unmount(false);

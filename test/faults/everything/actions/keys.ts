@@ -3,7 +3,7 @@ import { Auth } from "../../../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient } from "../../../tools/grpc-client";
 import { pick } from "../draw";
 import { secureUrl } from "../members";
-import { type EncryptionJson, keelson } from "../operator";
+import type { EncryptionJson } from "../operator";
 import { type MasterKeyKind, masterKeyKinds, newSecret } from "../secrets";
 import type { Action, World } from "../world";
 import { restart, rollingRestart } from "./restarts";
@@ -25,7 +25,7 @@ export async function untilEveryMember(
 async function discardWhenUnneeded(world: World, discard: () => Promise<void> | void): Promise<void> {
   const { journal, operator, members, rng } = world;
   await journal.until("the status requires no other master key", async () => {
-    const { stdout } = await keelson("status", ...operator.connectionFlags());
+    const { stdout } = await operator.keelson("status", ...operator.connectionFlags());
     if (stdout.replaceAll(/\s+/g, " ").includes("No other master key is required")) return true;
     await Bun.sleep(700);
     throw new Error(stdout);
@@ -93,7 +93,7 @@ export const rotateDataKeys: Action = {
       return [...reports.values()].every((report) => report?.dataKeyCreatedAt !== undefined) && reports;
     });
     await journal.until("the data keys are rotated", async () => {
-      const { code, stderr } = await keelson("encryption", "rotate", ...operator.connectionFlags());
+      const { code, stderr } = await operator.keelson("encryption", "rotate", ...operator.connectionFlags());
       if (code === 0) return true;
       await Bun.sleep(1_000);
       throw new Error(stderr);

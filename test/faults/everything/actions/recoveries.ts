@@ -72,6 +72,7 @@ async function surviveForce(
 
 /** All three members are intact, and the flag names the one that is behind. */
 export const forceMemberBehind: Action = {
+  mayFail: ["peers"],
   isCalm: true,
   async run(world) {
     const { members } = world;
@@ -91,6 +92,7 @@ export const forceMemberBehind: Action = {
 
 /** The flag names a member that is cut off from a working majority. */
 export const forceMemberCutOff: Action = {
+  mayFail: ["peers"],
   isCalm: true,
   async run(world) {
     const { members } = world;
@@ -139,11 +141,9 @@ async function restoreAfterLoss(
   await world.closeEpoch();
   for (const member of members.serving) await members.wipe(member);
   await beforeRestore?.();
-  await members.launchAll(members.serving, [
-    `--restore-from=${destination}`,
-    `--restore-series=${series}`,
-    `--restore-identity-file=${pick(rng, schedule.keys!).file}`,
-  ]);
+  // One of the current keys must be enough.
+  world.secrets.write("identities", pick(rng, schedule.keys!).text);
+  await members.launchAll(members.serving, [`--restore-from=${destination}`, `--restore-series=${series}`]);
   await continueFrom(world, epoch.timeline(), archived);
 }
 

@@ -190,6 +190,7 @@ export const rollBackVolume: Action = {
  * its own cluster, as the manual says. The others must be unaffected in any case.
  */
 export const staleSize: Action = {
+  mayFail: ["peers"],
   isCalm: true,
   async run(world) {
     const { members, anonymous, journal } = world;

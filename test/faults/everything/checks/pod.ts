@@ -1,6 +1,7 @@
 /** A client with an identity provider's short-lived tokens. The provider rotates its keys, and is down at times. */
 import type { SeededRng } from "../../../../src/base/rng";
 import { KV } from "../../../../src/proto/gen/etcd/rpc_pb";
+import type { Calendar } from "../../../tools/calendar";
 import type { ClusterMember } from "../../../tools/cluster";
 import { GrpcClient } from "../../../tools/grpc-client";
 import { newSigningKey, TestIssuer } from "../../../tools/issuer";
@@ -28,6 +29,7 @@ export class Pod {
     private readonly journal: Journal,
     private readonly members: Members,
     private readonly anonymous: Pick<Anonymous, "whileEnabled">,
+    private readonly calendar: Calendar,
     private readonly rng: SeededRng,
   ) {}
 
@@ -39,13 +41,14 @@ export class Pod {
       if (!member.running || this.#isProviderSteady) continue;
       if (rng.below(8) === 0) provider.keys = [provider.keys.at(-1)!, newSigningKey()];
       provider.state = pick(rng, ["up", "up", "up", "down", "hanging"] as const);
-      const valid = provider.token({ exp: Date.now() / 1_000 + 10 });
+      const exp = this.calendar.nowMs() / 1_000 + 10;
+      const valid = provider.token({ exp });
       if (await put(member, valid)) journal.count("writes with a provider's token");
       const [name, token, key] = pick(rng, [
-        ["an expired token", provider.token({ exp: Date.now() / 1_000 - 1 }), podKey],
-        ["a forged token", provider.token({}, newSigningKey(provider.keys.at(-1)!.kid)), podKey],
-        ["another audience", provider.token({ aud: "other" }), podKey],
-        ["a subject without a rule", provider.token({ sub: "bob" }), podKey],
+        ["an expired token", provider.token({ exp: this.calendar.earliestMs() / 1_000 - 1 }), podKey],
+        ["a forged token", provider.token({ exp }, newSigningKey(provider.keys.at(-1)!.kid)), podKey],
+        ["another audience", provider.token({ exp, aud: "other" }), podKey],
+        ["a subject without a rule", provider.token({ exp, sub: "bob" }), podKey],
         ["a key outside the user's prefix", valid, "anonymous"],
       ] as const);
       await this.anonymous.whileEnabled(async () =>
@@ -63,7 +66,7 @@ export class Pod {
     this.#provider.resume();
     for (const member of this.members.serving)
       await this.journal.until(`${member.name} accepts a provider's token`, () =>
-        put(member, this.#provider.token()),
+        put(member, this.#provider.token({ exp: this.calendar.nowMs() / 1_000 + 60 })),
       );
   }
 

@@ -3,11 +3,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { SeededRng } from "../../../../src/base/rng";
 import { revisionOf } from "../../../check/describe";
+import type { Calendar } from "../../../tools/calendar";
 import type { Destinations } from "../destinations";
 import { pick } from "../draw";
 import type { Epoch } from "../epoch";
 import type { Journal } from "../journal";
-import { keelson } from "../operator";
+import type { Operator } from "../operator";
 import { type DestinationJson, healthyIn, type Schedule } from "../schedule";
 import { differenceAt, type StoredKey } from "./states";
 
@@ -32,6 +33,8 @@ export class Restorable {
   constructor(
     private readonly directory: string,
     private readonly journal: Journal,
+    private readonly calendar: Calendar,
+    private readonly operator: Operator,
     private readonly destinations: Destinations,
     private readonly schedule: Schedule,
     private readonly epochs: readonly Epoch[],
@@ -68,7 +71,8 @@ export class Restorable {
     const { destination, series, newest, archivedUntil } = claim;
     const { destinations, journal } = this;
     const keys = this.schedule.keys!;
-    const untilMs = Date.parse(archivedUntil ?? "") - clockErrorMs - (Date.now() - performance.now());
+    const untilMs =
+      Date.parse(archivedUntil ?? "") - clockErrorMs - (this.calendar.nowMs() - performance.now());
     // A forced recovery may already have discarded the last writes of an epoch that has ended.
     const operations = this.epochs.flatMap(({ isStopped, recorder }) =>
       isStopped ? [] : recorder.operations,
@@ -84,7 +88,7 @@ export class Restorable {
     }
     const identity = keys.length === 0 ? [] : [`--identity=${pick(this.rng, keys).file}`];
     journal.note(`test restore in ${work}: ${JSON.stringify(claim)} ${identity.join()}`);
-    let result = await keelson(
+    let result = await this.operator.keelson(
       "snapshot",
       "restore",
       copy,
@@ -92,7 +96,7 @@ export class Restorable {
       `--data-dir=${dataDir}`,
       ...identity,
     );
-    if (result.code === 0) result = await keelson("sql", dataDir, "-w", "json", query);
+    if (result.code === 0) result = await this.operator.keelson("sql", dataDir, "-w", "json", query);
     if (result.code !== 0)
       return journal.check("healthy backups restore", [
         `${destination} is healthy, but: ${result.stderr.trim()}`,
