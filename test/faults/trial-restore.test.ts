@@ -27,7 +27,9 @@ import { SmallDisk } from "./disks";
 const hourMs = 3_600_000;
 
 function flagsFor(folder: string): string[] {
-  return ["--backup-schedule=30d", `--backup-to=${folder}`, "--backup-log-interval=1s"];
+  // A scheduled backup would replace the log that a test has altered.
+  const farMonth = ((new Date().getUTCMonth() + 6) % 12) + 1;
+  return [`--backup-schedule=0 0 1 ${farMonth} *`, `--backup-to=${folder}`, "--backup-log-interval=1s"];
 }
 
 /** Waits until the state and text of a condition match, and it was verified at `sinceMs` or later. */
@@ -153,6 +155,20 @@ test.each([
       await untilCondition(server.url, "recovery-space", amount);
       await expect(api.run("/backups/verify")).rejects.toThrow(amount);
       await api.put({ accepted: "1" });
+
+      if (isFullLevel) {
+        rmSync(join(disk.path, "ballast"));
+        await api.ok("POST", "/backups/verify");
+        const copies = () => [
+          ...new Bun.Glob("*/*.snapshot/*").scanSync({ cwd: join(dataDir, "previews"), absolute: true }),
+        ];
+        await untilAnswered("the verification has written files", async () => copies().length > 2);
+        await server.kill();
+        for (const file of copies())
+          expect(readFileSync(file, "latin1").slice(0, 8)).toMatch(/^(KEELSEAL)?$/);
+        server = await startKeelson({ dataDir, logFile: join(folder, "log"), flags: [quota] });
+        await untilAnswered("the leftovers are deleted", async () => copies().length === 0);
+      }
 
       await server.kill();
       for (const name of readdirSync(disk.path)) rmSync(join(disk.path, name), { recursive: true });

@@ -1,0 +1,39 @@
+import { expect, test } from "bun:test";
+import { checkSchedule } from "../config/backups/schedule";
+import { type Records, type Verifications, verificationsKind } from "../state/backup-records";
+import { recordsOf } from "./test-support";
+import { isTrialDue, trialCondition, verificationCondition } from "./trials";
+
+const nowMs = Date.UTC(2030, 0, 1);
+const ago = (hours: number) => nowMs - hours * 3_600_000;
+const failure = { atMs: 0, problem: "/secret is damaged", needsRestore: true };
+const obstacle = (isConfigured: boolean) => ({ reason: "a reason", detail: "/secret", isConfigured });
+
+test.each<[string, Verifications, boolean, string]>([
+  ["was never tried", {}, true, "not-checked"],
+  ["has just started", { triedAtMs: ago(0.5), firstTriedAtMs: ago(0.5) }, false, "not-checked"],
+  ["was interrupted", { triedAtMs: ago(1), passedAtMs: ago(25) }, true, "verified"],
+  ["passed today", { passedAtMs: ago(23) }, false, "verified"],
+  ["passed by a clock that was ahead", { triedAtMs: ago(-99), passedAtMs: ago(-99) }, true, "verified"],
+  ["passed long ago", { passedAtMs: ago(73) }, true, "overdue"],
+  ["failed an hour ago", { triedAtMs: ago(1), passedAtMs: ago(2), failure }, true, "not-checked"],
+  ["could not run for days", { firstTriedAtMs: ago(73), obstacle: obstacle(false) }, true, "overdue"],
+  ["the configuration rules out", { passedAtMs: ago(9_000), obstacle: obstacle(true) }, true, "not-checked"],
+])("the schedule and condition of a trial that %s", (_, stored, isDue, state) => {
+  const others = recordsOf(
+    { schedule: checkSchedule({ when: "1h", to: ["/secret"] }), setAtMs: 0 },
+    { series: "a", beganAtMs: 0, newest: { name: "a", takenAtMs: 0, revision: 1, bytes: 1, tookMs: 1 } },
+  );
+  const records: Records = {
+    get: (kind, name) =>
+      kind.id === verificationsKind.id
+        ? { name, version: 1, value: kind.codec.decode(JSON.stringify({ "/secret": stored })) }
+        : others.get(kind, name),
+  };
+  const condition = trialCondition(records, nowMs)!;
+  expect([isTrialDue(records, "/secret", nowMs), condition.isOverdue ? "overdue" : condition.state]).toEqual([
+    isDue,
+    state,
+  ]);
+  expect(`${condition.text} ${verificationCondition(records)?.text}`).not.toContain("/secret");
+});
