@@ -5,6 +5,7 @@
 export const fullOnlyPaths: readonly string[] = [
   // Searches and matrices
   "test/compat/certificates/matrix",
+  "test/compat/stored-state-restores",
   "test/conformance/kubernetes/",
   "test/conformance/robustness/matrix",
   "test/rest/round-trip",
