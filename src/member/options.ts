@@ -1,7 +1,6 @@
 /** The options and events of a member. */
 import type { KeyRing } from "../storage/encryption/key-ring";
 import type { LogObserver } from "../storage/wal/types";
-import type { ComparisonBounds } from "./agreement/stored-evidence";
 import type { ApplyObserver } from "./applier";
 import type { AutoCompaction } from "./housekeeping/auto-compaction";
 import type { IndexBounds } from "./integrity/index-saver";
@@ -132,6 +131,16 @@ export interface MemberBounds {
   readonly compressedRunBytesMin: number;
   /** The smallest piece in which a snapshot is downloaded. */
   readonly snapshotPieceBytes: number;
+}
+
+/** For the comparison of stored state (`agreement/stored-evidence.ts`). */
+export interface ComparisonBounds {
+  /** The time from a start to the first request for a comparison, and between requests until one has a verdict. */
+  readonly delayMs: number;
+  readonly intervalMs: number;
+  /** Evidence is too old after this time, plus an allowance for long scans. */
+  readonly overdueMs: number;
+  readonly sliceRows: number;
 }
 
 /** What a member reports to the server that runs it. */

@@ -19,9 +19,15 @@ import { type ScanRequest, storedHashesMethod } from "./stored-scans";
 
 /** A member is left out after this many timeouts in a row. */
 const timeoutsMax = 3;
+const alarmLeadMs = 1_000;
 
 interface ComparisonParts {
-  readonly member: { readonly id: MemberId; readonly calls: PeerCalls; readonly stopping: boolean };
+  readonly member: {
+    readonly id: MemberId;
+    readonly calls: PeerCalls;
+    readonly stopping: boolean;
+    pause(durationMs: number): Promise<void>;
+  };
   readonly state: Pick<StateMachine, "cluster">;
   readonly raft: Pick<Raft, "status">;
   readonly view: ViewReader;
@@ -77,7 +83,7 @@ export class StoredComparison {
   }
 
   async #compare(requester: MemberId): Promise<void> {
-    const { state, report, alarmsForKeys, raiseAlarms } = this.#parts;
+    const { member, state, report, alarmsForKeys, raiseAlarms } = this.#parts;
     const first = await this.#round(requester);
     const suspects = [...first].filter(([, { outcome }]) => outcome !== "equal");
     for (const [id, verdict] of first) if (verdict.outcome === "equal") this.#send(id, verdict);
@@ -93,10 +99,17 @@ export class StoredComparison {
     );
     const { voters } = state.cluster.configuration();
     if (voters.every((id) => confirmed.get(id)?.outcome === "no-majority")) await raiseAlarms(voters, false);
-    // The alarm comes first, because a fenced leader cannot propose it.
-    for (const [id, { outcome, parts }] of confirmed)
-      if (alarmsForKeys && outcome === "differs" && parts.includes("revisions"))
-        await raiseAlarms([id], true);
+    const alarmed = [...confirmed].filter(
+      ([, { outcome, parts }]) => outcome === "differs" && parts.includes("revisions"),
+    );
+    if (alarmsForKeys && alarmed.length > 0) {
+      // The alarm comes first, because a fenced member can neither propose nor apply it.
+      await raiseAlarms(
+        alarmed.map(([id]) => id),
+        true,
+      );
+      await member.pause(alarmLeadMs);
+    }
     for (const [id, verdict] of confirmed) this.#send(id, verdict);
   }
 

@@ -16,6 +16,7 @@ import { type MemberId, noMember } from "../../base/ids";
 import type { Clock } from "../../base/ports";
 import type { StateMachine } from "../../state/state-machine";
 import type { ViewReader } from "../membership/cluster-view";
+import type { ComparisonBounds } from "../options";
 import type { PeerCalls } from "../requests/peer-calls";
 import { json, noBody, peerMethod } from "../requests/peer-method";
 import type { Fence } from "./fence";
@@ -36,15 +37,6 @@ export type StoredVerdict = Static<typeof VerdictShape>;
 
 export const compareStoredMethod = peerMethod("compare-stored", noBody, noBody, 5_000);
 export const storedVerdictMethod = peerMethod("stored-verdict", json(VerdictShape), noBody, 5_000);
-
-export interface ComparisonBounds {
-  /** The time from a start to the first request for a comparison, and between requests until one has a verdict. */
-  readonly delayMs: number;
-  readonly intervalMs: number;
-  /** Evidence is too old after this time, plus `overdueScans` times the duration of a scan, but at most after two days. */
-  readonly overdueMs: number;
-  readonly sliceRows: number;
-}
 
 export const defaultComparisonBounds: ComparisonBounds = {
   delayMs: 3_000,
