@@ -124,6 +124,15 @@ export class SimulatedDatabases {
     }
   }
 
+  /** Writes what each database has stored into its file on a clone of the disk. */
+  copyTo(clone: SimulatedDisk): void {
+    for (const [path, entry] of this.#entries) {
+      if (!this.#isIntact(path, entry)) continue;
+      const bytes = entry.database?.inTransaction === false ? entry.database.serialize() : entry.checkpoint;
+      clone.damage(path, () => new Uint8Array(bytes));
+    }
+  }
+
   /** Called when a folder is moved away. A later file with the same path and content is another database. */
   forget(folder: string): void {
     this.#entries.delete(join(folder, databaseName));

@@ -85,13 +85,20 @@ export class World {
 
   readonly #surroundings: Surroundings;
 
-  constructor(seed = 1, disk: SimulatedDiskOptions = {}, surroundings: Surroundings = {}) {
+  constructor(seed = 1, disk: SimulatedDiskOptions | SimulatedDisk = {}, surroundings: Surroundings = {}) {
     this.clock = surroundings.clock ?? new VirtualClock();
     this.#surroundings = surroundings;
     this.#rng = new SeededRng(seed);
-    this.disk = new SimulatedDisk(this.#rng.fork(1), disk);
+    this.disk = disk instanceof SimulatedDisk ? disk : new SimulatedDisk(this.#rng.fork(1), disk);
     this.disk.makeDirectory("/data");
     this.#databases = new SimulatedDatabases(this.disk, this.#rng.fork(3));
+  }
+
+  /** Returns a world with a copy of this one's volume, as a backup of a virtual machine takes it. */
+  copy(): World {
+    const disk = this.disk.clone(this.#rng.fork(2));
+    this.#databases.copyTo(disk);
+    return new World(this.#rng.below(1_000_000), disk, { ...this.#surroundings, clock: this.clock });
   }
 
   /** Starts the member, and waits until it can serve. */
