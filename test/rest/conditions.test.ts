@@ -26,10 +26,10 @@ let members: RestHarness[];
 let planted: Condition | undefined;
 let recheck = async (): Promise<void> => {};
 
-async function get(member: number, path: string, user?: string): Promise<string> {
-  const headers = user === undefined ? {} : { authorization: `Basic ${btoa(`${user}:${passwordOf(user)}`)}` };
-  return (await fetch(members[member]!.url + path, { headers })).text();
-}
+const headersOf = (user?: string) =>
+  user === undefined ? {} : { authorization: `Basic ${btoa(`${user}:${passwordOf(user)}`)}` };
+const get = async (member: number, path: string, user?: string) =>
+  (await fetch(members[member]!.url + path, { headers: headersOf(user) })).text();
 const overviewOf = async (query = "", user?: string) =>
   JSON.parse(await get(0, `/api/v1/overview${query}`, user)) as OverviewJson;
 const stopAnswer = async (name: string) =>
@@ -136,6 +136,11 @@ test("a fenced member is not in sync, and does not count as a spare", async () =
     state: "warn",
     text: expect.stringContaining("leaving 2 of 3"),
   });
+  const removal = await fetch(`${members[0]!.url}/api/v1/members/m1?dryRun=true`, {
+    method: "DELETE",
+    headers: headersOf("root"),
+  });
+  expect(await removal.json()).toMatchObject({ before: { spare: 0 }, after: { spare: -1 } });
   await until("m0 must keep running", async () =>
     (await get(0, "/api/v1/members/m0/safe-to-stop", "root")).includes("Not safe to stop m0: m2 is fenced"),
   );

@@ -24,7 +24,7 @@ const troubleshooting = ["Open Troubleshooting", "/ui/help/troubleshooting"] as 
 const backups = ["Open Backups", "/ui/backups"] as const;
 const encryption = ["Open the encryption guide", "/ui/help/encryption"] as const;
 const members = ["Open Members", "/ui/members"] as const;
-const setup = ["Open the configuration guide", "/ui/help/configuration"] as const;
+const setup = ["Open the access control guide", "/ui/help/access"] as const;
 const space = ["Open Space", "/ui/space"] as const;
 
 /** The manual's table of conditions is generated from these comments. */
@@ -43,7 +43,7 @@ export const conditionChecks: CheckLinks = {
   "restart-files": ["Startup files", ...troubleshooting],
   /** Scheduled backups are overdue, failing or damaged. Warning: no recent backup outside the data directories. */
   backup: ["Backups", ...backups],
-  /** The last `keelson backup verify` has failed. */
+  /** The last verification of the backups has failed. */
   "backup-verification": ["Backup verification", ...backups],
   /** The daily trial restore of the newest backup and its log has failed or is overdue. */
   "trial-restore": ["Trial restore", ...backups],

@@ -43,13 +43,14 @@ function quorumPreview(view: ClusterView, { size, removes, warnings }: ScalePlan
   const voters = view.members.filter(({ learner }) => !learner);
   const staying = voters.filter(({ name, id }) => !removes.includes(name || id));
   const joining = Array.from({ length: Math.max(0, size - staying.length) }, () => "new");
+  const canVote = (member: (typeof voters)[number]) => isFresh(member) && member.status?.isFenced !== true;
   const quorumOf = (members: typeof voters, more: readonly string[]) =>
     quorumView(
       [...members.map(({ id }) => id), ...more],
-      [...members.filter(isFresh).map(({ id }) => id), ...more],
+      [...members.filter(canVote).map(({ id }) => id), ...more],
     );
   const [before, after] = [quorumOf(voters, []), quorumOf(staying, joining)];
-  const down = staying.filter((member) => !isFresh(member)).map(nameOf);
+  const down = staying.filter((member) => !canVote(member)).map(nameOf);
   // `QuorumChange` has its own remark about growing to an even size.
   const problems = after.voters.length > before.voters.length ? [] : [...warnings];
   if (after.spare < 0) problems.unshift(`Scaling would wait until ${down.join(", ")} can be reached.`);

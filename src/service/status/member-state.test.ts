@@ -17,6 +17,10 @@ const alarm = (member: string, type: "corrupt" | "nospace" = "corrupt") => ({ al
 test("a member with a CORRUPT alarm or a damaged database is not in sync", () => {
   expect(statesOf(alarm("b"), alarm("b"))).toEqual(["in-sync", "corrupt"]);
   expect(statesOf(alarm("b"), {})).toEqual(["in-sync", "corrupt"]);
+  expect(statesOf({}, { conditions: [{ name: "history", state: "failed", text: "" }] })).toEqual([
+    "in-sync",
+    "corrupt",
+  ]);
   expect(statesOf({ isDamaged: true }, {})).toEqual(["damaged", "in-sync"]);
 });
 

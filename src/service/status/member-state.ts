@@ -59,7 +59,7 @@ export const stateLabels = {
   restoring: "Restoring",
   /** The member's first status report has not arrived yet. */
   checking: "Checking",
-  /** The member's data differs from the others: it is fenced, or a CORRUPT alarm is active for it. */
+  /** The member's data differs from the other members, or a CORRUPT alarm is active for it. */
   corrupt: "Corrupt",
   /** The member has found damage in its database. */
   damaged: "Damaged",
@@ -114,6 +114,13 @@ function hasCorruptAlarm({ id }: MemberView, { members, leader }: Cluster): bool
     .some(({ status }) => status?.alarms.some(({ type, member }) => type === "corrupt" && member === id));
 }
 
+/** Whether a comparison has found a difference. Without a majority that agrees, the member is not fenced. */
+export function hasDisputedData({ conditions = [] }: Pick<MemberStatus, "conditions">): boolean {
+  return conditions.some(
+    ({ name, state }) => state === "failed" && ["history", "stored-state"].includes(name),
+  );
+}
+
 export function stateOf(member: MemberView, cluster: Cluster): MemberState {
   const { status } = member;
   if (status === undefined || !isFresh(member)) {
@@ -122,7 +129,7 @@ export function stateOf(member: MemberView, cluster: Cluster): MemberState {
     if (member.silentMs === undefined) return "checking";
     return member.name === "" ? "not-started" : "unreachable";
   }
-  if (status.isFenced === true) return "corrupt";
+  if (status.isFenced === true || hasDisputedData(status)) return "corrupt";
   if (status.receiving !== undefined) return "installing-snapshot";
   if (status.isDamaged === true) return "damaged";
   if (hasCorruptAlarm(member, cluster)) return "corrupt";

@@ -16,8 +16,9 @@ import type { JobContext } from "../jobs";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import { answerOf } from "./other-member";
 
-type Host = MemberWith<"cluster" | "membership" | "state">;
+type Host = MemberWith<"cluster" | "fence" | "membership" | "state">;
 
+/** The answer is empty, unless the member is fenced. */
 export const pingMethod = peerMethod("ping", noBody, rawBytes, 1_000);
 
 /** A membership change that an operator considers. */
@@ -183,7 +184,9 @@ export function quorumView(voters: readonly string[], reachable: readonly string
 
 export class Overview {
   constructor(private readonly member: Host) {
-    member.calls.answer(pingMethod, () => emptyBytes);
+    member.calls.answer(pingMethod, () =>
+      member.fence.reason === undefined ? emptyBytes : Uint8Array.of(1),
+    );
     member.calls.answer(moveLeaderMethod, (to) => member.priority.moveForOperator(to));
   }
 
@@ -205,10 +208,10 @@ export class Overview {
     return membersCalled(this.member.state.cluster.members(), text);
   }
 
-  /** Returns the members that answer within a second. */
+  /** Returns the members that answer within a second and are not fenced. */
   async reachable(): Promise<ReadonlySet<MemberId>> {
     const answers = await this.member.calls.callAll(pingMethod, undefined);
-    return new Set(answers.filter(({ response }) => response !== undefined).map(({ id }) => id));
+    return new Set(answers.filter(({ response }) => response?.length === 0).map(({ id }) => id));
   }
 
   async preview(change: PlannedChange): Promise<Preview> {

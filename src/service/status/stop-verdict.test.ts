@@ -50,6 +50,7 @@ test.each([
     { conditions: [{ name: "log-scrub", state: "failed", text: "Damaged." }] },
     "m2 could not restart (Damaged)",
   ],
+  [{ conditions: [{ name: "stored-state", state: "failed" }] }, "m2 has data that differs"],
   [{ isDiskFull: true }, "m2 is low on disk space"],
   [{ isDiskFull: undefined, diskFreeBytes: 1_000 }, "m2 is low on disk space"],
   [{ alarms: [{ type: "corrupt", member: "m2" }] }, "m2 has an active CORRUPT alarm"],

@@ -2,6 +2,7 @@
 import { plural } from "../../base/text/format";
 import { diskReserveBytes } from "../../base/limits";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
+import { hasDisputedData } from "./member-state";
 import type { MemberStatus } from "./member-status";
 import { type QuorumView, quorumView } from "./overview";
 
@@ -80,6 +81,7 @@ function obstacleOf(
   if (restart !== undefined && restart.isUnknown !== true) return restart;
   if (report.isDamaged === true) return { text: "has a damaged database" };
   if (alarm !== undefined) return { text: `has an active ${alarm.type.toUpperCase()} alarm` };
+  if (hasDisputedData(report)) return { text: "has data that differs from other members" };
   // Older releases report only their free space.
   const isShort =
     report.isDiskFull ??

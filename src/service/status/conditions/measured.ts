@@ -182,7 +182,7 @@ function encryption(facts: ReportFacts): Measured[] {
 }
 
 function clock(members: readonly Answering[]): Finding {
-  if (members.length < 2) return ok("clock", "No other member is available for a clock comparison.");
+  if (members.length < 2) return unknown("clock", "No other member is available for a clock comparison.");
   const sorted = worstFirst(members, ({ figures }) => figures.clockAheadMs);
   const [first, last] = [sorted[0]!, sorted.at(-1)!];
   const apartMs = first.figures.clockAheadMs - last.figures.clockAheadMs;
