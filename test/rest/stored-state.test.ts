@@ -49,7 +49,7 @@ test.each(isFullLevel ? ["revisions", "time_marks"] : ["revisions"])(
   async (part) => {
     const cluster = await startManagedCluster({ size: 3 });
     try {
-      const [wrong, right] = [cluster.members[0]!, cluster.members[1]!];
+      const [right, wrong] = [cluster.members[0]!, cluster.members[1]!];
       const before = await cluster.voters();
       await untilStoredStateVerified(right.clientUrl, 3);
       await put(wrong.clientUrl, "key", "value");
