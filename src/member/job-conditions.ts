@@ -6,7 +6,7 @@ export function addJobConditions(conditions: Conditions, parts: StorageParts): v
   const { housekeeping, encryption, scrub, logScrub, indexSaver } = parts;
   for (const job of [scrub, logScrub, indexSaver]) conditions.add(() => job.condition());
   const pausable = [
-    ["compaction", "Compaction", housekeeping.compaction],
+    ["compaction-sweep", "Compaction", housekeeping.compaction],
     ["defragmentation", "Defragmentation", housekeeping.defragmentation],
     ["row-conversion", "Row conversion", housekeeping.conversion],
     ["key-removal", "The removal of old data keys", encryption],

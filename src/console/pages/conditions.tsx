@@ -73,8 +73,10 @@ export const conditionChecks: CheckLinks = {
   clock: ["Clocks", "Show clock offsets", "/ui/"],
   /** Warning: the open file limit is low or nearly reached. */
   descriptors: ["File descriptors", "Show connections", "/ui/activity?list=connections"],
-  /** Warning: the history is not compacted, compaction is paused, or its settings differ between members. */
+  /** Warning: the history is not compacted, or the compaction settings differ between members. */
   compaction: ["Compaction", ...space],
+  /** Warning: the deletion of compacted revisions is paused. */
+  "compaction-sweep": ["Compaction sweep", ...space],
   /** Warning: a defragmentation is waiting for disk space. */
   defragmentation: ["Defragmentation", ...space],
   /** Warning: the encryption or compression of existing rows is paused. */

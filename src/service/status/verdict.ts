@@ -15,7 +15,14 @@ import {
   totalLossAdvice,
 } from "./advice";
 import { blockedWrites, stallOf } from "./blocked-writes";
-import { type ClusterCondition, foreignPeersIn, isProblem, isUnhealthy, reasonsOf } from "./conditions/list";
+import {
+  type ClusterCondition,
+  foreignPeersIn,
+  isProblem,
+  isUnhealthy,
+  outcomeOf,
+  reasonsOf,
+} from "./conditions/list";
 import { failingRequests } from "./failing-requests";
 import { downAdvice, lostQuorumAdvice, managedFindings } from "./managed-verdict";
 import { isFresh, lagWarningMs } from "./member-state";
@@ -120,10 +127,12 @@ export function judge({ members, ...cluster }: Judged, sight: Visibility = fullV
     ({ name, member }) =>
       name !== "scrub" || !members.some(({ id, isDamaged }) => id === member && isDamaged),
   );
-  const measured = withSpeed(
-    withFailures(judgeStarted({ ...cluster, conditions, members: started }), serving, sight),
-    slownessOf(serving, sight),
+  const basic = withLostFiles(
+    judgeStarted({ ...cluster, conditions, members: started }),
+    serving,
+    conditions,
   );
+  const measured = withSpeed(withFailures(basic, serving, sight), slownessOf(serving, sight));
   const found = cluster.managed === undefined ? measured : withManaged(measured, cluster.managed);
   const notes: string[] = [];
   if (awaited.length === 1) notes.push("A learner was added but has not started yet.");
@@ -146,6 +155,24 @@ function scrubNotes(member: JudgedMember): string[] {
   if (scrub === undefined || scrub.verifiedAtMs !== undefined || isDamaged === true) return [];
   const percent = Math.floor((scrub.progress ?? 0) * 100);
   return [`${named([member])} is still verifying its database after a restart (${percent} %).`];
+}
+
+/** A member whose files were deleted suspends its log. That looks like a hanging disk, so the real cause comes first. */
+function withLostFiles(
+  found: Verdict,
+  members: readonly JudgedMember[],
+  conditions: readonly ClusterCondition[],
+): Verdict {
+  const stalled = new Set<string | undefined>(
+    members.filter(({ stall }) => stall !== undefined).map(({ id }) => id),
+  );
+  const [sentence, ...reasons] = reasonsOf(
+    conditions.filter(
+      (one) => one.name === "restart-files" && outcomeOf(one) === "failed" && stalled.has(one.member),
+    ),
+  );
+  if (found.cause !== "stalled" || sentence === undefined) return found;
+  return { ...found, sentence, reasons: [...reasons, found.sentence, ...found.reasons] };
 }
 
 /** A concern of managed mode becomes the verdict if it is more severe, and otherwise a reason. */
