@@ -39,7 +39,9 @@ async function fork(cluster: Cluster, launch: (member: ClusterMember) => Promise
   }
   await startOlder();
   await put(first.clientUrl, "key", "current");
-  for (let i = 0; i < 5; i++) await put(first.clientUrl, "other", "value");
+  // The log passes that of the stopped member but the revision does not, so the hash check at its start cannot compare.
+  for (let i = 0; i < 40; i++)
+    await fetch(`${first.clientUrl}/v3/lease/grant`, { method: "POST", body: '{"TTL":600}' });
   return { first, newest };
 }
 
