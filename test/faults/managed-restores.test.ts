@@ -1,16 +1,18 @@
 /** Managed members start on data directories that `snapshot restore` has created without `--initial-cluster`. */
 import { afterEach, beforeAll, expect, test } from "bun:test";
-import { cpSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { systemRng } from "../../src/base/system";
-import { Volume } from "../../src/bootstrap/managed/volume";
-import { systemDisk } from "../../src/storage/disk";
+import { hexId } from "../../src/base/ids";
+import { keysToRead } from "../../src/command/key-flags";
+import { StateMachine } from "../../src/state/state-machine";
+import { openStateDatabase } from "../../src/storage/sqlite";
+import { unfinishedName } from "../../src/storage/wal/repair";
 import { put } from "../tools/backups";
 import type { ClusterMember } from "../tools/cluster";
 import { runToEnd } from "../tools/install";
 import { isFullLevel } from "../tools/level";
 import { type ManagedCluster, newManagedCluster, readiness, waitsWith } from "../tools/managed-cluster";
-import { quickFlags } from "../tools/secure-cluster";
+import { ensureReleased } from "../tools/released";
 import { keelsonCommand, scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { filesUnder } from "./disks";
@@ -19,6 +21,8 @@ const folder = scratchDir("restores");
 const [older, newer, keyFile] = [join(folder, "older.db"), join(folder, "newer.db"), join(folder, "key")];
 const keyFlag = `--encryption-key-file=${keyFile}`;
 let cluster: ManagedCluster;
+/** Replaces the default peer URL of a restore, which is the same on all machines too, with a port of this test. */
+let urlFlag: string;
 
 const keelson = (...args: string[]) => runToEnd([...keelsonCommand(), ...args]);
 const get = async ({ clientUrl }: ClusterMember, key: string) =>
@@ -34,24 +38,25 @@ function restore({ dataDir }: ClusterMember, file: string, ...flags: string[]): 
     `--data-dir=${dataDir}`,
     "--bump-revision=1000",
     "--mark-compacted",
+    urlFlag,
     ...flags,
   );
 }
 
 async function newMembers() {
-  cluster = await newManagedCluster({ size: 3, flags: quickFlags });
+  cluster = await newManagedCluster({ size: 3 });
   return cluster.members as [ClusterMember, ClusterMember, ClusterMember];
 }
 
-/** Waits until the member's condition `peers` has this state, and returns the whole status as text. */
-async function peersAre(member: ClusterMember, wanted: string): Promise<string> {
+/** Waits until the member's condition has this state, and returns the whole status as text. */
+async function conditionIs(member: ClusterMember, condition: string, wanted: string): Promise<string> {
   let text = "";
   await until(`the condition of ${member.name} is ${wanted}`, async () => {
     await Bun.sleep(100);
     text = await (await fetch(`${member.clientUrl}/api/v1/overview`)).text();
     const { conditions = [] } = JSON.parse(text) as { conditions?: Record<string, string>[] };
     return conditions.some(
-      ({ name, memberName, state }) => name === "peers" && memberName === member.name && state === wanted,
+      ({ name, memberName, state }) => name === condition && memberName === member.name && state === wanted,
     );
   });
   return text;
@@ -60,7 +65,7 @@ async function peersAre(member: ClusterMember, wanted: string): Promise<string> 
 /** Restores the member, and lets it accept a write by itself. */
 async function restoreAndWrite(member: ClusterMember): Promise<void> {
   restore(member, older);
-  await member.start({ begin: [`--name=${member.name}`] });
+  await member.start({ begin: [`--name=${member.name}`, `--initial-advertise-peer-urls=${member.peerUrl}`] });
   await put(member.clientUrl, "key", member.name);
   await member.stop();
 }
@@ -68,6 +73,7 @@ async function restoreAndWrite(member: ClusterMember): Promise<void> {
 beforeAll(async () => {
   keelson("keygen", keyFile);
   const [source] = await newMembers();
+  urlFlag = `--initial-advertise-peer-urls=${source.peerUrl}`;
   await source.start({ begin: [] });
   for (const file of [older, newer]) {
     await put(source.clientUrl, "key", file);
@@ -87,14 +93,14 @@ test("identical restores form one cluster, and a later restore of one member wai
   await cluster.voters();
   await put(m1.clientUrl, "later", "write");
   expect([await get(m2, "key"), await get(m3, "later")]).toEqual([older, "write"]);
-  await peersAre(m1, "verified");
+  await conditionIs(m1, "peers", "verified");
 
   await cluster.wipe(m3);
   restore(m3, older);
   await cluster.launch(m3);
   await waitsWith(m3, "there is data of another cluster on m1, m2");
-  await peersAre(m2, "failed");
-  const status = await peersAre(m1, "failed");
+  await conditionIs(m2, "peers", "failed");
+  const status = await conditionIs(m1, "peers", "failed");
   expect(status).toContain("The data on m3 belongs to another cluster or history");
   expect(status).not.toMatch(/Start (m3|these)/);
   await put(m1.clientUrl, "still", "writable");
@@ -108,7 +114,7 @@ test("a restore with later writes does not serve beside another one, and keeps i
   await cluster.launch(m2);
   await until("m2 has looked for its peers", async () => /^ok$|another/.test(await readiness(m2)));
   expect(await readiness(m2)).toContain("the data on m1 belongs to another cluster or history");
-  await peersAre(m1, "failed");
+  await conditionIs(m1, "peers", "failed");
 
   // The two must not take turns.
   await cluster.kill();
@@ -152,7 +158,34 @@ if (isFullLevel) {
     for (const member of [m2, m3]) await cluster.launch(member);
     await cluster.voters();
     expect(await get(m3, "key")).toBe("m1");
-    await peersAre(m1, "verified");
+    await conditionIs(m1, "peers", "verified");
+  });
+
+  test("restores of release 0.4.0 form one cluster, also after a crash while they are converted", async () => {
+    const executable = ensureReleased("0.4.0");
+    const file = join(folder, "released.db");
+    cluster = await newManagedCluster({ size: 1, executable });
+    const source = cluster.members[0]!;
+    await source.start({ begin: [] });
+    await put(source.clientUrl, "key", "released");
+    keelson("snapshot", "save", file, `--endpoints=${source.clientUrl}`);
+    await source.kill();
+
+    const [m1, m2, m3] = await newMembers();
+    for (const { dataDir } of [m1, m2])
+      runToEnd([executable, "snapshot", "restore", file, `--data-dir=${dataDir}`]);
+    keelson("snapshot", "restore", file, `--data-dir=${m3.dataDir}`);
+    // This directory makes the last step fail, which creates the new log.
+    const obstacle = join(m1.dataDir, "log", unfinishedName);
+    mkdirSync(obstacle);
+    await launchAll();
+    await waitsWith(m1, `cannot use ${m1.dataDir}`);
+    await m1.kill();
+    rmSync(obstacle, { recursive: true });
+    await cluster.launch(m1);
+    await cluster.voters();
+    expect(await get(m1, "key")).toBe("released");
+    await conditionIs(m1, "stored-state", "verified");
   });
 
   test("a restored member can be forced to start without its peers", async () => {
@@ -166,13 +199,21 @@ if (isFullLevel) {
   test("with --wal-dir and encryption, a member whose data directory was emptied is repaired", async () => {
     const [m1, , m3] = await newMembers();
     const launch = (member: ClusterMember) => cluster.launch(member, { flags: storageOf(member) });
+    // Members that are founded without managed mode keep their whole log, from which a start would rebuild the database.
+    await Promise.all(cluster.members.map((member) => member.launch({ flags: storageOf(member) })));
+    await cluster.voters();
+    await cluster.kill();
     await Promise.all(cluster.members.map(launch));
+    await until("the cluster is managed", () =>
+      cluster.members.some(({ server }) => server!.log().includes('"adopted"')),
+    );
     await cluster.voters();
     await put(m1.clientUrl, "key", "a secret value");
     await cluster.wipe(m3);
     await launch(m3);
     await cluster.voters(cluster.members);
     expect(await get(m3, "key")).toBe("a secret value");
+    expect(m3.server!.log()).toContain("has no database and no key ring");
     expect(m3.server!.log()).not.toContain("enabling encryption at rest");
   });
 
@@ -191,19 +232,14 @@ if (isFullLevel) {
     await m3.stop();
     rmSync(database, { recursive: true });
     renameSync(`${m3.dataDir}-state`, database);
-    const volume = new Volume(
-      {
-        name: "m3",
-        peerUrls: [],
-        size: 3,
-        peers: "",
-        settleMs: 0,
-        dataDirectory: m3.dataDir,
-        walDirectory: `${m3.dataDir}-wal`,
-      },
-      { disk: systemDisk(), rng: systemRng },
-    );
-    await volume.store({ ...volume.note, retired: { cause: "diverged", reason: "a planted difference" } });
+    {
+      const key = { kind: "file", flag: "", value: keyFile } as const;
+      using opened = openStateDatabase(join(database, "state.db"), await keysToRead(m3.dataDir, { key }));
+      const state = StateMachine.open(opened);
+      const { ID } = state.cluster.members().find(({ name }) => name === "m3")!;
+      state.saveFence({ member: hexId(ID), reason: "a planted difference" });
+      state.close();
+    }
     await launch(m3);
     await cluster.voters();
     await cluster.kill();

@@ -23,6 +23,9 @@ import type { Links } from "./links";
 import { answerMoveLeader, priorityAt } from "./priorities";
 import { watchBackendOf } from "../../src/service/watch/watch-backend";
 
+/** The reason with which a test fences a member on purpose. */
+export const plantedDifference = "a planted difference";
+
 /** The services that clients call in one life. */
 interface Services {
   readonly kv: KvService;
@@ -160,7 +163,7 @@ export class SimulatedHost {
         if (life !== this.life || level === "info") return;
         this.#surroundings.trace(this, `${level}: ${message} ${fields === undefined ? "" : plain(fields)}`);
         // No fault of a run makes the members' data differ, so these are false alarms.
-        if (/is fenced|data inconsistency/.test(message))
+        if (/is fenced|data inconsistency/.test(message) && fields?.["reason"] !== plantedDifference)
           this.#surroundings.fatal(this, new Error(`P20: ${message} ${plain(fields ?? {})}`));
       },
       fatal: (error) => {

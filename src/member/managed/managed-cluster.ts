@@ -34,7 +34,11 @@ interface ManagedParts extends ControllerParts {
     readonly isStuck: boolean;
     readonly health: { readonly damage: { readonly current: string | undefined } };
     readonly space: { readonly disks: readonly { readonly freeBytes: number }[] };
-    readonly options: { readonly dataDirectory: string; readonly logDirectory?: string | undefined };
+    readonly options: {
+      readonly dataDirectory: string;
+      readonly logDirectory?: string | undefined;
+      readonly forceNewCluster?: boolean | undefined;
+    };
     pause(durationMs: number): Promise<void>;
   };
   /** Undefined outside managed mode. */
@@ -248,7 +252,8 @@ export class ManagedCluster {
   check(): void {
     const { view, clock, report, fence } = this.#parts;
     // Unlike a damaged member, a fenced one does not vote, so it needs no permission to stop.
-    if (fence.reason !== undefined) return this.#trouble.resolve(diverged(fence.reason));
+    if (fence.reason !== undefined && !this.#isBeingForced())
+      return this.#trouble.resolve(diverged(fence.reason));
     if (view.leader !== noMember) this.#hadLeaderAtMs = clock.monotonicMs();
     if (view.isRemoved)
       this.#trouble.resolve({ cause: "removed", reason: "it was removed from the cluster" });
@@ -257,6 +262,16 @@ export class ManagedCluster {
     this.#reportWaiting();
     Promise.all([this.#controller?.check(), this.#checkDamage()]).catch((error: unknown) =>
       report("warn", "an automatic membership change failed", { error: messageOf(error) }),
+    );
+  }
+
+  /** A forced recovery lifts the fence once the removal of the other members is applied. */
+  #isBeingForced(): boolean {
+    const { member, raft, state } = this.#parts;
+    const { commit, configuration } = raft.briefStatus();
+    return (
+      member.options.forceNewCluster === true &&
+      (state.appliedIndex < commit || configuration.voters.length === 1)
     );
   }
 

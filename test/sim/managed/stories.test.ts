@@ -8,6 +8,7 @@ import { encodeJson } from "../../../src/member/requests/peer-json";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Hello } from "../../../src/bootstrap/managed/messages";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
+import { plantedDifference } from "../host";
 import { dataDirectory, logDirectory, type Machine } from "./machine";
 import { drawManagedOptions, type ManagedRunOptions } from "./options";
 import { ManagedSimulation } from "./simulation";
@@ -72,7 +73,8 @@ class Story {
 
   fence(machine: Machine): void {
     const member = machine.member!;
-    member.fence.raise("a planted difference");
+    member.fence.raise(plantedDifference);
+    member.fence.check();
     this.until(() => member.stopping);
     this.simulation.judge.faulty.set(machine, member.id);
   }
@@ -600,6 +602,21 @@ test("a member that is fenced again waits until the data of its last repair is r
     story.until(() => story.steps.length === 8);
     expect(setAsideOf(machine)).toEqual(["set-aside-1-kept"]);
     void machine.host.disk.removeTree(folder);
+  });
+});
+
+test("a recovery can be forced on a fenced member", () => {
+  play({}, (story, simulation, machines) => {
+    const { leader } = story;
+    const [fenced, other] = story.followers as [Machine, Machine];
+    for (const machine of [leader, other]) simulation.restart(machine, false, never);
+    story.fence(fenced);
+    simulation.pass(2_000);
+    for (const machine of machines) simulation.forked.add(machine);
+    story.force(fenced);
+    story.regroups([fenced]);
+    for (const machine of [leader, other]) story.start(machine);
+    story.regroups([fenced, leader, other]);
   });
 });
 
