@@ -97,7 +97,9 @@ test("each change of recipients takes a backup, and retention removes the unencr
   };
   await changeTo(first);
   expect(cluster.health()).toMatchObject({ series, unencryptedBackups: 1 });
+  expect(cluster.progress!.oldIdentityBackups).toBe(0);
   await changeTo(second);
+  expect(cluster.progress!.oldIdentityBackups).toBe(1);
   expect(await restoredRevision(cluster, [second])).toBe(7);
   expect(await restoredRevision(cluster, [first], { revision: 5 })).toBe(5);
   expect(await restoredRevision(cluster, [], { revision: 3 })).toBe(3);

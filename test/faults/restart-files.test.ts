@@ -37,8 +37,10 @@ test("members whose directories were emptied are reported and store no writes, a
     const emptied = cluster.members.filter((member) => member !== intact);
     for (const { dataDir } of emptied)
       for (const file of fs.readdirSync(dataDir)) fs.rmSync(join(dataDir, file), { recursive: true });
-    expect(await safeToStop()).toMatchObject({ code: 1, out: expect.stringContaining("restart") });
+    // If a member is slow to check its files, the answer is "unknown".
+    expect(await safeToStop()).not.toMatchObject({ code: 0 });
     for (const member of emptied) await untilCondition(url, name, `failed: ${member.dataDir}`);
+    expect(await safeToStop()).toMatchObject({ code: 1, out: expect.stringContaining("restart") });
     const { out } = await status(url);
     expect(out).toContain("was deleted or replaced");
     expect(out).not.toContain("Healthy");
