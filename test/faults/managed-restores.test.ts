@@ -189,11 +189,16 @@ if (isFullLevel) {
   });
 
   test("a restored member can be forced to start without its peers", async () => {
-    const [m1] = await newMembers();
+    const [m1, m2] = await newMembers();
     restore(m1, older);
     await cluster.launch(m1, { flags: ["--force-new-cluster-on=m1"] });
     await cluster.voters([m1]);
-    expect(await get(m1, "key")).toBe(older);
+    await until("m1 has its own peer URL", () =>
+      m1.server!.log().includes("updated this member's peer URLs"),
+    );
+    await cluster.launch(m2);
+    await cluster.voters();
+    expect(await get(m2, "key")).toBe(older);
   });
 
   test("with --wal-dir and encryption, a member whose data directory was emptied is repaired", async () => {

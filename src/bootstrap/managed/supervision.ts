@@ -3,6 +3,7 @@ import { Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
 import { hexId, type MemberId, noMember } from "../../base/ids";
+import { isLoopbackUrl } from "../../base/net/loopback";
 import { idOf } from "../../member/managed/facts";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberWith } from "../../member/member";
@@ -131,6 +132,19 @@ export async function supervise(
     return survey(io, { timeoutMs: intervalMs, urls, memberId: hexId(member.id) });
   }
 
+  /** A restore without flags registers `localhost`, at which joining members would not find this one. */
+  async function registerAddress({ answers }: Survey): Promise<void> {
+    if (isOver || member.stopping || !peers.isAlone) return;
+    const known = member.state.cluster.members().find(({ ID }) => ID === member.id)!.peerURLs;
+    const given = options.peerUrls;
+    const leadsHere = (url: string) => answers.get(url)?.incarnation === incarnation;
+    if (!known.every(isLoopbackUrl) || known.some(leadsHere) || !given.some(leadsHere)) return;
+    await member.updateMember(member.id, given).then(
+      () => io.log("info", "updated this member's peer URLs in the cluster", { known, given }),
+      (error: unknown) => warn("cannot update this member's peer URLs", { error: messageOf(error) }),
+    );
+  }
+
   let rivalRounds = 0;
 
   /** Ends the member, and resolves with true, if it has now had rivals for this many surveys in a row. */
@@ -222,7 +236,7 @@ export async function supervise(
       if (isInDoubt || peers.isDue) {
         const found = await askPeers();
         if (isInDoubt) await lookForCluster(found);
-        await yieldsToRivals(found, servingRivalRounds);
+        if (!(await yieldsToRivals(found, servingRivalRounds))) await registerAddress(found);
       }
       if (isOver) return;
       if (setAside.length > 0) setAside = volume.setAside();
@@ -239,7 +253,10 @@ export async function supervise(
 
   showNotices();
   // Peers already see this member, so of two that start together, at least one sees the other.
-  mayServe(!peers.isAlone || !(await yieldsToRivals(await askPeers(), 1)));
+  const first = peers.isAlone ? await askPeers() : undefined;
+  const yields = first !== undefined && (await yieldsToRivals(first, 1));
+  mayServe(!yields);
+  if (first !== undefined && !yields) await registerAddress(first);
   cancel = io.clock.after(intervalMs, () => void round());
   const trouble = await Promise.race([member.managed.trouble, ended.promise]);
   isOver = true;
