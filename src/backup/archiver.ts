@@ -6,6 +6,7 @@ import { archivedData, commandOf, replacesStore } from "./archived-entry";
 import type { Catalog } from "./catalog";
 import type { Leader } from "./leader";
 import { comparedEntries, fingerprintOf } from "./own-segments";
+import { databaseBytesOf } from "./restore-space";
 import {
   type ArchivedEntry,
   checksumOf,
@@ -57,7 +58,7 @@ export class Archiver {
     const untilMs = Math.min(startedAtMs, leader.wallMs());
     const { appliedIndex: lastIndex, revision, digest } = leader.state;
     const endState =
-      digest === undefined ? undefined : { digest, databaseBytes: leader.state.sizes().inUseBytes };
+      digest === undefined ? undefined : { digest, databaseBytes: databaseBytesOf(leader.state) };
     await this.#hasher.update(always);
     const isWanted = always || this.#hasher.unrecorded !== undefined;
     if (this.index === undefined || this.index < lastIndex || isWanted) {

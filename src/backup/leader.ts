@@ -6,6 +6,7 @@ import type { Rng } from "../base/rng";
 import type { Progress } from "../state/backup-records";
 import type { StoredHashes } from "../state/database/stored-hashes";
 import type { Lineage } from "../state/lineage";
+import type { StateMachine } from "../state/state-machine";
 import type { HashSource } from "./state-hash";
 
 export interface SnapshotSource {
@@ -32,12 +33,11 @@ export interface Leader {
   readonly cluster: string;
   readonly origin: Origin;
   readonly rng: Rng;
-  readonly state: HashSource["state"] & {
-    readonly appliedIndex: LogIndex;
-    readonly lineage: Lineage | undefined;
-    readonly digest: string | undefined;
-    sizes(): { readonly inUseBytes: number };
-  };
+  readonly state: HashSource["state"] &
+    Pick<StateMachine, "digest" | "sizes" | "journal"> & {
+      readonly appliedIndex: LogIndex;
+      readonly lineage: Lineage | undefined;
+    };
   readonly log: {
     readonly firstIndex: LogIndex;
     read(low: LogIndex, high: LogIndex, bytesMax: number): Entry[];

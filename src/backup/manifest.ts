@@ -37,7 +37,7 @@ const ManifestShape = Type.Object({
    */
   alarms: Type.Array(Type.Object({ member: Type.String({ pattern: "^[0-9a-f]{16}$" }), type: Count })),
   bytes: Count,
-  /** The size of the leader's database, without free pages. Absent up to release 0.4.0. */
+  /** See `databaseBytesOf` in `restore-space.ts`. Absent up to release 0.4.0. */
   databaseBytes: Type.Optional(Count),
   /** SHA-256 of the whole file as it is stored, as `sha256sum` prints it. */
   sha256: Type.String({ pattern: "^[0-9a-f]{64}$" }),

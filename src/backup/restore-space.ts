@@ -1,20 +1,27 @@
 /** How much disk space a restore from backups takes. */
 import { statfsSync } from "node:fs";
+import { cipherOverheadBytes } from "../base/crypto/cipher";
 import { freeBytesOf } from "../base/files/file-system-size";
 import { bytesOf, written } from "../base/text/format";
 import { BackupError } from "../destination/backup-error";
 import { NoFreeSpace } from "../destination/free-space";
 import type { Store } from "../destination/store";
+import type { StateMachine } from "../state/state-machine";
 import { readSegment } from "./encryption";
 import type { RestorePlan } from "./restore-plan";
 import { stateOfSegment } from "./segment";
 
-/** Rows may compress less well than in the original, and encryption enlarges them. */
+/** Rows may compress less well than in the original. */
 const growthFactor = 1.25;
 /** For SQLite's WAL during the replay. */
 const walBytes = 8 * 1024 ** 2;
 
-/** An estimate for a database that had `databaseBytes` in use. */
+/** The size of the database without free pages, plus what the encryption of a temporary copy adds to each row. */
+export function databaseBytesOf(state: Pick<StateMachine, "sizes" | "journal">): number {
+  return state.sizes().inUseBytes + cipherOverheadBytes * state.journal.position.rows.count;
+}
+
+/** Estimates the space for a restore from the result of {@link databaseBytesOf}. */
 export function restoreBytesOf(databaseBytes: number): number {
   return Math.ceil(growthFactor * databaseBytes + Math.min(databaseBytes, walBytes));
 }

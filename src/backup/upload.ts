@@ -8,6 +8,7 @@ import { refuse } from "../base/errors";
 import { hex16 } from "../base/ids";
 import type { Leader, SnapshotSource } from "./leader";
 import { type Backup, encodeManifest, newBackupName } from "./manifest";
+import { databaseBytesOf } from "./restore-space";
 import { hashState } from "./state-hash";
 import { readChecked, writeChecked } from "../destination/checked";
 import type { Store } from "../destination/store";
@@ -30,7 +31,7 @@ export async function uploadBackup(
   // the snapshot is.
   const recipients = leader.recipients();
   const recipientChanges = leader.recipientChanges();
-  const databaseBytes = leader.state.sizes().inUseBytes;
+  const databaseBytes = databaseBytesOf(leader.state);
   const snapshot = await leader.pin();
   // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
   const takenAtMs = leader.wallMs();

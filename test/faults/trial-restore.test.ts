@@ -117,15 +117,13 @@ test("the member with the identity runs the daily trial, under any leader", asyn
   }
 });
 
-/** With less than 64 MiB free a member refuses writes, so the disk cannot be much smaller. */
-const quotaMiB = 96;
-
+// The Raft log and the reserve of free space do not shrink with the quota, so these cannot be much smaller.
 test.each([
-  ["compress tenfold", 0.1, 220] as const,
-  ...(isFullLevel ? [["do not compress", 1, 64] as const] : []),
+  ["compress tenfold", 0.1, 220, 96] as const,
+  ...(isFullLevel ? [["do not compress", 1, 350, 512] as const] : []),
 ])(
   "a verification, a preview and a recovery fit in three times the quota if values %s",
-  async (_, randomShare, count) => {
+  async (_, randomShare, count, quotaMiB) => {
     const folder = scratchDir("recovery-space");
     const disk = SmallDisk.mount(join(folder, "disk"), 3 * quotaMiB);
     const [dataDir, backups] = [join(disk.path, "data"), join(folder, "backups")];

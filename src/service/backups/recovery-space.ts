@@ -1,6 +1,6 @@
 /** Reports whether this member's disk can hold a restored backup beside its own data. */
 import { readdir, statfs } from "node:fs/promises";
-import { restoreBytesOf } from "../../backup/restore-space";
+import { databaseBytesOf, restoreBytesOf } from "../../backup/restore-space";
 import { type Condition, failed, notChecked, verified } from "../../base/domain/condition";
 import { freeBytesOf } from "../../base/files/file-system-size";
 import { bytesOf, written } from "../../base/text/format";
@@ -39,7 +39,7 @@ export class RecoverySpace {
       (destination) => storedProgress(namedRecords, destination)?.newest?.databaseBytes ?? 0,
     );
     const neededBytes =
-      restoreBytesOf(Math.max(member.state.sizes().inUseBytes, ...backupBytes)) + marginBytesOf(system);
+      restoreBytesOf(Math.max(databaseBytesOf(member.state), ...backupBytes)) + marginBytesOf(system);
     const [needed, free] = [neededBytes, freeBytesOf(system)].map((bytes) => written(bytesOf(bytes)));
     const shortage =
       neededBytes > freeBytesOf(system)
