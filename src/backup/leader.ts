@@ -34,7 +34,7 @@ export interface Leader {
   readonly origin: Origin;
   readonly rng: Rng;
   readonly state: HashSource["state"] &
-    Pick<StateMachine, "digest" | "sizes" | "journal"> & {
+    Pick<StateMachine, "digest" | "sizes" | "store"> & {
       readonly appliedIndex: LogIndex;
       readonly lineage: Lineage | undefined;
     };

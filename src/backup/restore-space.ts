@@ -17,8 +17,8 @@ const growthFactor = 1.25;
 const walBytes = 8 * 1024 ** 2;
 
 /** The size of the database without free pages, plus what the encryption of a temporary copy adds to each row. */
-export function databaseBytesOf(state: Pick<StateMachine, "sizes" | "journal">): number {
-  return state.sizes().inUseBytes + cipherOverheadBytes * state.journal.position.rows.count;
+export function databaseBytesOf(state: Pick<StateMachine, "sizes" | "store">): number {
+  return state.sizes().inUseBytes + cipherOverheadBytes * state.store.rows.totals.count;
 }
 
 /** Estimates the space for a restore from the result of {@link databaseBytesOf}. */
