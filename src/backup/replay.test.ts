@@ -108,7 +108,7 @@ test("a backlog is split into segments, and points outside the archive are rejec
     );
   cluster.files.delete(pathOf(segments[1]!));
   expect((await restored(cluster, { revision: 3 })).revision).toBe(3);
-  await expect(restored(cluster, { revision: 15 })).rejects.toThrow("ends at revision 5");
+  await expect(restored(cluster, { revision: 15 })).rejects.toThrow("ends at revision 7");
   await expect(restored(cluster, {})).rejects.toThrow("a segment of the archived log is missing");
 });
 
