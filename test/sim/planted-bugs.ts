@@ -783,7 +783,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       // The smaller clusters that this forms must not be what fails the run.
       {
         file: "src/bootstrap/managed/node.ts",
-        find: "size: founded.founders.length,",
+        find: "size: hadData ? size : founded.founders.length,",
         replace: "size,",
       },
     ],

@@ -157,7 +157,7 @@ const restoreCommand = command({
   summary: "create the data directory for a member of a new cluster; run once per member",
   usage: "<file>",
   offers: ["file"],
-  examples: ["% snapshot.db --data-dir restored", "% /var/lib/keelson/set-aside-1-kept --data-dir recovered"],
+  examples: ["% snapshot.db --data-dir restored", "% data/set-aside-1-kept --data-dir recovered"],
   flags: {
     ...reportFlags,
     "data-dir": flag(directory, "the new data directory; must be empty or not exist yet", {
