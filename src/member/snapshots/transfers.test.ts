@@ -144,7 +144,7 @@ test("[#18055] two snapshots in quick succession, the second while the first is 
       position: { index, term: leader.view.term, configuration },
     });
   }
-  cluster.until(() => lines(node, installed) === 1);
+  cluster.until(() => lines(cluster.node(leader.id), "a member installed the snapshot") === 1);
   const others = cluster.running().filter((member) => member !== follower);
   cluster.network.part(
     [follower.id],
