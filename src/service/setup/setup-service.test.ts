@@ -324,6 +324,24 @@ describe("at member startup", () => {
     expect(await scene.hasRootPassword("one")).toBe(true);
   });
 
+  test("a blocked file does not overwrite the correction that unblocks it", async () => {
+    const scene = await secured();
+    await scene.restart(scene.cluster.nodes[0]!, setupWith("two", { issuers: [issuer("corp", "new")] }));
+    await reported(scene, "setup-file", "failed");
+    const corrected = {
+      users: [
+        { name: "root", password: "three" },
+        { name: "new", noPassword: true },
+      ],
+    };
+    scene.onDisk = validated(corrected);
+    await scene.settle(scene.member.pause(3_000));
+    await scene.apply(corrected);
+    await reported(scene, "setup-file", "verified");
+    expect(await scene.hasRootPassword("three")).toBe(true);
+    expect(scene.member.state.auth.issuers).toEqual([]);
+  });
+
   test("a renamed issuer replaces the old one", async () => {
     const scene = await secured();
     for (const name of ["corp", "company"])

@@ -131,7 +131,10 @@ export class StartupApply {
   async #run(): Promise<void> {
     const { member, log } = this.#parts;
     for (; !member.stopping; await member.pause(retryMs)) {
-      if (this.#applied === undefined) await this.#apply();
+      // A refused version may become applicable through its correction, and must not overwrite that.
+      const isSuperseded =
+        this.#unapplied.state === "failed" && this.#edited !== undefined && this.#mayServeEarly();
+      if (this.#applied === undefined && !isSuperseded) await this.#apply();
       try {
         if (!member.stopping) await this.#follow();
       } catch (error) {
