@@ -79,13 +79,15 @@ export class StartFiles {
       );
     }
     const hasPeers = member.state.cluster.members().length > 1;
-    if (hasPeers && secretIds?.some((id) => this.#runningSecretIds!.includes(id)) === false) {
+    const running = this.#runningSecretIds!;
+    // Members dial each other with their first secret, so each side must accept that of the other.
+    if (hasPeers && secretIds && !(running.includes(secretIds[0]!) && secretIds.includes(running[0]!))) {
       const text =
-        "The cluster secret file contains none of the secrets in use, so this member could not rejoin after a restart.";
+        "The cluster secret file lacks the secret in use or starts with a new one, so this member may not rejoin after a restart.";
       return failed(
         restartFilesName,
         text,
-        "Restore the secret. To rotate it, first add the new one as a second line.",
+        "Restore the secret. To rotate it, first add the new one as a second line, and restart all members after each step.",
       );
     }
     const problem = problems.get("old master key file");
