@@ -71,7 +71,7 @@ export function EncryptionSection({
   return (
     <Section
       title="Encryption at rest"
-      lead={`Each member requires the listed master key to start. ${otherKeysText(members)}`}
+      lead={`Each member requires the listed master key to start. ${otherKeysText(members, view.conditions)}`}
     >
       <Table caption="Encryption at rest" columns={columnsOf(view.members, nowMs)} rows={view.members} />
     </Section>

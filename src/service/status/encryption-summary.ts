@@ -1,4 +1,5 @@
 /** Describes the encryption of the members' data directories, for the console and the commands. */
+import type { ClusterCondition } from "./conditions/list";
 import type { EncryptionReport } from "./encryption";
 import type { ReportFacts } from "./report";
 
@@ -43,21 +44,30 @@ export function statesText(members: readonly EncryptedMember[]): string {
 }
 
 /** Says which master keys the members need in order to start, and whether the others can be discarded. */
-export function masterKeysText(members: readonly EncryptedMember[]): string {
+export function masterKeysText(
+  members: readonly EncryptedMember[],
+  conditions: readonly ClusterCondition[] = [],
+): string {
   const holders = members.filter(
     ({ isKnown, encryption }) => isKnown && encryption?.masterKeyId !== undefined,
   );
   const needed = grouped(holders, ({ encryption }) => encryption!.masterKeyId!) || "none";
-  return `Master key: ${needed}. ${otherKeysText(members)}`;
+  return `Master key: ${needed}. ${otherKeysText(members, conditions)}`;
 }
 
-export function otherKeysText(members: readonly EncryptedMember[]): string {
+export function otherKeysText(
+  members: readonly EncryptedMember[],
+  conditions: readonly ClusterCondition[],
+): string {
   const unknown = members.filter(({ isKnown }) => !isKnown).map(({ name }) => name);
   if (unknown.length > 0) return `Do not discard old keys yet: no response from ${unknown.join(", ")}.`;
   const unverified = members
     .filter(({ encryption }) => encryption?.masterKeyId !== undefined && !encryption.masterKeyVerified)
     .map(({ name }) => name);
-  return unverified.length === 0
-    ? "No other master key is required."
-    : `Do not discard old keys yet: the current key is not verified on ${unverified.join(", ")}.`;
+  if (unverified.length > 0)
+    return `Do not discard old keys yet: the current key is not verified on ${unverified.join(", ")}.`;
+  // Both sentences start alike, because the manual makes these words the signal to remove the flag of the old key.
+  return conditions.some(({ name, state }) => name === "old-keys" && state === "failed")
+    ? "No other master key is required to start, but keep the old keys: some data still depends on one."
+    : "No other master key is required.";
 }

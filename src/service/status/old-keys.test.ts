@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { EncryptionStatus } from "../../member/encryption/status";
 import { type Records, scheduleName } from "../../state/backup-records";
+import { otherKeysText } from "./encryption-summary";
 import { judgeOldKeys } from "./old-keys";
 
 const encrypted: EncryptionStatus = {
@@ -33,4 +34,13 @@ test.each<[string, { status?: Partial<EncryptionStatus>; keyId?: string; progres
   const found = judgeOldKeys({ ...encrypted, ...status }, [leftover], { get } as Records);
   expect(`${found.state}: ${(found.forRoot ?? found).text}`).toMatch(new RegExp(expected));
   expect(found.isAdvisory === true).toBe(found.state === "failed");
+});
+
+test.each([
+  ["new", "No other master key is required."],
+  ["old", "No other master key is required to start, but keep the old keys"],
+])("the summary considers a set-aside directory with the %s key", (keyId, expected) => {
+  const leftover = { path: "set-aside-1-kept", keyId, risk: "", fix: "" };
+  const condition = judgeOldKeys(encrypted, [leftover], { get: () => undefined } as unknown as Records);
+  expect(otherKeysText([], [condition])).toStartWith(expected);
 });
