@@ -6,6 +6,7 @@ export function addJobConditions(conditions: Conditions, parts: StorageParts): v
   const { housekeeping, encryption, scrub, logScrub, indexSaver } = parts;
   for (const job of [scrub, logScrub, indexSaver]) conditions.add(() => job.condition());
   const pausable = [
+    ["checkpoints", "Checkpointing", housekeeping.checkpoints],
     ["compaction-sweep", "Compaction", housekeeping.compaction],
     ["defragmentation", "Defragmentation", housekeeping.defragmentation],
     ["row-conversion", "Row conversion", housekeeping.conversion],
@@ -19,6 +20,13 @@ export function addJobConditions(conditions: Conditions, parts: StorageParts): v
         ? verified(name, `${title} is not blocked.`)
         : warning(name, `${title} is paused: ${job.pauseReason}.`, remedy),
     );
+  conditions.add(() => {
+    const [name, job] = ["auto-compaction", housekeeping.autoCompaction];
+    if (job?.isLeader() !== true) return undefined;
+    return job.pauseReason === undefined
+      ? verified(name, "Automatic compaction is not blocked.")
+      : warning(name, `The last automatic compaction was rejected: ${job.pauseReason}.`, remedy);
+  });
 }
 
 /** The jobs that are not advancing, for members up to release 0.4.0, which do not read conditions. */

@@ -6,6 +6,7 @@ import { writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
 import { at, RestHarness } from "../../test/rest/harness";
+import { untilCondition } from "../../test/tools/conditions";
 import { GrpcClient, refusal, statusOfReply } from "../../test/tools/grpc-client";
 import { encoded, newSigningKey, TestIssuer } from "../../test/tools/issuer";
 import { scratchDir } from "../../test/tools/server";
@@ -241,6 +242,13 @@ test("under load, keys rotate and the provider stops, without a wrong acceptance
       async () => (await doctor()).state === "warn" && provider.requests.length > asked,
       60_000,
     );
+    await untilCondition(member.url, "issuer-keys", text, { authorization: `Bearer ${adminToken}` });
+    expect(
+      member.server.member.conditions
+        .list()
+        .map((one) => one.text)
+        .join(),
+    ).not.toContain("corp");
     await doctorReports(text);
     await moreLoad();
     expect(await get(old)).toEqual(accepted);
@@ -474,4 +482,5 @@ test("a provider that hangs does not delay a start, and its tokens work once it 
   expect((await rest(adminToken, "/api/v1/auth")).status).toBe(200);
   provider.resume();
   await until("the token is accepted", async () => (await get(provider.token())).code === 0, 60_000);
+  await untilCondition(member.url, "issuer-keys", "verified", { authorization: `Bearer ${adminToken}` });
 });

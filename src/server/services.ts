@@ -40,6 +40,7 @@ export function createServices(
   });
   const lease = new LeaseService(member);
   const issuers = new Issuers(member, log, ownSecretFiles(options));
+  member.conditions.add(() => issuers.condition());
   const requiresAuth = options.managed?.isSecure === true;
   const jwt = options.jwt && readJwtOptions(options.jwt);
   const access = new Access(member, {

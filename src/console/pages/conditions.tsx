@@ -53,6 +53,8 @@ export const conditionChecks: CheckLinks = {
   "setup-file": ["Setup file", ...setup],
   /** The cluster grants access that the setup file no longer lists. */
   "setup-access": ["Unlisted access", ...setup],
+  /** Warning: a member cannot fetch the signing keys of an identity provider. */
+  "issuer-keys": ["Issuer keys", ...setup],
   /** The members sign tokens with different keys. Warning: other settings differ. */
   "shared-settings": ["Shared settings", ...members],
   /** Only some members accept client certificates as logins. */
@@ -75,6 +77,10 @@ export const conditionChecks: CheckLinks = {
   descriptors: ["File descriptors", "Show connections", "/ui/activity?list=connections"],
   /** Warning: the history is not compacted, or the compaction settings differ between members. */
   compaction: ["Compaction", ...space],
+  /** Warning: the leader's last automatic compaction was rejected. */
+  "auto-compaction": ["Automatic compaction", ...space],
+  /** Warning: a database checkpoint is waiting for disk space, so the Raft log is not truncated. */
+  checkpoints: ["Checkpoints", ...space],
   /** Warning: the deletion of compacted revisions is paused. */
   "compaction-sweep": ["Compaction sweep", ...space],
   /** Warning: a defragmentation is waiting for disk space. */

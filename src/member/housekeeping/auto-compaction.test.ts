@@ -85,7 +85,10 @@ test("a follower does not compact, and a rejected compaction is retried at the n
   clock.run(15 * minuteMs);
   expect(compacted).toEqual([]);
   target.leader = true;
-  clock.run(2.5 * minuteMs);
+  clock.run(1.5 * minuteMs);
+  expect(target).toHaveProperty("pauseReason", "refused");
+  clock.run(minuteMs);
+  expect(target).toHaveProperty("pauseReason", undefined);
   expect(compacted.map(({ atMinutes }) => atMinutes)).toEqual([17]);
 });
 

@@ -1,5 +1,5 @@
 /** Automatic compaction. It retains history either by number of revisions or by age (rule E20). */
-import { isRefusal } from "../../base/errors";
+import { isRefusal, messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { CancelTimer, Clock } from "../../base/ports";
 import type { Command } from "../../proto/gen/keelson/command_pb";
@@ -10,7 +10,9 @@ export type AutoCompaction =
   | { readonly mode: "revision"; readonly retainedRevisions: number };
 
 /** What automatic compaction needs from its member. */
-interface CompactionTarget {
+export interface CompactionTarget {
+  /** Why the last attempt was rejected. The schedule sets it, and clears it when it has nothing to retry. */
+  pauseReason?: string | undefined;
   isLeader(): boolean;
   readonly revision: Revision;
   /** Proposes a compaction. Rejects if it is refused. */
@@ -68,6 +70,7 @@ export function startAutoCompaction(
 function startByRevision(retained: number, clock: Clock, target: CompactionTarget): CancelTimer {
   let last = 0;
   return every(clock, revisionModeIntervalMs, async () => {
+    if (!target.isLeader()) target.pauseReason = undefined;
     const revision = target.revision - retained;
     if (revision <= last || !target.isLeader()) return;
     if (await attempt(target, revision, "revision")) last = revision;
@@ -86,6 +89,7 @@ function startByPeriod(periodMs: number, clock: Clock, target: CompactionTarget)
   let samplesSinceCompaction = 0;
   let last = 0;
   return every(clock, sampleMs, async () => {
+    if (!target.isLeader()) target.pauseReason = undefined;
     seen.push(target.revision);
     if (seen.length > retained + 1) seen.shift();
     samplesSinceCompaction++;
@@ -102,11 +106,13 @@ function startByPeriod(periodMs: number, clock: Clock, target: CompactionTarget)
 async function attempt(target: CompactionTarget, revision: Revision, mode: string): Promise<boolean> {
   try {
     await target.compact(revision);
+    target.pauseReason = undefined;
     target.report("completed auto compaction", { mode, revision });
     return true;
   } catch (error) {
     // This revision is compacted already.
-    if (isRefusal(error, "compacted")) return true;
+    target.pauseReason = isRefusal(error, "compacted") ? undefined : messageOf(error);
+    if (target.pauseReason === undefined) return true;
     target.report("auto compaction was rejected", { mode, revision, error: String(error) });
     return false;
   }

@@ -1,10 +1,11 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
+import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { Checkpoints } from "./checkpoints";
 
 const mebibyte = 1024 ** 2;
 
-function stage(isFlooded = false) {
+function stage(isFlooded = false, refusals = 0) {
   const clock = new VirtualClock();
   const state = { journal: { flushedIndex: 0, commitRefused: false } };
   const seen = { checkpoints: 0, cuts: [] as number[] };
@@ -14,7 +15,7 @@ function stage(isFlooded = false) {
     clock,
     jobs: () => ({
       async checkpoint() {
-        seen.checkpoints++;
+        if (seen.checkpoints++ < refusals) throw new DatabaseFullError("no space");
         return state.journal.flushedIndex;
       },
     }),
@@ -75,4 +76,12 @@ test("a truncation that becomes due during a checkpoint runs after the next one"
   await running;
   await commit(8);
   expect(seen.cuts).toEqual([16]);
+});
+
+test("a checkpoint without disk space is reported until one succeeds", async () => {
+  const { checkpoints, commit } = stage(false, 1);
+  await commit(8);
+  expect(checkpoints.pauseReason).toContain("the disk is full");
+  await commit(8);
+  expect(checkpoints.pauseReason).toBeUndefined();
 });

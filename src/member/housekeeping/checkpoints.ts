@@ -5,6 +5,7 @@ import type { Clock } from "../../base/ports";
 import type { JournalReader } from "../../state/database/position";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import type { MemberOptions } from "../options";
+import { diskIsFull } from "./pause";
 
 interface CheckpointsParts {
   readonly state: { readonly journal: Pick<JournalReader, "flushedIndex" | "commitRefused"> };
@@ -66,6 +67,11 @@ export class Checkpoints {
   /** Resolves when the running checkpoint has ended. Undefined when none is running. */
   get running(): Promise<void> | undefined {
     return this.#running;
+  }
+
+  /** Any other failure stops the member. */
+  get pauseReason(): string | undefined {
+    return this.#wasRefused ? diskIsFull : undefined;
   }
 
   /** Counts database writes that have no log entry: those of compaction and defragmentation. */

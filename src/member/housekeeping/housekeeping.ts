@@ -20,7 +20,12 @@ import { scratchName } from "../data-directory";
 import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "../space/space-guard";
 import { WriteDelay } from "../write-delay";
-import { type CompactingMember, compactionTargetOf, startAutoCompaction } from "./auto-compaction";
+import {
+  type CompactingMember,
+  type CompactionTarget,
+  compactionTargetOf,
+  startAutoCompaction,
+} from "./auto-compaction";
 import { Checkpoints } from "./checkpoints";
 import { CommitRetries } from "./commit-retries";
 import { Commits } from "./commits";
@@ -58,7 +63,10 @@ interface HousekeepingParts {
 }
 
 export class Housekeeping {
+  readonly checkpoints: Checkpoints;
   readonly compaction: Compaction;
+  /** Undefined if automatic compaction is disabled. */
+  autoCompaction: CompactionTarget | undefined;
   readonly conversion: RowConversion;
   readonly deferredCompression: DeferredCompression;
   readonly defragmentation: Defragmentation;
@@ -67,7 +75,6 @@ export class Housekeeping {
   readonly #parts: HousekeepingParts;
   readonly #retries: CommitRetries;
   readonly #commits: Commits;
-  readonly #checkpoints: Checkpoints;
   readonly #freePages: FreePages;
   #jobs: DatabaseJobs;
   #wantedLogStart: LogIndex | undefined;
@@ -106,7 +113,7 @@ export class Housekeeping {
       },
       run: (work) => this.#run(work),
     });
-    this.#checkpoints = checkpoints;
+    this.checkpoints = checkpoints;
     this.#commits = commits;
     const paced = () => {
       const delay = new WriteDelay({
@@ -145,7 +152,7 @@ export class Housekeeping {
 
   start(): void {
     const { member, ports, report } = this.#parts;
-    this.#everySecond(() => this.#checkpoints.tick());
+    this.#everySecond(() => this.checkpoints.tick());
     this.#everySecond(() => this.#commits.tick());
     this.#everySecond(() => this.#run(() => this.#freePages.check()));
     this.#everySecond(() => this.conversion.startIfPending());
@@ -156,8 +163,8 @@ export class Housekeeping {
     member.state.onRecordChange(() => this.compaction.startIfPending());
     const { autoCompaction } = member.options;
     if (autoCompaction === undefined) return;
-    const target = compactionTargetOf(member, report);
-    this.#stopAutoCompaction = startAutoCompaction(autoCompaction, ports.clock, target);
+    this.autoCompaction = compactionTargetOf(member, report);
+    this.#stopAutoCompaction = startAutoCompaction(autoCompaction, ports.clock, this.autoCompaction);
   }
 
   /** True while applying entries is paused because the disk is too full to commit the database. */
@@ -230,7 +237,7 @@ export class Housekeeping {
   /** Truncates the log up to `index` soon, without the usual margin for followers that are behind. */
   truncateLogTo(index: LogIndex): void {
     this.#wantedLogStart = index;
-    if (index <= this.#parts.member.state.appliedIndex) this.#checkpoints.requestTruncation();
+    if (index <= this.#parts.member.state.appliedIndex) this.checkpoints.requestTruncation();
   }
 
   /** Why the log cannot be truncated up to `index`. Undefined if that is only a matter of the next checkpoint. */
@@ -264,7 +271,7 @@ export class Housekeeping {
 
   /** Ends all work on the database files. Called before a snapshot replaces the state. */
   async releaseJobs(reason: string): Promise<void> {
-    await Promise.all([this.#checkpoints.running, this.#jobs.close(reason)]);
+    await Promise.all([this.checkpoints.running, this.#jobs.close(reason)]);
   }
 
   /** Called when a snapshot has replaced the state. Switches the background work to the new database. */
@@ -306,7 +313,7 @@ export class Housekeeping {
     this.#stopAutoCompaction?.();
     this.compaction.stop();
     this.defragmentation.stop();
-    await Promise.all([this.#checkpoints.running, this.#jobs.close()]);
+    await Promise.all([this.checkpoints.running, this.#jobs.close()]);
   }
 }
 

@@ -1,4 +1,5 @@
 /** Accepts the tokens of the cluster's identity providers, and remembers those that it has verified. */
+import { type Condition, notChecked, verified, warning } from "../../../base/domain/condition";
 import { refuse } from "../../../base/errors";
 import type { Logger } from "../../../base/log";
 import { systemClock } from "../../../base/system";
@@ -212,6 +213,25 @@ export class Issuers {
       }),
     );
     for (const [name, provider] of before) if (this.#providers.get(name) !== provider) provider.close();
+  }
+
+  /** The result of the periodic fetches. Undefined without issuers. */
+  condition(): Condition | undefined {
+    const name = "issuer-keys";
+    const providers = [...this.#providers.values()];
+    if (providers.length === 0) return undefined;
+    const problems = providers.flatMap(({ issuer, problem }) =>
+      problem ? `${issuer.name}: ${problem}` : [],
+    );
+    if (problems.length > 0) {
+      const text = "The signing keys of an issuer cannot be fetched";
+      const remedy = "Check the identity provider. Cached keys and passwords keep working.";
+      return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${problems.join("; ")}.` } };
+    }
+    const ageMs = Math.max(...providers.map((provider) => provider.ageMs));
+    return ageMs === Infinity
+      ? notChecked(name, "The signing keys of an issuer are being fetched.")
+      : verified(name, "The signing keys of all issuers are available.", ageMs);
   }
 
   /** Contacts all providers, for `keelson doctor`. */

@@ -32,6 +32,7 @@ export class Provider {
   #discovery: Claims | undefined;
   #problem: string | undefined;
   #fetching: Promise<void> | undefined;
+  #fetchedAtMs = -Infinity;
   #checkedAtMs = -Infinity;
   /** When the allowance for fetches on demand is full again. */
   #restedAtMs = -Infinity;
@@ -61,6 +62,11 @@ export class Provider {
   /** Why the last fetch failed. */
   get problem(): string | undefined {
     return this.#problem;
+  }
+
+  /** The age of the last successful fetch, or 0 if the setup has the keys. Infinity before the first. */
+  get ageMs(): number {
+    return this.#isContacted ? this.parts.clock.monotonicMs() - this.#fetchedAtMs : 0;
   }
 
   close(): void {
@@ -134,6 +140,7 @@ export class Provider {
           else log.warn("cannot use the identity provider", { issuer, reason: problem });
         }
         this.#problem = problem;
+        if (problem === undefined) this.#fetchedAtMs = clock.monotonicMs();
         this.#cancelRefresh?.();
         this.#cancelRefresh = clock.after(
           problem === undefined ? refreshMs : retryMs,

@@ -200,10 +200,10 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
   const releases = versions(members);
   // Releases have different settings, so these are compared only when the versions agree.
   const differences = releases.state === "ok" ? settings(members) : [];
-  // Settings that differ are printed once, under their released check name.
-  const listed = conditions.filter(
-    ({ name, advisory }) => name !== "shared-settings" || advisory !== true || differences.length === 0,
-  );
+  const providers = issuers(members);
+  // These warnings are printed once, under their released check names.
+  const released: Record<string, Finding[]> = { "shared-settings": differences, "issuer-keys": providers };
+  const listed = conditions.filter(({ name, advisory }) => advisory !== true || !released[name]?.length);
   return [
     quorum(overview, deployment),
     ...managedMode(overview),
@@ -219,7 +219,7 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
       : warn("speed", verdict.slowness.sentence, `${verdict.slowness.fix} Run keelson top for details.`),
     ...ports(members, problems),
     ...problemsOr(differences, releases),
-    ...issuers(members),
+    ...providers,
     ...conditionFindings(listed),
   ];
 }
