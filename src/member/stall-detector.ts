@@ -17,6 +17,8 @@ export interface WriteProgress {
   readonly applied: LogIndex;
   readonly isLeader: boolean;
   readonly isDiskFull: boolean;
+  /** A suspended log counts as stalled even while no write waits for it. */
+  readonly isLogSuspended?: boolean;
   readonly hasPendingRestore: boolean;
 }
 
@@ -46,7 +48,7 @@ export class StallDetector {
   /** Must be called every second. Calls are counted instead of time, so that a paused process is not a stall. */
   check(progress: WriteProgress): void {
     const { lastIndex, persisted, commit, applied } = progress;
-    this.#sync.check(persisted, lastIndex);
+    this.#sync.check(persisted, progress.isLogSuspended === true ? Infinity : lastIndex);
     this.#commit.check(commit, progress.isLeader ? lastIndex : 0);
     this.#apply.check(applied, commit);
     this.current = this.#stall(progress);

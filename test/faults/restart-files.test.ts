@@ -12,6 +12,10 @@ import { until } from "../tools/until";
 const name = "restart-files";
 const newKey = (): string => randomBytes(32).toHex();
 
+function empty(directory: string): void {
+  for (const file of fs.readdirSync(directory)) fs.rmSync(join(directory, file), { recursive: true });
+}
+
 async function status(url: string, ...flags: string[]) {
   const child = Bun.spawn([...keelsonCommand(), "status", `--endpoints=${url}`, ...flags], {
     stderr: "ignore",
@@ -35,8 +39,12 @@ test("members whose directories were emptied are reported and store no writes, a
     const safeToStop = () => status(url, `--safe-to-stop=${intact.name}`);
     await until("the member is safe to stop", async () => (await safeToStop()).code === 0);
     const emptied = cluster.members.filter((member) => member !== intact);
-    for (const { dataDir } of emptied)
-      for (const file of fs.readdirSync(dataDir)) fs.rmSync(join(dataDir, file), { recursive: true });
+    empty(emptied[0]!.dataDir);
+    await until("the idle member is not in sync", async () => (await status(url)).out.includes("Stalled"));
+    expect((await status(url)).out).not.toContain("waiting for an fsync");
+    const stopEmptied = () => status(url, `--safe-to-stop=${emptied[0]!.name}`);
+    await until("it can be stopped to replace it", async () => (await stopEmptied()).code === 0);
+    empty(emptied[1]!.dataDir);
     // If a member is slow to check its files, the answer is "unknown".
     expect(await safeToStop()).not.toMatchObject({ code: 0 });
     for (const member of emptied) await untilCondition(url, name, `failed: ${member.dataDir}`);
@@ -67,6 +75,8 @@ test("a member waits for its database to come back, replaces a deleted log, and 
     for (const file of fs.readdirSync(join(dataDir, "log"))) fs.rmSync(join(dataDir, "log", file));
     await untilCondition(url, name, "verified", {}, 30_000);
     expect(await isAcknowledged(url, "after")).toBe(true);
+    fs.rmSync(join(folder, "state.db-wal"));
+    await untilCondition(url, name, "state.db-wal was deleted");
     await server.kill();
     server = await startKeelson({ dataDir });
     for (const key of ["before", "after"])

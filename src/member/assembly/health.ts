@@ -72,6 +72,7 @@ export function assembleHealth(
       applied: state.appliedIndex,
       isLeader: core.view.isLeader,
       isDiskFull: member.isStuck,
+      isLogSuspended: core.opened.log.isSuspended,
       hasPendingRestore: storedRestores(state.namedRecords).some(({ restore }) => restore.done === undefined),
     });
   }

@@ -30,7 +30,11 @@ function newScene() {
     },
     dataDirectory: at("data"),
     databasePath: () => seen.database,
-    log: { files: segments, suspend: (isSuspended) => void (seen.isSuspended = isSuspended) },
+    log: {
+      isSuspended: false,
+      files: segments,
+      suspend: (isSuspended) => void (seen.isSuspended = isSuspended),
+    },
     keyRing: { repair: async () => ++seen.repairs === 0 },
     replaceLog() {},
     report() {},

@@ -3,7 +3,7 @@
  * open files outlive their names.
  */
 import { dirname } from "node:path";
-import { type Condition, failed, notChecked, overdue, verified } from "../../base/domain/condition";
+import { type Condition, failed, notChecked, overdue, verified, warning } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
 import type { Clock, Disk, DiskFile } from "../../base/ports";
 import type { KeyRing } from "../../storage/encryption/key-ring";
@@ -25,7 +25,7 @@ interface RestartFilesParts {
   readonly disk: Pick<Disk, "identify" | "open">;
   readonly dataDirectory: string;
   readonly databasePath: () => string;
-  readonly log: Pick<DurableLog, "files" | "suspend">;
+  readonly log: Pick<DurableLog, "files" | "isSuspended" | "suspend">;
   readonly keyRing: Pick<KeyRing, "repair">;
   /** Starts a new log segment, and truncates the others once the database has their entries. */
   readonly replaceLog: (file: string) => void;
@@ -37,7 +37,7 @@ export class RestartFiles {
   /** The data directory and the log directory. Only an open directory shows whether it was moved or deleted. */
   readonly #directories: readonly { readonly path: string; readonly file: DiskFile }[];
   /** The database is never opened here, because closing any descriptor of it would release SQLite's locks. */
-  #database: { readonly path: string; readonly id: string } | undefined;
+  #database: { readonly path: string; readonly id: string; walId?: string | undefined } | undefined;
   /** They run independently, so that a hanging file system elsewhere does not hide a loss of data. */
   readonly #checks: RepeatedCheck[];
   #isStopped = false;
@@ -48,6 +48,10 @@ export class RestartFiles {
     const paths = disk.identify === undefined ? [] : [dataDirectory, dirname(log.files[0]!.path)];
     this.#directories = paths.map((path) => ({ path, file: disk.open(path, "read") }));
     this.#checks = [new RepeatedCheck(parts, () => this.#checkData())];
+  }
+
+  get hasLostData(): boolean {
+    return this.#parts.log.isSuspended;
   }
 
   /** Adds a check of files outside the data directory. It resolves with undefined if they are usable. */
@@ -68,22 +72,25 @@ export class RestartFiles {
 
   condition(): Condition {
     const checks = this.#checks;
-    const problem = checks.find((check) => check.problem !== undefined)?.problem;
-    if (problem !== undefined && problem.isAdvisory !== true) return problem;
+    const problems = checks.flatMap(({ problem }) => problem ?? []);
+    const failure = problems.find(({ isAdvisory }) => isAdvisory !== true);
+    if (failure !== undefined) return failure;
     if (checks.some((check) => check.isOverdue)) {
       const text = "A file system with files that a restart requires is not responding.";
       return overdue(restartFilesName, text, "Check the disks and mounts before you restart this member.");
     }
     const ageMs = this.#parts.clock.monotonicMs() - Math.min(...checks.map(({ endedAtMs }) => endedAtMs));
     if (ageMs === Infinity) return notChecked(restartFilesName, "The first check is in progress.");
-    return problem ?? verified(restartFilesName, "The files that a restart requires are in place.", ageMs);
+    return (
+      problems[0] ?? verified(restartFilesName, "The files that a restart requires are in place.", ageMs)
+    );
   }
 
   async #checkData(): Promise<Condition | undefined> {
     const { disk, keyRing, report } = this.#parts;
     const problem = disk.identify && (await this.#checkOpenFiles());
     // The key ring must not be written into a directory that may now belong to other data.
-    if (problem === undefined && (await keyRing.repair()))
+    if ((problem === undefined || problem.isAdvisory === true) && (await keyRing.repair()))
       report("warn", "the key ring file was damaged or missing, and was rewritten");
     return problem;
   }
@@ -112,7 +119,11 @@ export class RestartFiles {
       const text = `The Raft log file ${segment.path} was deleted or replaced.`;
       return failed(restartFilesName, text, "Do not restart this member until it has replaced its log.");
     }
-    return undefined;
+    const walId = await disk.identify!(`${path}-wal`);
+    if (path !== databasePath() || walId === (this.#database!.walId ??= walId)) return undefined;
+    // The Raft log has every write since the last checkpoint, so this must not keep the member from being stopped.
+    const text = `${path}-wal was deleted or replaced, so snapshots and backups of this member may fail.`;
+    return warning(restartFilesName, text, "Restart this member.");
   }
 
   /** Further writes would vanish with the process. It keeps running, because it may hold the last copy of the data. */

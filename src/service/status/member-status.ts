@@ -126,6 +126,8 @@ export const MemberStatusShape = Type.Object({
   isUnconfirmed: Type.Optional(Type.Boolean()),
   /** Set if the member is out of service because its data differs from that of the majority. */
   isFenced: Type.Optional(Type.Boolean()),
+  /** Set if the member stores no writes, because its data files were deleted. */
+  hasLostData: Type.Optional(Type.Boolean()),
   /** Absent on releases without encryption at rest. */
   encryption: Type.Optional(EncryptionShape),
   isDiskFull: Type.Optional(Type.Boolean()),
@@ -449,6 +451,7 @@ export class OwnStatus {
       pausedJobs: member.pausedJobs(),
       conditions: member.conditions.list(),
       ...(member.fence.reason !== undefined && { isFenced: true }),
+      ...(member.storage.restartFiles.hasLostData && { hasLostData: true }),
       encryption: encryptionReportOf(member.storage.encryption.status()),
       isDiskFull: member.space.isShort || member.isStuck,
       acceptsCertificates: measures.settings.some(

@@ -29,6 +29,7 @@ export type VoterReport = Pick<
   | "diskFreeBytes"
   | "stall"
   | "isFenced"
+  | "hasLostData"
   | "conditions"
   | "isUnconfirmed"
 >;
@@ -124,9 +125,9 @@ export function judgeStop(
   const obstacles = judged.flatMap(({ name, obstacle }) =>
     obstacle ? [{ ...obstacle, text: `${name} ${obstacle.text}` }] : [],
   );
-  // A member that hangs or is fenced is of no use to the cluster, and must remain stoppable.
-  const own =
-    stopped.report && stopped.report.isFenced !== true ? restartObstacleOf(stopped.report) : undefined;
+  // A member that hangs, is fenced or has lost its data is of no use to the cluster, and must remain stoppable.
+  const isUseless = stopped.report?.isFenced === true || stopped.report?.hasLostData === true;
+  const own = stopped.report && !isUseless ? restartObstacleOf(stopped.report) : undefined;
   if (own !== undefined && own.isUnknown !== true) obstacles.unshift({ text: `${stopped.name} ${own.text}` });
   const remaining = `${healthy.length} of ${plural(voters.length, "voting member")} would remain healthy (quorum is ${after.quorum})`;
   const reasons = [...obstacles.map(({ text }) => text), remaining].join("; ");

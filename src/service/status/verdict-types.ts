@@ -58,6 +58,7 @@ export interface JudgedMember {
   readonly isDamaged?: boolean | undefined;
   readonly scrub?: { readonly verifiedAtMs?: number; readonly progress?: number } | undefined;
   readonly isFenced?: boolean | undefined;
+  readonly hasLostData?: boolean | undefined;
   readonly isDiskFull?: boolean | undefined;
   readonly acceptsCertificates?: boolean | undefined;
   /** Whether its client and peer URLs work only on its own machine. */

@@ -234,13 +234,20 @@ test("if the peers run in another cluster, the verdict says so instead of advisi
   }
 });
 
-test("deleted files are named before the stall that they cause", () => {
-  const members = [member("1"), member("2", { stall: { cause: "log-sync", seconds: 6 } }), member("3")];
+test("deleted files are named instead of the stall that they cause", () => {
+  const members = [
+    member("1"),
+    member("2", { hasLostData: true, stall: { cause: "log-sync", seconds: 6 } }),
+    member("3"),
+  ];
   const conditions = [
     { name: "restart-files", member: "2", memberName: "n2", state: "failed", text: "Deleted." },
   ] as const;
   expect(judge({ self: "1", members, alarms: [], conditions })).toMatchObject({
     kind: "degraded",
     sentence: "n2: Deleted.",
+    reasons: [],
   });
+  members[1] = { ...members[1]!, hasLostData: false };
+  expect(judge({ self: "1", members, alarms: [], conditions }).sentence).toContain("fsync");
 });

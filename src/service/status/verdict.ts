@@ -157,22 +157,26 @@ function scrubNotes(member: JudgedMember): string[] {
   return [`${named([member])} is still verifying its database after a restart (${percent} %).`];
 }
 
-/** A member whose files were deleted suspends its log. That looks like a hanging disk, so the real cause comes first. */
+/** A member whose files were deleted suspends its log. That looks like a hanging disk, so the real cause replaces that. */
 function withLostFiles(
   found: Verdict,
   members: readonly JudgedMember[],
   conditions: readonly ClusterCondition[],
 ): Verdict {
-  const stalled = new Set<string | undefined>(
-    members.filter(({ stall }) => stall !== undefined).map(({ id }) => id),
+  const lost = new Set<string | undefined>(
+    members.filter(({ hasLostData }) => hasLostData).map(({ id }) => id),
   );
   const [sentence, ...reasons] = reasonsOf(
     conditions.filter(
-      (one) => one.name === "restart-files" && outcomeOf(one) === "failed" && stalled.has(one.member),
+      (one) => one.name === "restart-files" && outcomeOf(one) === "failed" && lost.has(one.member),
     ),
   );
   if (found.cause !== "stalled" || sentence === undefined) return found;
-  return { ...found, sentence, reasons: [...reasons, found.sentence, ...found.reasons] };
+  const symptom = stallOf(members.filter(({ id }) => lost.has(id)));
+  const others = [found.sentence, ...found.reasons].filter(
+    (text) => text !== symptom?.sentence && !symptom?.reasons.includes(text),
+  );
+  return { ...found, sentence, reasons: [...reasons, ...others] };
 }
 
 /** A concern of managed mode becomes the verdict if it is more severe, and otherwise a reason. */

@@ -154,6 +154,10 @@ export class SegmentedLog implements DurableLog {
     return this.#index.segments;
   }
 
+  get isSuspended(): boolean {
+    return this.#isSuspended;
+  }
+
   suspend(isSuspended: boolean): void {
     this.#isSuspended = isSuspended;
     if (this.#pending !== undefined && !this.#closed) this.#pumping ??= this.#pump();

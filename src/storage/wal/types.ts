@@ -64,6 +64,7 @@ export interface DurableLog {
   verify(): Generator<void, void>;
   /** While the log is suspended, appended batches wait as they would for a hanging disk. Closing drops them. */
   suspend(isSuspended: boolean): void;
+  readonly isSuspended: boolean;
   /** The open segment files, oldest first. */
   readonly files: readonly { readonly path: string; readonly file: DiskFile }[];
   /** The sequence number of the oldest segment file. */
