@@ -35,6 +35,23 @@ export const grantedAccessKind = declareRecords({
   export: "keep",
 });
 
+/** This many ids fit into a record beside those of the largest file. */
+export const droppedMax = 3_500;
+
+/**
+ * A restore with users may bring back access that the setup file has removed since. So the file no longer counts as
+ * applied, and whatever only the snapshot's file granted counts as dropped.
+ */
+export function noteRestoredUsers(records: NamedRecords, ofSnapshot: Pick<NamedRecords, "get">): void {
+  records.remove(appliedFilesKind, appliedFilesName);
+  const [now, then] = [records, ofSnapshot].map(
+    (one) => one.get(grantedAccessKind, grantedAccessName)?.value,
+  );
+  if (now === undefined || then === undefined) return;
+  const dropped = new Set([...now.dropped, ...then.listed, ...then.dropped]).difference(new Set(now.listed));
+  records.put(grantedAccessKind, grantedAccessName, { ...now, dropped: [...dropped].slice(0, droppedMax) });
+}
+
 interface SetupContext {
   readonly store: MvccStore;
   readonly auth: AuthTable;

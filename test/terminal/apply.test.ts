@@ -4,6 +4,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../tools/cluster";
 import { manualBlock } from "../tools/manual";
+import { RestoreClient } from "../tools/restores";
 import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
 
@@ -171,7 +172,7 @@ test("an invalid file stops the start before any data is written", async () => {
 });
 
 /** Starts a member with an issuer whose rule grants root, and restarts it after `edit` has changed the file. */
-async function restartedAfter(edit: (issuers: string) => string) {
+async function restartedAfter(edit: (issuers: string) => string, hasFlag = true) {
   const directory = newSetup();
   const path = join(directory, "setup.yaml");
   const base = readFileSync(path, "utf8");
@@ -183,9 +184,12 @@ async function restartedAfter(edit: (issuers: string) => string) {
     env,
   };
   writeFileSync(path, base + issuers);
-  await (await startKeelson(options)).stop();
+  const first = await startKeelson(options);
+  const login = [`--endpoints=${first.url}`, "--user=root:s3cret-one"];
+  expect((await keelson(directory, ["ctl", "snapshot", "save", "before.db", ...login])).code).toBe(0);
+  await first.stop();
   writeFileSync(path, base + edit(issuers));
-  const server = await startKeelson(options);
+  const server = await startKeelson({ ...options, flags: options.flags.slice(hasFlag ? 0 : 1) });
   const asRoot = async (words: readonly string[], input?: string): Promise<string> => {
     const { out } = await keelson(
       directory,
@@ -227,4 +231,27 @@ test("an issuer that was deleted from the file is reported, with the command tha
     );
   await member.asRoot(["apply", "--prune", "-f", "-"], "issuers: []");
   await until("the report ends", async () => !(await member.asRoot(["status"])).includes("still in effect"));
+});
+
+test.each([
+  ["rule", (issuers) => issuers.replace("group: admins", "group: others"), 'not applied: issuer "corp"'],
+  ["issuer", () => "", 'still in effect: issuer "corp"'],
+] as [string, (issuers: string) => string, string][])(
+  "a removed %s that a restore brings back is reported",
+  async (what, edit, report) => {
+    await using member = await restartedAfter(edit);
+    if (what === "issuer") await member.asRoot(["apply", "--prune", "-f", "-"], "issuers: []");
+    expect(await member.asRoot(["status"])).not.toContain(report);
+    const api = new RestoreClient(member.url, { authorization: `Basic ${btoa("root:s3cret-one")}` });
+    const preview = await api.open(Bun.file(join(member.directory, "before.db")));
+    await api.run(`${preview}/restore`, { withUsers: true });
+    await until("it is reported", async () => (await member.asRoot(["status"])).includes(report));
+  },
+);
+
+test("without the flag, what the file granted is listed until keelson apply lists it", async () => {
+  await using member = await restartedAfter((issuers) => issuers, false);
+  expect(await member.asRoot(["doctor"])).toMatch(/--apply-file is not set, .* in effect: issuer "corp"/);
+  await member.asRoot(["apply", "-f", "setup.yaml"]);
+  expect(await member.asRoot(["doctor"])).not.toContain("still in effect");
 });

@@ -8,7 +8,7 @@ import { digestLevel } from "../../base/feature-level";
 import { plural } from "../../base/text/format";
 import { shellQuoted } from "../../base/text/shell-words";
 import { rootName } from "../../state/auth/auth-table";
-import { grantedAccessKind, grantedAccessName } from "../../state/setup";
+import { droppedMax, grantedAccessKind, grantedAccessName } from "../../state/setup";
 import type { StateMachine } from "../../state/state-machine";
 import { objectText } from "./diff";
 import type { Plan, SetupObject } from "./section";
@@ -18,8 +18,6 @@ type State = Pick<StateMachine, "auth" | "featureLevel" | "namedRecords">;
 type Granted = Required<SetupObject>;
 
 const conditionName = "setup-access";
-/** This many ids fit into a record beside those of the largest file. */
-const droppedMax = 3_500;
 const shownMax = 10;
 
 /** The names themselves might not fit into a record. */
@@ -62,20 +60,28 @@ export function planGranted(setup: Setup, plan: Plan): void {
 }
 
 /** What an operator lists in `keelson apply` is wanted, even if the setup file has dropped it. */
-export function planKept(setup: Setup, plan: Plan): void {
+export function planKept(setup: Setup, plan: Plan, hasFile: boolean): void {
   const record = recordOf(plan.member.state);
-  if (record !== undefined) planRecord(plan, record.listed, idsIn(setup));
+  if (record === undefined) return;
+  const kept = new Set(idsIn(setup));
+  planRecord(plan, hasFile ? record.listed : record.listed.filter((id) => !kept.has(id)), [...kept]);
 }
 
 export class GrantedAccess {
   #cache: { readonly of: string; readonly left: readonly Granted[] } | undefined;
 
+  /** On a member without a setup file, everything that an earlier file granted is left over. */
+  hasFile = false;
+
   constructor(private readonly state: State) {}
 
   get #left(): readonly Granted[] {
     const { state } = this;
-    const of = `${state.auth.revision} ${state.namedRecords.versionOf(grantedAccessKind, grantedAccessName)}`;
-    if (this.#cache?.of !== of) this.#cache = { of, left: existing(state, recordOf(state)?.dropped ?? []) };
+    const of = `${this.hasFile} ${state.auth.revision} ${state.namedRecords.versionOf(grantedAccessKind, grantedAccessName)}`;
+    if (this.#cache?.of !== of) {
+      const { listed = [], dropped = [] } = recordOf(state) ?? {};
+      this.#cache = { of, left: existing(state, this.hasFile ? dropped : [...listed, ...dropped]) };
+    }
     return this.#cache.left;
   }
 
@@ -90,8 +96,9 @@ export class GrantedAccess {
     planRecord(plan, recordOf(this.state)?.listed ?? idsIn(applied));
   }
 
-  condition(): Condition {
-    const { state } = this;
+  condition(): Condition | undefined {
+    const { state, hasFile } = this;
+    if (!hasFile && this.#left.length === 0) return undefined;
     if (recordOf(state) === undefined)
       return notChecked(
         conditionName,
@@ -100,7 +107,9 @@ export class GrantedAccess {
     const left = this.#left;
     if (left.length === 0)
       return verified(conditionName, "No access remains that was removed from the setup file.");
-    const text = "Access that was removed from the setup file is still in effect";
+    const text = hasFile
+      ? "Access that was removed from the setup file is still in effect"
+      : "--apply-file is not set, but access that a setup file granted is still in effect";
     const counts = [...Map.groupBy(left, ({ kind }) => kind)].map(([kind, { length }]) =>
       plural(length, kind),
     );
@@ -122,6 +131,8 @@ export class GrantedAccess {
         `${text}: ${counts.join(", ")}.`,
         "Run keelson status as root to see how to remove it.",
       ),
+      // The file may have been meant only for the first start, or only for another member.
+      ...(!hasFile && { isAdvisory: true }),
       forRoot: {
         text: `${text}: ${shown.map(objectText).join(", ")}${more}.`,
         remedy: `To remove it, run: ${[...new Set(commands)].join("; ")}`,

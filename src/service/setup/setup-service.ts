@@ -7,7 +7,7 @@ import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { checkRoot } from "../auth/permissions";
 import { changeText } from "./diff";
-import { planKept } from "./granted-access";
+import { GrantedAccess, planKept } from "./granted-access";
 import { PasswordHashes } from "./password-hashes";
 import { type Change, Plan, type SetupObject } from "./section";
 import { scheduleOf } from "./sections/backup";
@@ -22,7 +22,7 @@ interface ApplyOutcome {
 }
 
 interface SetupParts {
-  readonly member: MemberWith<"requests" | "state" | "time">;
+  readonly member: MemberWith<"conditions" | "requests" | "state" | "time">;
   readonly audit: Audit;
   readonly bcryptCost: number;
   /** Set by `--secure`. */
@@ -40,14 +40,19 @@ interface ApplyOptions extends CommitOptions {
 }
 
 export class SetupService {
-  constructor(private readonly parts: SetupParts) {}
+  readonly access: GrantedAccess;
+
+  constructor(private readonly parts: SetupParts) {
+    this.access = new GrantedAccess(parts.member.state);
+    parts.member.conditions.add(() => this.access.condition());
+  }
 
   /** Changes nothing if it rejects, unless the error is a timeout. @throws {BadSchedule} for an unusable destination. */
   apply(setup: Setup, options: ApplyOptions, call: Call): Promise<ApplyOutcome> {
     return this.commit(options, call, async (plan) => {
       if (this.parts.requiresAuth === true && setup.authentication === false) throw refuse("authRequired");
       await planSetup(setup, plan);
-      planKept(setup, plan);
+      planKept(setup, plan, this.access.hasFile);
       const schedule = setup.backup && scheduleOf(setup.backup);
       if (schedule !== undefined && !options.dryRun) await options.probe(schedule);
     });

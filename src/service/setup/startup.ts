@@ -11,7 +11,7 @@ import type { MemberWith } from "../../member/member";
 import { appliedFilesKind, appliedFilesName } from "../../state/setup";
 import { changeText, objectText } from "./diff";
 import { BadSetup } from "./field";
-import { GrantedAccess, planGranted } from "./granted-access";
+import { planGranted } from "./granted-access";
 import type { Plan } from "./section";
 import { planSetup, type Setup, applyFileWarnings } from "./setup";
 import type { SetupService } from "./setup-service";
@@ -45,7 +45,6 @@ interface StartupParts {
 
 export class StartupApply {
   readonly #parts: StartupParts;
-  readonly #access: GrantedAccess;
   /** The version of the file that the cluster is known to have applied. */
   #applied: Setup | undefined;
   /** Why the file from the start is not applied. */
@@ -62,9 +61,8 @@ export class StartupApply {
   constructor(parts: StartupParts) {
     this.#parts = parts;
     for (const warning of applyFileWarnings(parts.setup)) parts.log.warn(warning, { file: parts.path });
-    this.#access = new GrantedAccess(parts.member.state);
+    parts.service.access.hasFile = true;
     parts.member.conditions.add(() => this.#condition());
-    parts.member.conditions.add(() => this.#access.condition());
     void this.#run();
   }
 
@@ -108,7 +106,7 @@ export class StartupApply {
     if (this.#edited !== undefined)
       return (
         this.#changed?.condition ??
-        notChecked(conditionName, "The setup file has changed, and is being compared with the cluster.")
+        notChecked(conditionName, "The setup file is being compared with the cluster.")
       );
     if (this.#applied === undefined) return this.#unapplied;
     return file === undefined
@@ -124,7 +122,11 @@ export class StartupApply {
 
   /** The file on disk, if it is not the version that this member has applied or is applying. */
   get #edited(): Setup | undefined {
-    const setup = this.#parts.onDisk()?.setup;
+    const { member, onDisk } = this.#parts;
+    const setup = onDisk()?.setup;
+    // A restore with users removes the record.
+    if (this.#applied !== undefined && member.state.namedRecords.count(appliedFilesKind) === 0)
+      return setup ?? this.#applied;
     return Bun.deepEquals(setup, this.#applied ?? this.#parts.setup) ? undefined : setup;
   }
 
@@ -193,8 +195,9 @@ export class StartupApply {
     // Clients that wait for authentication must not be let in by a file that no longer asks for it.
     else if (this.#applied !== undefined || this.#mayServeEarly()) await this.#compare(edited);
     const applied = this.#applied;
-    if (applied !== undefined && this.#access.needsUpdate)
-      await this.#commit(async (plan) => this.#access.planUpdate(applied, plan));
+    const { access } = this.#parts.service;
+    if (applied !== undefined && access.needsUpdate)
+      await this.#commit(async (plan) => access.planUpdate(applied, plan));
   }
 
   /** Records an edited file as applied if that changes nothing, because another member or `keelson apply` came first. */

@@ -4,12 +4,14 @@
  */
 import type { Database } from "bun:sqlite";
 import { assert } from "../../base/assert";
+import { digestLevel } from "../../base/feature-level";
 import type { LogIndex, Term } from "../../base/ids";
 import { rootName } from "../auth/auth-table";
 import { Generation } from "../database/generation";
 import { bulkPrefix, type Fates, rowsOfKinds } from "../database/kinds";
 import type { StoredSetting } from "../database/setting-rows";
 import { decodeResultRow, type ResultRow } from "../idempotency/result-rows";
+import { noteRestoredUsers } from "../setup";
 import { storedKinds } from "../stored-kinds";
 import { type Restore, restoreKind } from "./restores";
 import { copyRows, removeRows } from "./rows";
@@ -40,6 +42,8 @@ export function graftState(
   const previous = new Generation(running);
   const { position: before, format } = previous.journal;
   assert(before.appliedIndex === index - 1, `entry ${index} does not follow ${before.appliedIndex}`);
+  const original = new Generation(snapshot);
+  if (restore.withUsers) original.loadMetadata();
   const restored = new Generation(snapshot);
   const { journal } = restored;
   const { position } = journal;
@@ -75,6 +79,8 @@ export function graftState(
     previous.loadMetadata();
     if (restore.keepsAuth) restored.auth.enableWith(previous.auth.user(rootName));
     restored.auth.succeed(previous.auth, previous.cluster.featureLevel);
+    if (previous.cluster.featureLevel >= digestLevel)
+      noteRestoredUsers(restored.namedRecords, original.namedRecords);
   }
   const done: Restore = { ...restore, done: { index, revisionBefore: before.revision, revision, atMs } };
   restored.namedRecords.put(restoreKind, restore.id, done);
