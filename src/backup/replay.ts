@@ -1,6 +1,6 @@
 /** Rebuilds the state at a restore point. Downloads a backup, then replays the archived log entries on top of it. */
 import type { Database } from "bun:sqlite";
-import { open } from "node:fs/promises";
+import { open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { noKeys } from "../base/crypto/data-keys";
@@ -17,7 +17,7 @@ import { BackupError, isDamage, MissingIdentity } from "../destination/backup-er
 import { readSegment, readSnapshot } from "./encryption";
 import { importBackup, UnusableBackup } from "./import-backup";
 import type { Backup } from "./manifest";
-import { OmittedRecords } from "./omitted-records";
+import { OmittedRecords, RepeatedDeletion } from "./omitted-records";
 import { pointText, type RestorePlan } from "./restore-plan";
 import { explainingSpace } from "./restore-space";
 import { type ArchivedEntry, decodeSegment, pathOf, type Segment, stateOfSegment } from "./segment";
@@ -83,31 +83,42 @@ export function buildDatabase(
 ): Promise<Reached> {
   const { backup } = plan;
   const step = (at: number) => stepOf(progress, backup.bytes, at, 2);
-  return explainingSpace(store, plan, dirname(path), async () => {
+  const build = async (repeats: number): Promise<Reached> => {
     const sha256 = await importBackup(store, backup, path, step(0), compression);
     if (plan.segments.length === 0) return { ...backup, sha256 };
     using database = openStateDatabase(path, store.localKeys);
     database.run("PRAGMA wal_autocheckpoint = 1000");
-    const state = await replayOnto(database, store, plan, step(1), observe);
+    const state = await replayOnto(database, store, plan, step(1), observe, repeats);
     const { revision, appliedIndex } = state;
     state.close();
     database.run("PRAGMA wal_checkpoint(TRUNCATE)");
     return { revision, appliedIndex };
+  };
+  return explainingSpace(store, plan, dirname(path), async () => {
+    for (let repeats = 0; ; repeats++) {
+      try {
+        return await build(repeats);
+      } catch (error) {
+        if (!(error instanceof RepeatedDeletion)) throw error;
+        for (const ending of ["", "-wal", "-shm"]) await rm(path + ending, { force: true });
+      }
+    }
   });
 }
 
-/** Replays the plan's log segments onto a database with the state of its backup. */
+/** Replays the plan's log segments onto a database with the state of its backup. See `OmittedRecords` for `repeats`. */
 export async function replayOnto(
   database: Database,
   store: Store,
   plan: RestorePlan,
   progress: ReportProgress,
   observe: (state: StateMachine) => void = () => {},
+  repeats = 0,
 ): Promise<StateMachine> {
   raiseAlarms(database, plan.backup);
   const state = StateMachine.open(database);
   observe(state);
-  if (plan.segments.length > 0) await replay(state, store, plan, progress, observe);
+  if (plan.segments.length > 0) await replay(state, store, plan, progress, observe, repeats);
   const { revision = state.revision } = plan.point;
   if (state.revision === revision) return state;
   const reason =
@@ -145,6 +156,7 @@ async function replay(
   plan: RestorePlan,
   progress: ReportProgress,
   observe: (state: StateMachine) => void,
+  repeats: number,
 ): Promise<void> {
   const { backup, segments, laterSegments = [], point, untilIndex = Infinity } = plan;
   const mismatch = (file: string) =>
@@ -155,7 +167,7 @@ async function replay(
     );
   if (state.appliedIndex !== backup.appliedIndex) throw mismatch(`${backup.name}.json`);
   const cut = point.timeMs === undefined || untilIndex !== Infinity ? undefined : new TimeCut(point.timeMs);
-  const omitted = new OmittedRecords(state);
+  const omitted = new OmittedRecords(state, backup.takenAtMs, repeats);
   const all = [...segments, ...laterSegments];
   let [done, lastIndex] = [0, state.appliedIndex];
   let previous: readonly ArchivedEntry[] = [];
@@ -193,6 +205,7 @@ async function replay(
     if (isApplied && segment.revision !== 0 && segment.revision !== state.revision)
       throw mismatch(pathOf(segment));
     if (isApplied && digest !== undefined) {
+      omitted.compared(digest === state.digest);
       if (digest !== state.digest) {
         throw new BackupError(
           "damaged",

@@ -65,7 +65,7 @@ export const recordVersionKind = declareValue({
 /** The read-only part of {@link NamedRecords}. */
 export type RecordReader = Pick<
   NamedRecords,
-  "version" | "get" | "versionOf" | "count" | "list" | "changeOf" | "isOmitted"
+  "version" | "get" | "versionOf" | "versionById" | "count" | "list" | "changeOf" | "isOmitted"
 >;
 
 interface ChangeOptions {
@@ -103,6 +103,11 @@ export class NamedRecords {
   /** 0 if the record does not exist. */
   versionOf(kind: RecordKind<unknown>, name: string): number {
     return this.#rowsOf(kind)?.get(name)?.version ?? 0;
+  }
+
+  /** Like {@link versionOf}, for the id of a kind that this release may not know. */
+  versionById(kind: string, name: string): number {
+    return this.#byKind.get(kind)?.get(name)?.version ?? 0;
   }
 
   count(kind: RecordKind<unknown>): number {
@@ -151,7 +156,7 @@ export class NamedRecords {
   apply(change: RecordChange, level = firstLevel): number | RefusalName {
     const { kind, name, value, ifVersion } = change;
     if (level >= digestLevel && this.isOmitted(kind)) return this.#applyUnconditionally(change);
-    const version = this.#byKind.get(kind)?.get(name)?.version ?? 0;
+    const version = this.versionById(kind, name);
     if (ifVersion !== undefined && ifVersion !== BigInt(version)) return "recordChanged";
     if (value !== undefined) return this.#refusalOf(kind, name, value) ?? this.#put(kind, name, value);
     this.#remove(kind, name);
