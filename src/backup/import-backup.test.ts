@@ -17,6 +17,8 @@ test("an import never stores the data twice, nor in plain text if it has a key",
   const backup = await runner.backUp();
   const folder = scratchDir("import-backup");
   const inspect = (): void => {
+    // Closing the database would copy a WAL, at a moment when nothing checks the free space.
+    expect(readdirSync(folder)).not.toContain("state-wal");
     const files = readdirSync(folder, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map(({ parentPath, name }) => readFileSync(join(parentPath, name)));

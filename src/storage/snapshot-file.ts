@@ -156,13 +156,14 @@ function sqliteInMemory(path: string, { databaseBytes }: WholeFile, keys: DataKe
 }
 
 /**
- * Opens a state database that is being built. SQLite's journal and syncs are turned off, because the journal would
+ * Opens a state database that is being built. It has no syncs and no journal on disk, because a WAL would
  * double the time and the disk space. So the caller must discard the file after any failure, and sync it on success.
  */
 export function openUnfinishedDatabase(path: string, keys?: DataKeys): Database {
   writeFileSync(path, "", { flag: "a", mode: 0o600 });
   const database = openStateDatabase(path, keys);
-  database.run("PRAGMA journal_mode = OFF");
+  // The runtime's SQLite ignores the mode OFF. This journal stays small, because it does not hold new pages.
+  database.run("PRAGMA journal_mode = MEMORY");
   database.run("PRAGMA synchronous = OFF");
   return database;
 }
