@@ -64,7 +64,9 @@ export class OmittedRecords {
     const excess = version - Number(ifVersion);
     this.#pastVersions.add(`${kind} ${name} ${version}`);
     if (ifVersion <= this.#doubts[0]! || excess < 0) return;
-    if (excess === 0 ? version > this.#doubts.at(-1)! : !this.#pastVersions.has(`${kind} ${name} ${ifVersion}`))
+    if (
+      excess === 0 ? version > this.#doubts.at(-1)! : !this.#pastVersions.has(`${kind} ${name} ${ifVersion}`)
+    )
       this.compared(excess === 0);
   }
 }

@@ -209,30 +209,33 @@ test.each(
   ["a change", "a setup", "a lost race", "the upgrade"].flatMap((next) =>
     ["repeated", "first"].map((deletion) => [deletion, next] as const),
   ),
-)("a %s deletion of a session key between an old backup and %s replays as applied", async (deletion, next) => {
-  const cluster = new TestCluster();
-  const runner = cluster.elect(archiving);
-  const apply = (operation: NonNullable<CommandInit["operation"]>) =>
-    cluster.apply({ version: accountingLevel, operation });
-  const key = { kind: "session-key", name: "a" };
-  apply({ case: "record", value: { ...key, value: "secret" } });
-  if (deletion === "repeated") apply({ case: "record", value: { ...key, ifVersion: 1n } });
-  await runner.backUp();
-  apply({ case: "record", value: { ...key, ifVersion: 1n } });
-  const record = { kind: "any", name: "a", value: "1" };
-  apply({ case: "record", value: record });
-  const change = { ...record, value: "2", ifVersion: 3n };
-  if (next === "a lost race") {
+)(
+  "a %s deletion of a session key between an old backup and %s replays as applied",
+  async (deletion, next) => {
+    const cluster = new TestCluster();
+    const runner = cluster.elect(archiving);
+    const apply = (operation: NonNullable<CommandInit["operation"]>) =>
+      cluster.apply({ version: accountingLevel, operation });
+    const key = { kind: "session-key", name: "a" };
+    apply({ case: "record", value: { ...key, value: "secret" } });
+    if (deletion === "repeated") apply({ case: "record", value: { ...key, ifVersion: 1n } });
+    await runner.backUp();
+    apply({ case: "record", value: { ...key, ifVersion: 1n } });
+    const record = { kind: "any", name: "a", value: "1" };
     apply({ case: "record", value: record });
-    apply({ case: "record", value: change });
-    change.ifVersion++;
-  }
-  if (next === "the upgrade") apply({ case: "clusterVersion", value: { featureLevel: digestLevel } });
-  else if (next !== "a setup") apply({ case: "record", value: change });
-  else apply({ case: "setup", value: { records: [change], ifAuthRevision: cluster.state.auth.revision } });
-  await runner.archive(false);
-  expect(await restored(cluster, {})).toEqual(contentOf(cluster.state));
-});
+    const change = { ...record, value: "2", ifVersion: 3n };
+    if (next === "a lost race") {
+      apply({ case: "record", value: record });
+      apply({ case: "record", value: change });
+      change.ifVersion++;
+    }
+    if (next === "the upgrade") apply({ case: "clusterVersion", value: { featureLevel: digestLevel } });
+    else if (next !== "a setup") apply({ case: "record", value: change });
+    else apply({ case: "setup", value: { records: [change], ifAuthRevision: cluster.state.auth.revision } });
+    await runner.archive(false);
+    expect(await restored(cluster, {})).toEqual(contentOf(cluster.state));
+  },
+);
 
 test("migrated users replay by the cluster's feature level, although a backup has no members", async () => {
   const cluster = new TestCluster();

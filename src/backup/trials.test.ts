@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { checkSchedule } from "../config/backups/schedule";
 import { type Records, type Verifications, verificationsKind } from "../state/backup-records";
 import { recordsOf } from "./test-support";
-import { isTrialDue, trialCondition, verificationCondition } from "./trials";
+import { isTrialDue, memoryObstacle, trialCondition, verificationCondition } from "./trials";
 
 const nowMs = Date.UTC(2030, 0, 1);
 const ago = (hours: number) => nowMs - hours * 3_600_000;
@@ -13,6 +13,8 @@ test.each<[string, Verifications, boolean, string]>([
   ["was never tried", {}, true, "not-checked"],
   ["has just started", { triedAtMs: ago(0.5), firstTriedAtMs: ago(0.5) }, false, "not-checked"],
   ["was interrupted", { triedAtMs: ago(1), passedAtMs: ago(25) }, true, "verified"],
+  ["was interrupted repeatedly", { triedAtMs: ago(23), unfinished: 3 }, false, "not-checked"],
+  ["was last interrupted a day ago", { triedAtMs: ago(24), unfinished: 4 }, true, "not-checked"],
   ["passed today", { passedAtMs: ago(23) }, false, "verified"],
   ["passed by a clock that was ahead", { triedAtMs: ago(-99), passedAtMs: ago(-99) }, true, "verified"],
   ["passed long ago", { passedAtMs: ago(73) }, true, "overdue"],
@@ -36,4 +38,10 @@ test.each<[string, Verifications, boolean, string]>([
     state,
   ]);
   expect(`${condition.text} ${verificationCondition(records)?.text}`).not.toContain("/secret");
+});
+
+test("a trial needs free memory both within the member's limit and on the machine", () => {
+  expect(memoryObstacle(270, 1_024, 8_000)).toBeUndefined();
+  expect(memoryObstacle(270, 600, 8_000)).toMatchObject({ isConfigured: true });
+  expect(memoryObstacle(270, 8_000, 300)).toMatchObject({ isConfigured: true });
 });

@@ -1,6 +1,7 @@
 /** When trial restores are due, and what the recorded verifications mean for the status. */
 import { type Condition, failed, notChecked, overdue, verified } from "../base/domain/condition";
 import {
+  type Obstacle,
   type Records,
   storedProgress,
   storedSchedule,
@@ -12,6 +13,8 @@ import { clockErrorMs } from "./health";
 const intervalMs = 24 * 3_600_000;
 /** The delay of the first trial, and of the next one if a trial has failed, was interrupted or could not run. */
 const retryMs = 3_600_000;
+/** A trial may be what ends its member. After this many attempts without a result, there is only one a day. */
+const unfinishedMax = 3;
 const evidenceMsMax = 3 * intervalMs;
 const name = "trial-restore";
 
@@ -21,11 +24,26 @@ export function isTrialDue(records: Records, destination: string, nowMs: number)
   const {
     triedAtMs = progress.beganAtMs,
     passedAtMs = 0,
+    unfinished = 0,
     failure,
   } = storedVerifications(records)[destination] ?? {};
   // A time in the future is from a wrong clock, which must not stop the trials.
   const isOlder = (atMs: number, ageMs: number) => nowMs >= atMs + ageMs || atMs > nowMs + clockErrorMs;
-  return isOlder(triedAtMs, retryMs) && (failure !== undefined || isOlder(passedAtMs, intervalMs));
+  const delayMs = unfinished < unfinishedMax ? retryMs : intervalMs;
+  return isOlder(triedAtMs, delayMs) && (failure !== undefined || isOlder(passedAtMs, intervalMs));
+}
+
+/**
+ * A trial builds a second key index, and garbage. With a million keys, that added 1.4 times the member's own use.
+ * `freeBytes` is for the whole machine, whose other processes do not count towards `limitBytes`.
+ */
+export function memoryObstacle(
+  usedBytes: number,
+  limitBytes: number,
+  freeBytes: number,
+): Obstacle | undefined {
+  if (2 * usedBytes <= Math.min(limitBytes - usedBytes, freeBytes)) return undefined;
+  return { reason: "it requires a member with twice as much free memory as it uses", isConfigured: true };
 }
 
 function scheduled(records: Records): (Verifications & { readonly destination: string })[] {

@@ -134,6 +134,8 @@ export type Obstacle = JsonOf<typeof ObstacleShape>;
 const VerificationsShape = Type.Object({
   firstTriedAtMs: optional(Type.Number()),
   triedAtMs: optional(Type.Number()),
+  /** How many attempts in a row have recorded no result. */
+  unfinished: optional(Type.Number()),
   /** When the newest state was last restored successfully. */
   passedAtMs: optional(Type.Number()),
   /** With `needsRestore`, a restore has found the problem, so matching checksums do not refute it. */

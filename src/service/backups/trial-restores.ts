@@ -2,12 +2,12 @@
  * Daily trial restores. The leader asks one member after another to start one. That member records the result itself,
  * so a trial outlasts the leader that asked for it.
  */
-import { totalmem } from "node:os";
+import { freemem } from "node:os";
 import { Type } from "@sinclair/typebox";
 import type { Destinations } from "../../backup/destinations";
 import { hasEncryptedFiles, requireIdentity } from "../../backup/encryption";
 import { Queue } from "../../backup/queue";
-import { isTrialDue, trialCondition, verificationCondition } from "../../backup/trials";
+import { isTrialDue, memoryObstacle, trialCondition, verificationCondition } from "../../backup/trials";
 import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
 import { notChecked } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
@@ -93,7 +93,8 @@ export class TrialRestores {
       const triedAtMs = Math.floor(member.logTimeMs());
       if (!isTrialDue(state.namedRecords, destination, triedAtMs)) continue;
       // This is recorded first, so that a trial that crashes a member is not repeated at once.
-      await this.#verifier.tryRecord(destination, ({ firstTriedAtMs = triedAtMs }) => ({
+      await this.#verifier.tryRecord(destination, ({ firstTriedAtMs = triedAtMs, unfinished = 0 }) => ({
+        unfinished: unfinished + 1,
         triedAtMs,
         firstTriedAtMs: Math.min(firstTriedAtMs, triedAtMs),
       }));
@@ -156,12 +157,7 @@ export class TrialRestores {
   async #shortage(): Promise<Obstacle | undefined> {
     const reason = await this.#space.measure();
     if (reason !== undefined) return { reason, isConfigured: false };
-    // A trial builds a second key index.
-    const hasMemory =
-      2 * process.memoryUsage.rss() <= Math.min(totalmem(), process.constrainedMemory() || Infinity);
-    return hasMemory
-      ? undefined
-      : { reason: "it requires a member that uses at most half of its memory", isConfigured: true };
+    return memoryObstacle(process.memoryUsage.rss(), process.constrainedMemory() || Infinity, freemem());
   }
 
   async #run(

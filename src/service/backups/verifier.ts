@@ -104,7 +104,7 @@ export class Verifier {
     const scheduled = storedSchedule(this.member.state.namedRecords)?.schedule?.to ?? [];
     if (!scheduled.includes(destination)) return;
     const value = Object.fromEntries(scheduled.map((one) => [one, all[one] ?? {}]));
-    value[destination] = { ...value[destination], ...change(value[destination]!) };
+    value[destination] = { ...value[destination], unfinished: undefined, ...change(value[destination]!) };
     await records.put(verificationsKind, verificationsName, value, { caller: thisMember }, version);
   }
 
