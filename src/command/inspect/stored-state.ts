@@ -89,7 +89,8 @@ export async function openTemporary(
     const database = openStateDatabase(path, keys);
     for (const pragma of [
       "synchronous = OFF",
-      "journal_mode = OFF",
+      // A read opens the WAL, which cannot be created once the folder is removed.
+      "schema_version",
       // Temporary tables hold decrypted keys and values.
       `temp_store = ${keys.all().length > 0 ? "MEMORY" : "FILE"}`,
       "locking_mode = EXCLUSIVE",
