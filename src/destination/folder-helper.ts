@@ -28,10 +28,12 @@ interface Response {
 export function startFolderHelper(root: string, idle: () => void): FolderHelper {
   const waiting = new Map<number, PromiseWithResolvers<unknown>>();
   let lastId = 0;
+  let answeredAtMs = performance.now();
   const child = spawnHelper(root, ({ id, value, failure }) => {
     if (failure === undefined) waiting.get(id)?.resolve(value);
     else waiting.get(id)?.reject(new BackupError(failure.kind, failure.message));
     waiting.delete(id);
+    answeredAtMs = performance.now();
     idleTimer.refresh();
   });
   // An idle helper must not keep a command running. During an operation, the caller's timeout does.
@@ -61,6 +63,9 @@ export function startFolderHelper(root: string, idle: () => void): FolderHelper 
   return {
     exited,
     kill: () => child.kill("SIGKILL"),
+    checkIdle() {
+      if (performance.now() - answeredAtMs >= idleMs) idle();
+    },
     locate: remote("locate"),
     list: remote("list"),
     size: remote("size"),

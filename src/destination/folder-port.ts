@@ -25,6 +25,8 @@ export interface FolderHelper extends FolderOperations {
   /** Resolves when the process is gone. A process that waits for a frozen file system survives `kill` until the thaw. */
   readonly exited: Promise<unknown>;
   kill(): void;
+  /** Calls `idle` now if that is due. No timer fires while an import blocks the thread, and the helper may have exited. */
+  checkIdle?(): void;
 }
 
 export interface FolderPorts {

@@ -83,6 +83,7 @@ export class FolderStore implements Store {
   }
 
   #use(): Disposable & { run<Value>(operation: (helper: FolderHelper) => Promise<Value>): Promise<Value> } {
+    this.#session?.helper.checkIdle?.();
     const session = (this.#session ??= this.#start());
     session.users++;
     return {

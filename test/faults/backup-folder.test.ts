@@ -8,6 +8,7 @@ import { FolderStore } from "../../src/destination/folder-store";
 import { systemClock } from "../../src/base/system";
 import { emptyStartCheck } from "../../src/server/restore-from/empty-start";
 import { backupStatus, put, untilArchived, untilBackedUp, untilEachDestination } from "../tools/backups";
+import { isFullLevel } from "../tools/level";
 import { keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
 import { FreezableDisk, SmallDisk } from "./disks";
@@ -186,3 +187,13 @@ test("a copied data directory and --force-new-cluster each start a series, and a
     ]);
   }
 });
+
+if (isFullLevel) {
+  test("a folder can be read after an import has blocked the thread until the helper has exited", async () => {
+    const store = new FolderStore(scratchDir("blocked"));
+    await store.write("log", [Buffer.from("entries")]);
+    Bun.sleepSync(33_000);
+    expect(Buffer.concat(await Array.fromAsync(store.read("log"))).toString()).toBe("entries");
+    await store.close();
+  });
+}
