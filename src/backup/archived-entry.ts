@@ -4,6 +4,7 @@ import type { Entry } from "../consensus/types";
 import { decodeCommand, encodeCommand } from "../member/requests/command-codec";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { sessionKeyKind } from "../state/auth/session-records";
+import { isLogin } from "../state/commands";
 
 export function commandOf({ kind, data }: Entry): Command | undefined {
   return kind === "configuration" || data.length === 0 ? undefined : decodeCommand(data);
@@ -32,5 +33,5 @@ export function archivedData({ data }: Entry, command: Command | undefined): Uin
       ...command,
       operation: { case: "record", value: { ...operation.value, value: "" } },
     });
-  return operation.case === "auth" && operation.value.change.case === "login" ? emptyBytes : data;
+  return isLogin(command) ? emptyBytes : data;
 }

@@ -46,4 +46,5 @@ export const fullOnlyPaths: readonly string[] = [
   "test/compat/three",
   "test/faults/overload",
   "test/faults/restore.",
+  "test/faults/trial-restore",
 ];
