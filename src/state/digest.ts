@@ -51,7 +51,7 @@ export const anchorsKind = declareValue({
 type Anchor = readonly [index: LogIndex, entries: number];
 
 const anchorsMax = 256;
-/** The digests of this many entries are kept in memory, for peers that are behind. */
+/** The digests of this many entries are kept in memory, for peers that are behind. It is a power of two. */
 const recentMax = 65_536;
 
 interface DigestedState {
@@ -74,8 +74,11 @@ export class Digest {
   #firstIndex = 0;
   #savedIndex = 0;
   #term = 0;
+  /** The hashes are signed here, because the runtime computes larger integers as floating-point numbers. */
   #entries = 0;
   #outcomes = 0;
+  /** Converting a bigint takes longer than hashing all other counters. */
+  #authRevision = { exact: 0n, low: 0 };
 
   constructor(state: DigestedState) {
     this.#state = state;
@@ -108,14 +111,16 @@ export class Digest {
     const written = store.takeWrittenChecksum();
     if (this.#recent === undefined && cluster.featureLevel < digestLevel) return;
     const { appliedIndex, appliedTerm, revision, compactedRevision } = journal.position;
+    if (auth.revision !== this.#authRevision.exact)
+      this.#authRevision = { exact: auth.revision, low: Number(auth.revision) | 0 };
     const isCovered = command === undefined || !hasSecret(command);
-    const content = isCovered ? Bun.hash.crc32(data) : 0;
+    const content = isCovered ? Bun.hash.crc32(data) | 0 : 0;
     this.#entries = mix(mix(mix(this.#entries, appliedIndex), appliedTerm), content);
     let hash = mix(this.#outcomes, isCovered && command && result ? codeOf(command, result) : 0);
     hash = mix(mix(mix(hash, written), revision), compactedRevision);
-    this.#outcomes = mix(mix(mix(hash, leases.size), Number(auth.revision)), namedRecords.version);
+    this.#outcomes = mix(mix(mix(hash, leases.size), this.#authRevision.low), namedRecords.version);
     if (appliedTerm !== this.#term || command?.operation.case === "publishMember")
-      this.#anchors = [...this.#anchors.slice(1 - anchorsMax), [appliedIndex, this.#entries]];
+      this.#anchors = [...this.#anchors.slice(1 - anchorsMax), [appliedIndex, this.#entries >>> 0]];
     this.#term = appliedTerm;
     this.#remember(appliedIndex);
   }
@@ -123,8 +128,8 @@ export class Digest {
   #remember(index: LogIndex): void {
     if (this.#recent === undefined) this.#firstIndex = index;
     this.#recent ??= new Uint32Array(2 * recentMax);
-    this.#recent[2 * (index % recentMax)] = this.#entries;
-    this.#recent[2 * (index % recentMax) + 1] = this.#outcomes;
+    this.#recent[slotOf(index)] = this.#entries;
+    this.#recent[slotOf(index) + 1] = this.#outcomes;
   }
 
   /** The history up to the applied index. Undefined below `digestLevel`. */
@@ -133,15 +138,15 @@ export class Digest {
     const index = this.#state.journal.position.appliedIndex;
     return {
       index,
-      entries: this.#entries,
-      outcomes: this.#outcomes,
+      entries: this.#entries >>> 0,
+      outcomes: this.#outcomes >>> 0,
       anchor: this.#anchors.at(-1)?.[1] ?? 0,
     };
   }
 
   /** The digest at the applied index as 16 hexadecimal digits. Undefined below `digestLevel`. */
   get text(): string | undefined {
-    const hex = (hash: number): string => hash.toString(16).padStart(8, "0");
+    const hex = (hash: number): string => (hash >>> 0).toString(16).padStart(8, "0");
     return this.#recent && hex(this.#entries) + hex(this.#outcomes);
   }
 
@@ -150,12 +155,16 @@ export class Digest {
     const { appliedIndex } = this.#state.journal.position;
     if (this.#recent === undefined || index > appliedIndex) return "unknown";
     if (index >= this.#firstIndex && index > appliedIndex - recentMax) {
-      if (this.#recent[2 * (index % recentMax)] !== entries) return "forked";
-      return this.#recent[2 * (index % recentMax) + 1] === outcomes ? "same" : "different";
+      if (this.#recent[slotOf(index)] !== entries) return "forked";
+      return this.#recent[slotOf(index) + 1] === outcomes ? "same" : "different";
     }
     const own = this.#anchors.findLast(([at]) => at <= index);
     return own === undefined || own[1] === anchor ? "unknown" : "forked";
   }
+}
+
+function slotOf(index: LogIndex): number {
+  return 2 * (index & (recentMax - 1));
 }
 
 /** The archive does not store logins and session keys (`backup/archived-entry.ts`). They count as empty entries. */
@@ -177,5 +186,5 @@ function codeOf({ operation, version }: Command, result: ApplyResult): number {
 /** For each `value` this is a bijection of `hash`, so equal entries never cancel an earlier difference. */
 function mix(hash: number, value: number): number {
   const product = Math.imul(hash ^ value, 0x9e3779b1);
-  return ((product ^ (product >>> 15)) + 1) >>> 0;
+  return ((product ^ (product >>> 15)) + 1) | 0;
 }

@@ -28,7 +28,7 @@ const abandonedMs = 30_000;
 /** Each slice is paid for with this many times its duration. The margin below 1 % is for timers and garbage collection. */
 const paceFactor = 200;
 /** Idle time counts up to this limit, so a small store is hashed without long pauses. */
-const creditMsMax = 20_000;
+const creditMsMax = 8_000;
 /** A slice that took longer was not computing: the process was suspended, or waited for the disk. */
 const sliceMsMax = 20;
 

@@ -228,7 +228,7 @@ export class MvccStore {
     const slab = value.length >= sharedValueBytesMin ? this.#slab : undefined;
     const encoded = encodeRecord(keyBytes, create, main, version, value, lease?.encodedId, slab);
     const record = slab === undefined ? encoded : openPlain(encoded);
-    this.#written = Bun.hash.crc32(record, this.#written);
+    this.#addWritten(record);
     const sequence = this.rows.append(main, sub, record, slab && encoded);
     this.indexVersion(entry, key, sequence, main, create, version, lease, record.length);
     this.#changes.push({ type: "put", key, revision: main, sub, created: version === 1, record });
@@ -241,7 +241,7 @@ export class MvccStore {
     this.contentObserver?.writing(key, this.index.find(key), 0, undefined, main);
     const sub = this.#changes.length;
     const record = encodeTombstone(fromBinaryString(key), main);
-    this.#written = Bun.hash.crc32(record, this.#written);
+    this.#addWritten(record);
     const sequence = this.rows.append(main, sub, record);
     this.indexVersion(this.index.find(key), key, -sequence, main, 0, 0, undefined, record.length);
     this.#changes.push({ type: "delete", key, revision: main, sub, created: false, record });
@@ -254,7 +254,7 @@ export class MvccStore {
     sub: number,
   ): void {
     const key = Buffer.prototype.latin1Slice.call(record, keyStart, keyEnd);
-    this.#written = Bun.hash.crc32(record, this.#written);
+    this.#addWritten(record);
     const sequence = this.rows.append(mod, sub, record);
     const attached = lease === 0n ? undefined : this.leases.get(lease);
     const contentBytes = version === 0 ? 0 : key.length + valueEnd - valueStart;
@@ -286,6 +286,10 @@ export class MvccStore {
   publishAdopted(revision: Revision): void {
     this.#changes = [];
     this.journal.position.revision = revision;
+  }
+
+  #addWritten(record: Uint8Array): void {
+    this.#written = Bun.hash.crc32(record, this.#written >>> 0) | 0;
   }
 
   /** Returns the checksum of the key versions that were written since the last call. */
