@@ -78,8 +78,8 @@ export class SimulatedRestores {
   readonly #snapshots: Snapshot[] = [];
   /** By the `source` of their restores. */
   readonly #attempts = new Map<string, Attempt>();
-  /** The host and the restore of each staged file that was damaged, and may therefore be removed. */
-  readonly #damaged = new Set<string>();
+  /** The checksums of the staged files that were damaged, and may therefore be removed, by host and restore. */
+  readonly #damaged = new Map<string, number | undefined>();
   /** A member crashes at one of this many disk calls while it applies a restore. 0 means never. */
   readonly #crashEvery: number;
   #stopped = false;
@@ -318,8 +318,8 @@ export class SimulatedRestores {
     if (changesMembers || restore === undefined || host === this.#attempts.get(restore.source)!.host) return;
     if (host?.member?.storage.restore.files.isDurable(restore.id) !== true) return;
     this.#count("staged files damaged");
-    this.#damaged.add(`${host.name} ${restore.id}`);
     host.disk.damage(`${stagedFolder}/${restore.id}.db`, (content) => content.fill(0xff, 5_000, 5_100));
+    this.#damaged.set(`${host.name} ${restore.id}`, checksumOfStaged(host, `${restore.id}.db`));
   }
 
   /** Checks each removal of a file, and lets the member crash between any two disk calls of a restore. */
@@ -347,7 +347,9 @@ export class SimulatedRestores {
     const [id = "", ending] = file.split(".");
     const restore = this.#context.truth.restores.all.get(id);
     if (restore === undefined || ending === "part" || file.endsWith(".converting")) return;
-    if (ending === "db" && this.#damaged.delete(`${host.name} ${id}`)) return;
+    // A power failure can bring a removed file back, so the content decides whether this is the damaged copy.
+    const damaged = ending === "db" ? this.#damaged.get(`${host.name} ${id}`) : undefined;
+    if (damaged !== undefined && damaged === checksumOfStaged(host, file)) return;
     this.#count(ending === "db" ? "staged files removed" : "previous states removed");
     try {
       const { done, confirmed, deleted } = restore;
@@ -422,4 +424,9 @@ function checkState(name: string, state: StateMachine, { source, snapshot, done 
   claim(Bun.deepEquals(new Set(leases), new Set(snapshot.leases.keys())), differs("other leases"));
   claim(state.revision === done!.revision, differs(`revision ${state.revision}`));
   claim(state.compactedRevision === done!.revision, differs("revisions that are not compacted"));
+}
+
+function checksumOfStaged({ disk }: SimulatedHost, file: string): number | undefined {
+  if (!disk.list(stagedFolder).includes(file)) return undefined;
+  return Bun.hash.crc32(disk.content(`${stagedFolder}/${file}`));
 }
