@@ -77,8 +77,6 @@ export class Digest {
   /** The hashes are signed here, because the runtime computes larger integers as floating-point numbers. */
   #entries = 0;
   #outcomes = 0;
-  /** Converting a bigint takes longer than hashing all other counters. */
-  #authRevision = { exact: 0n, low: 0 };
 
   constructor(state: DigestedState) {
     this.#state = state;
@@ -107,22 +105,36 @@ export class Digest {
 
   /** Adds the entry at the applied index. `data` is the encoded `command`. */
   add(data: Uint8Array, command?: Command, result?: ApplyResult): void {
-    const { journal, cluster, auth, leases, namedRecords, store } = this.#state;
+    const { journal, store } = this.#state;
     const written = store.takeWrittenChecksum();
-    if (this.#recent === undefined && cluster.featureLevel < digestLevel) return;
-    const { appliedIndex, appliedTerm, revision, compactedRevision } = journal.position;
-    if (auth.revision !== this.#authRevision.exact)
-      this.#authRevision = { exact: auth.revision, low: Number(auth.revision) | 0 };
-    const isCovered = command === undefined || !hasSecret(command);
+    if (this.#recent === undefined && this.#state.cluster.featureLevel < digestLevel) return;
+    const { appliedIndex, appliedTerm } = journal.position;
+    // Almost all entries only write keys, and their key versions are their whole outcome.
+    const kind = command?.operation.case;
+    const isPlain = written !== 0 && (kind === "put" || kind === "txn");
+    const isCovered = isPlain || command === undefined || !hasSecret(command);
     const content = isCovered ? Bun.hash.crc32(data) | 0 : 0;
     this.#entries = mix(mix(mix(this.#entries, appliedIndex), appliedTerm), content);
-    let hash = mix(this.#outcomes, isCovered && command && result ? codeOf(command, result) : 0);
-    hash = mix(mix(mix(hash, written), revision), compactedRevision);
-    this.#outcomes = mix(mix(mix(hash, leases.size), this.#authRevision.low), namedRecords.version);
-    if (appliedTerm !== this.#term || command?.operation.case === "publishMember")
+    this.#outcomes = mix(this.#outcomes, written);
+    if (!isPlain) this.#addCounters(isCovered && command && result ? codeOf(command, result) : 0);
+    if (appliedTerm !== this.#term || kind === "publishMember")
       this.#anchors = [...this.#anchors.slice(1 - anchorsMax), [appliedIndex, this.#entries >>> 0]];
     this.#term = appliedTerm;
     this.#remember(appliedIndex);
+  }
+
+  #addCounters(code: number): void {
+    const { journal, auth, leases, namedRecords } = this.#state;
+    const { revision, compactedRevision } = journal.position;
+    for (const value of [
+      code,
+      revision,
+      compactedRevision,
+      leases.size,
+      Number(auth.revision),
+      namedRecords.version,
+    ])
+      this.#outcomes = mix(this.#outcomes, value);
   }
 
   #remember(index: LogIndex): void {

@@ -116,6 +116,8 @@ class Block {
 export class Writers {
   readonly #rows: StoredBulk<number, StoredBlock>;
   readonly comparedFrom: StoredValue<Revision>;
+  /** Saves a lookup of `comparedFrom` for each write. */
+  #isCompared = false;
   readonly #store: MvccStore;
   /** The block of the newest write. */
   #open: Block | undefined;
@@ -141,7 +143,10 @@ export class Writers {
 
   /** Call this when a command has written a revision. */
   written(revision: Revision, command: Command): void {
-    if (command.version >= digestLevel && !this.comparedFrom.exists()) this.comparedFrom.set(revision);
+    if (!this.#isCompared && command.version >= digestLevel) {
+      if (!this.comparedFrom.exists()) this.comparedFrom.set(revision);
+      this.#isCompared = true;
+    }
     const address = command.clientIpv4 || command.clientAddress;
     const by = causeOf(command);
     if (address === "" && by === "client") return;
