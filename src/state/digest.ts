@@ -24,7 +24,7 @@ export interface HistoryMark {
   readonly anchor: number;
 }
 
-/** "forked": the logs have different entries. "different": the same entries had different outcomes. */
+/** "forked": the logs have different entries. "different": only the outcomes, such as the written values, differ. */
 export type Comparison = "same" | "forked" | "different" | "unknown";
 
 const fates = { scope: "local", restore: "from-cluster", rebase: "drop" } as const;
@@ -109,14 +109,15 @@ export class Digest {
     const written = store.takeWrittenChecksum();
     if (this.#recent === undefined && this.#state.cluster.featureLevel < digestLevel) return;
     const { appliedIndex, appliedTerm } = journal.position;
-    // Almost all entries only write keys, and their key versions are their whole outcome.
     const kind = command?.operation.case;
-    const isPlain = written !== 0 && (kind === "put" || kind === "txn");
-    const isCovered = isPlain || command === undefined || !hasSecret(command);
-    const content = isCovered ? Bun.hash.crc32(data) | 0 : 0;
+    // Almost all entries are such writes. Their keys and values are hashed only once, as part of the outcome.
+    const isWrite = kind === "put" || kind === "txn";
+    const isCovered = isWrite || command === undefined || !hasSecret(command);
+    const content = isWrite ? data.length : isCovered ? Bun.hash.crc32(data) | 0 : 0;
     this.#entries = mix(mix(mix(this.#entries, appliedIndex), appliedTerm), content);
     this.#outcomes = mix(this.#outcomes, written);
-    if (!isPlain) this.#addCounters(isCovered && command && result ? codeOf(command, result) : 0);
+    if (!isWrite || written === 0)
+      this.#addCounters(isCovered && command && result ? codeOf(command, result) : 0);
     if (appliedTerm !== this.#term || kind === "publishMember")
       this.#anchors = [...this.#anchors.slice(1 - anchorsMax), [appliedIndex, this.#entries >>> 0]];
     this.#term = appliedTerm;

@@ -67,8 +67,6 @@ export interface StoredDataKey {
   readonly uses: number;
 }
 
-const { isMainThread } = Bun;
-
 /** Indexes into the header of the shared memory. The version is odd while the keys are being changed. */
 const versionAt = 0;
 const activeIdAt = 1;
@@ -137,8 +135,6 @@ export class DataKeys {
   }
 
   #refresh(): void {
-    // An atomic load takes about 1 % of a put, and the thread that changes the keys does not need one.
-    if (isMainThread && this.#header[versionAt] === this.#version) return;
     while (Atomics.load(this.#header, versionAt) !== this.#version) this.#load();
   }
 
