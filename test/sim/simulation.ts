@@ -75,6 +75,8 @@ export interface RunOptions extends Overrides {
 
 /** When the faults have ended, all expected progress must happen within this virtual time. */
 const livenessMs = 60_000;
+/** If more entries are uncommitted when the faults have ended, the load stops before progress is checked. */
+const backlogEntriesMax = 3_000;
 /**
  * The most events in a virtual second. Normal are about ten thousand, so more
  * than this means an endless loop.
@@ -939,6 +941,12 @@ export class Simulation {
       this.#belonging().every(({ services }) => services !== undefined),
     );
     this.#mustCome("the end of the migration", () => this.#migration?.isDone ?? true);
+    // With the smallest appends, a cluster may commit less than the clients offer, and would never clear a backlog.
+    const hasBacklog = this.#belonging().some(({ member }) => {
+      const { lastIndex = 0, commit = 0 } = member?.raft.briefStatus() ?? {};
+      return lastIndex - commit > backlogEntriesMax;
+    });
+    if (hasBacklog) this.#loaded = false;
     for (const host of this.#belonging()) this.#mustWrite(host);
     this.#loaded = false;
     this.users.stop();
