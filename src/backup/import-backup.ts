@@ -15,7 +15,7 @@ import type { Backup } from "./manifest";
 
 const digestBytes = 32;
 
-/** A backup's snapshot is damaged or missing. `fallback.ts` then tries an earlier backup. */
+/** A backup's snapshot is damaged or missing, or its log is ambiguous. `fallback.ts` then tries an earlier backup. */
 export class UnusableBackup extends BackupError {
   constructor(message: string) {
     super("damaged", message);

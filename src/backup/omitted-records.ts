@@ -7,6 +7,8 @@
 import { digestLevel } from "../base/feature-level";
 import type { Command, RecordChange } from "../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../state/state-machine";
+import { UnusableBackup } from "./import-backup";
+import type { Backup } from "./manifest";
 
 /** A member repeats a deletion only until it has applied the first one. This allows for its lag and its clock. */
 const repeatWindowMs = 15 * 60_000;
@@ -19,12 +21,12 @@ export class OmittedRecords {
   readonly #known = new Set<string>();
   /** The version counter before each counted deletion that may be a repeat. */
   #doubts: number[] = [];
-  /** The versions that records had while there were doubts. A change that expects one of them has only lost a race. */
+  /** The versions that records had while there were doubts. A change that expects one of them may have lost a race. */
   readonly #pastVersions = new Set<string>();
 
   constructor(
-    private readonly state: Pick<StateMachine, "namedRecords" | "refusalOf">,
-    private readonly takenAtMs: number,
+    private readonly state: Pick<StateMachine, "namedRecords" | "refusalOf" | "revision">,
+    private readonly backup: Pick<Backup, "name" | "takenAtMs">,
     /** How many of the first deletions are known to be repeats. */
     private repeats: number,
   ) {}
@@ -52,7 +54,7 @@ export class OmittedRecords {
     const isDeletion = value === undefined || (value === "" && (change.ifVersion ?? 0n) > 0n);
     if (!isDeletion) return command;
     const isInferred = !isKnown && command.version < digestLevel && this.repeats-- <= 0;
-    if (isInferred && command.proposedAtMs < this.takenAtMs + repeatWindowMs)
+    if (isInferred && command.proposedAtMs < this.backup.takenAtMs + repeatWindowMs)
       this.#doubts.push(this.state.namedRecords.version);
     const version = isInferred ? digestLevel : command.version;
     return { ...command, version, operation: { case: "record", value: deletion } };
@@ -64,9 +66,15 @@ export class OmittedRecords {
     const excess = version - Number(ifVersion);
     this.#pastVersions.add(`${kind} ${name} ${version}`);
     if (ifVersion <= this.#doubts[0]! || excess < 0) return;
-    if (
-      excess === 0 ? version > this.#doubts.at(-1)! : !this.#pastVersions.has(`${kind} ${name} ${ifVersion}`)
-    )
-      this.compared(excess === 0);
+    if (excess === 0) {
+      if (version > this.#doubts.at(-1)!) this.compared(true);
+    } else if (!this.#pastVersions.has(`${kind} ${name} ${ifVersion}`)) this.compared(false);
+    else if (excess <= this.#doubts.length) {
+      // The change has either lost a race, or succeeded after a repeat. The log of an earlier backup shows which.
+      throw new UnusableBackup(
+        `the log after backup ${this.backup.name} is ambiguous from revision ${this.state.revision} on, because ` +
+          "an earlier release did not record the result of a deletion (earlier points can still be restored)",
+      );
+    }
   }
 }

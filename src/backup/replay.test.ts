@@ -15,6 +15,7 @@ import { storedKinds } from "../state/stored-kinds";
 import { SeededRng } from "../base/rng";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";
+import { restoreWithFallback } from "./fallback";
 import { buildDatabase } from "./replay";
 import { planRestore, type RestorePoint, spansOf } from "./restore-plan";
 import { pathOf } from "./segment";
@@ -41,7 +42,10 @@ function contentOf(state: StateMachine) {
 
 async function restored(cluster: TestCluster, point: RestorePoint) {
   const path = join(folder, String(restores++));
-  await buildDatabase(cluster.store, planRestore("/memory", await cluster.contents(), point), path, () => {});
+  const plan = planRestore("/memory", await cluster.contents(), point);
+  await restoreWithFallback(cluster.store, plan, (tried) =>
+    buildDatabase(cluster.store, tried, path, () => {}),
+  );
   using database = openStateDatabase(path);
   return contentOf(StateMachine.open(database));
 }
@@ -206,7 +210,7 @@ test.each(
 );
 
 test.each(
-  ["a change", "a setup", "a lost race", "the upgrade"].flatMap((next) =>
+  ["a change", "a setup", "a lost race", "a third write", "the upgrade"].flatMap((next) =>
     ["repeated", "first"].map((deletion) => [deletion, next] as const),
   ),
 )(
@@ -218,6 +222,10 @@ test.each(
       cluster.apply({ version: accountingLevel, operation });
     const key = { kind: "session-key", name: "a" };
     apply({ case: "record", value: { ...key, value: "secret" } });
+    // In these two cases, only the log of an earlier backup shows whether the deletion was a repeat.
+    const isAmbiguous = next === (deletion === "first" ? "a lost race" : "a third write");
+    const earlier = isAmbiguous ? await runner.backUp() : undefined;
+    cluster.nowMs += 3_600_000;
     if (deletion === "repeated") apply({ case: "record", value: { ...key, ifVersion: 1n } });
     await runner.backUp();
     apply({ case: "record", value: { ...key, ifVersion: 1n } });
@@ -229,11 +237,18 @@ test.each(
       apply({ case: "record", value: change });
       change.ifVersion++;
     }
+    if (next === "a third write") {
+      apply({ case: "record", value: record });
+      change.ifVersion++;
+    }
     if (next === "the upgrade") apply({ case: "clusterVersion", value: { featureLevel: digestLevel } });
     else if (next !== "a setup") apply({ case: "record", value: change });
     else apply({ case: "setup", value: { records: [change], ifAuthRevision: cluster.state.auth.revision } });
     await runner.archive(false);
     expect(await restored(cluster, {})).toEqual(contentOf(cluster.state));
+    if (earlier === undefined) return;
+    for (const ending of ["db", "json"]) cluster.files.delete(`${earlier.name}.${ending}`);
+    await expect(restored(cluster, {})).rejects.toThrow("is ambiguous from revision 1");
   },
 );
 

@@ -99,8 +99,9 @@ export function buildDatabase(
       try {
         return await build(repeats);
       } catch (error) {
-        if (!(error instanceof RepeatedDeletion)) throw error;
+        if (!(error instanceof RepeatedDeletion || error instanceof UnusableBackup)) throw error;
         for (const ending of ["", "-wal", "-shm"]) await rm(path + ending, { force: true });
+        if (error instanceof UnusableBackup) throw error;
       }
     }
   });
@@ -167,7 +168,7 @@ async function replay(
     );
   if (state.appliedIndex !== backup.appliedIndex) throw mismatch(`${backup.name}.json`);
   const cut = point.timeMs === undefined || untilIndex !== Infinity ? undefined : new TimeCut(point.timeMs);
-  const omitted = new OmittedRecords(state, backup.takenAtMs, repeats);
+  const omitted = new OmittedRecords(state, backup, repeats);
   const all = [...segments, ...laterSegments];
   let [done, lastIndex] = [0, state.appliedIndex];
   let previous: readonly ArchivedEntry[] = [];
