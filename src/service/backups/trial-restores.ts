@@ -12,6 +12,7 @@ import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
 import { notChecked } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
 import { digestLevel } from "../../base/feature-level";
+import { OncePerMinute } from "../../base/log";
 import type { MemberWith } from "../../member/member";
 import { json, peerMethod } from "../../member/requests/peer-method";
 import { type Obstacle, ObstacleShape, storedProgress, storedSchedule } from "../../state/backup-records";
@@ -79,10 +80,18 @@ export class TrialRestores {
     void this.#repeat(() => this.#assignDue());
   }
 
-  /** A failure needs no report, because the conditions show that evidence is missing. */
+  /** Failures are expected during elections. A lasting one shows in the conditions as missing evidence. */
   async #repeat(work: () => Promise<unknown>): Promise<void> {
-    for (const { member } = this.parts; !member.stopping; await member.pause(tickMs))
-      await work().catch(() => {});
+    const { member, log } = this.parts;
+    const warnings = new OncePerMinute(() => member.monotonicMs());
+    for (; !member.stopping; await member.pause(tickMs)) {
+      await work().catch((error: unknown) => {
+        if (member.stopping) return;
+        warnings.run("trial", (suppressed) =>
+          log.warn("could not prepare a trial restore; will retry", { error: messageOf(error), suppressed }),
+        );
+      });
+    }
   }
 
   async #assignDue(): Promise<void> {
@@ -116,7 +125,7 @@ export class TrialRestores {
       if (answer.obstacle === undefined) return undefined;
       obstacles.push(answer.obstacle);
     }
-    // A member that has the identity knows best what is missing.
+    // Prefer the reason from a member that has the identity, because it is more specific.
     const best = obstacles.findLast(({ reason }) => reason !== noIdentity.reason) ?? obstacles[0];
     return best ?? { reason: "no member has responded", isConfigured: false };
   }
