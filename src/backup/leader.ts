@@ -55,7 +55,7 @@ export interface Leader {
   confirm(): Promise<void>;
   /** The log entry that last replaced the whole store, or 0. The archive cannot continue past it without a backup. */
   lastRestoreIndex(): LogIndex;
-  /** The last revision of the store that the log entry `index` has replaced, if it did. */
+  /** If the log entry `index` is a restore, returns the last revision before it. */
   revisionBeforeRestore(index: LogIndex): Revision | undefined;
   pin(): Promise<SnapshotSource>;
   /** The cluster's age recipients, sorted. Without any, files are not encrypted. */

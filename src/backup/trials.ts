@@ -13,7 +13,7 @@ import { clockErrorMs } from "./health";
 const intervalMs = 24 * 3_600_000;
 /** The delay of the first trial, and of the next one if a trial has failed, was interrupted or could not run. */
 const retryMs = 3_600_000;
-/** A trial may be what ends its member. After this many attempts without a result, there is only one a day. */
+/** A trial may crash its member. After this many attempts without a result, there is only one a day. */
 const unfinishedMax = 3;
 const evidenceMsMax = 3 * intervalMs;
 const name = "trial-restore";
@@ -27,14 +27,14 @@ export function isTrialDue(records: Records, destination: string, nowMs: number)
     unfinished = 0,
     failure,
   } = storedVerifications(records)[destination] ?? {};
-  // A time in the future is from a wrong clock, which must not stop the trials.
+  // A timestamp in the future comes from a wrong clock, and must not postpone the next trial.
   const isOlder = (atMs: number, ageMs: number) => nowMs >= atMs + ageMs || atMs > nowMs + clockErrorMs;
   const delayMs = unfinished < unfinishedMax ? retryMs : intervalMs;
   return isOlder(triedAtMs, delayMs) && (failure !== undefined || isOlder(passedAtMs, intervalMs));
 }
 
 /**
- * A trial builds a second key index, and garbage. With a million keys, that added 1.4 times the member's own use.
+ * A trial builds a second key index. With a million keys, it needs about 1.4 times the member's own memory.
  * `freeBytes` is for the whole machine, whose other processes do not count towards `limitBytes`.
  */
 export function memoryObstacle(

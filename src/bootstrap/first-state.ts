@@ -115,7 +115,7 @@ export function firstRevisions({ dataDirectory, dataKeys }: MemberPlaces): strin
   return appliedTerm === foundingTerm ? `${revision} ${compactedRevision}` : undefined;
 }
 
-/** Gives a first state other founders, and creates its log, which must not exist. Can be repeated after a crash. */
+/** Replaces the founders of a first state, and creates its log, which must not exist. Can be repeated after a crash. */
 export async function refound(places: MemberPlaces, founding: Founding, sha256: string): Promise<void> {
   const path = databasePathOf(places.dataDirectory, 1);
   const state = { founding, sha256, bumpRevision: 0, markCompacted: false };
@@ -123,7 +123,7 @@ export async function refound(places: MemberPlaces, founding: Founding, sha256: 
     using database = openStateDatabase(path, places.dataKeys);
     const stored = new Generation(database);
     stored.loadMetadata();
-    // All founders must change their state equally often.
+    // The change must be applied exactly once, so that all founders have the same state.
     if (!stored.cluster.configuration().voters.includes(founding.identity.memberId))
       rebaseOpen(database, state);
     database.run("PRAGMA wal_checkpoint(TRUNCATE)");

@@ -1,4 +1,4 @@
-/** Reports the state of the background jobs that look after a member's storage. */
+/** Reports the state of the background jobs that maintain a member's storage. */
 import { type Conditions, verified, warning } from "../base/domain/condition";
 import type { StorageParts } from "./assembly/storage";
 

@@ -68,7 +68,7 @@ export class ManagedNode {
   #refusal: Waiting | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
-  /** As in the volume's note, which cannot be written on a full disk. */
+  /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
   #rivals: readonly string[] | undefined;
   #mayServe = Promise.resolve(true);
   #waiting: Waiting | undefined;
@@ -184,7 +184,7 @@ export class ManagedNode {
     });
     this.#member = undefined;
     if (found === undefined) return undefined;
-    // The repair of any other trouble would delete the data.
+    // The fence takes precedence, because a repair for any other cause would delete the data.
     const trouble = member.fence.reason === undefined ? found : diverged(member.fence.reason);
     await this.#retire(trouble);
     if (trouble.cause === "damaged") this.#sawLeaderAtMs = this.#io.clock.monotonicMs();

@@ -21,7 +21,7 @@ export function restoredDataOf({ restore }: Formation): string | undefined {
 
 /** Identifies the snapshot and the flags that change its data. Undefined if the volume holds anything else. */
 export function fingerprintOf(volume: Volume, { disk, firstState }: NodeIo): string | undefined {
-  // A new log has one segment and a spare one. Reading a longer one would delay the start.
+  // An unused log has at most two segments. A longer log has been used, so it need not be read.
   if (firstState === undefined || segmentsIn(volume.logDirectory, disk).length > 2) return undefined;
   const log = volume.readLog();
   // A migrated member continues etcd's term, and its digest does not depend on the data.
@@ -45,7 +45,7 @@ function revisionsOf(firstState: NodeIo["firstState"]): string | undefined {
 }
 
 /**
- * Makes the restored data that of a founder, or continues to. The old log is removed first, so that no member can start
+ * Converts the restored data to a founder's, also after a crash. The old log is removed first, so that no member can start
  * in between. Returns false if the database is no longer the restored one.
  */
 export async function foundRestored(
@@ -87,7 +87,7 @@ export function restoreConflict(
   return { reason: "other-cluster", message };
 }
 
-/** Says why a member with data waits like one without. */
+/** Explains why a restored member waits for its peers although it has data. */
 export function asRestored({ reason, message }: Waiting, { name }: NodeOptions): Waiting {
   const lacksPeers = reason === "unreachable" || reason === "size-mismatch";
   const alone = lacksPeers ? `. To start without the others, set --force-new-cluster-on=${name}` : "";

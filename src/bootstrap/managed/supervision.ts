@@ -15,7 +15,7 @@ import { isKept, type Volume } from "./volume";
 
 const intervalMs = 2_000;
 const announceMs = 500;
-/** A member that serves clients gives a rival that has just started the time to stop first. */
+/** A serving member waits this many surveys, so that a foreign peer that has just started stops first. */
 const servingRivalRounds = 3;
 
 export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
@@ -147,7 +147,7 @@ export async function supervise(
 
   let rivalRounds = 0;
 
-  /** Ends the member, and resolves with true, if it has now had rivals for this many surveys in a row. */
+  /** Stops the member, and resolves with true, if it has now had rivals for this many surveys in a row. */
   async function yieldsToRivals(found: Survey, rounds: number): Promise<boolean> {
     if (isOver || member.stopping) return false;
     await peers.judge(found);

@@ -27,7 +27,7 @@ export class Fence {
     if (stored !== undefined) this.raise(stored);
   }
 
-  /** A snapshot may bring the row of another member. */
+  /** A received snapshot may contain the fence of another member, which is ignored. */
   get #storedReason(): string | undefined {
     const { fence } = this.#parts.state;
     return fence?.member === hexId(this.#parts.self) ? fence.reason : undefined;

@@ -25,7 +25,7 @@ const reachTimeoutMs = 10_000;
 const reachPollMs = 25;
 /** A scan ends when the leader has not asked for its result for this long. */
 const abandonedMs = 30_000;
-/** Each slice is paid for with this many times its duration. The margin below 1 % is for timers and garbage collection. */
+/** After a slice, the scan pauses for this many times its duration. The margin below 1 % is for timers and garbage collection. */
 const paceFactor = 200;
 /** Idle time counts up to this limit, so a small store is hashed without long pauses. */
 const creditMsMax = 8_000;

@@ -72,7 +72,7 @@ export class Encryption {
   readonly #exposed: ExposedKeys;
   readonly #pause: Pause;
   #masterKeyAtMs = -Infinity;
-  /** When the last conversion started, and how long rotation by age rests after it. */
+  /** When the last conversion started, and how long rotation by age pauses after it. */
   #convertingSinceMs: number | undefined;
   #restsUntilMs = -Infinity;
   /** The first log segment that was begun while `key` was active. */

@@ -76,7 +76,7 @@ export class RestartFiles {
     const failure = problems.find(({ isAdvisory }) => isAdvisory !== true);
     if (failure !== undefined) return failure;
     if (checks.some((check) => check.isOverdue)) {
-      const text = "A file system with files that a restart requires is not responding.";
+      const text = "Timed out while checking the files required for a restart.";
       return overdue(restartFilesName, text, "Check the disks and mounts before you restart this member.");
     }
     const ageMs = this.#parts.clock.monotonicMs() - Math.min(...checks.map(({ endedAtMs }) => endedAtMs));

@@ -94,7 +94,7 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
   return { kind: "begin", update, replaces: old?.ID };
 }
 
-/** The cause has outlasted a repair, and each further one would leave another copy of the data on the disk. */
+/** The member diverged again after a repair, and each further repair would leave another copy of the data on the disk. */
 function divergedAgain({ name, diverged }: JoinRequest): Waiting | undefined {
   if (diverged?.retains === undefined) return undefined;
   const message =

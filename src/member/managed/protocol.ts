@@ -74,7 +74,7 @@ export interface Trouble {
   readonly rivals?: readonly string[];
 }
 
-/** The trouble of a fenced member. */
+/** The reason for repairing a fenced member. */
 export const diverged = (how: string): Trouble => ({
   cause: "diverged",
   reason: `its data has diverged: ${how}`,
@@ -100,7 +100,7 @@ export const JoinRequestShape = Type.Object({
   replaces: Type.Optional(HexId),
   reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
   space: Type.Optional(FreeSpaceShape),
-  /** Present if the member was fenced. `retains` is the folder that it still has from an earlier such repair. */
+  /** Present if the member was fenced. `retains` is the set-aside directory of an earlier divergence, if it still exists. */
   diverged: Type.Optional(
     Type.Object({ retains: Type.Optional(Type.String({ maxLength: 2 * reasonCharactersMax })) }),
   ),

@@ -62,7 +62,7 @@ function readAll({ options: running, environment, pipes }: ReadJob): Findings {
   read("admin token file", (path) => tokenOf(readSmallFile(path)));
   read("token signing key", () => new Jwt(readJwtOptions(options.jwt!)));
   read("backup recipients file", readRecipientsFile);
-  // A deployment adds a variable together with the line that names it, and only the next process gets it.
+  // An edited file may name an environment variable that only the next process will have.
   const variables = new Proxy(environment, {
     get: (target, name: string) => target[name] ?? crypto.randomUUID(),
     getOwnPropertyDescriptor: () => ({ configurable: true }),

@@ -11,7 +11,7 @@ import { filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
 /** Longer than the time between two checks, so that a lasting problem does not start a Worker for each. */
 const workerIdleMs = 3_000;
 const evidenceMsMax = 30_000;
-const fix = "Restore or correct it before you restart this member.";
+const fix = "Restore or correct the file before you restart this member.";
 
 export class StartFiles {
   readonly #thread = new OnDemandThread<ReadJob>(
@@ -42,7 +42,7 @@ export class StartFiles {
     this.#checkedAtMs = performance.now();
     const { masterKeyProblem } = member.storage.encryption;
     if (masterKeyProblem === undefined) return this.#found && this.#judge(this.#found, member);
-    const remedy = "Do not restart this member until the source of the key works again.";
+    const remedy = "Do not restart this member until the master key is available again.";
     return failure("The master key that a restart requires is unavailable", masterKeyProblem, remedy);
   }
 

@@ -45,7 +45,7 @@ export class RecoverySpace {
       neededBytes > freeBytesOf(system)
         ? `restoring, previewing or verifying a backup requires about ${needed} of free space, but only ${free} is available`
         : undefined;
-    // An open preview or a running verification uses the very space that is asked for.
+    // An open preview or a running verification already occupies the space that this check requires.
     if (shortage === undefined || !(hadCopies || (await hasCopies())))
       this.#last = { shortage, atMs: member.monotonicMs() };
     return shortage;

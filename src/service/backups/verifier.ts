@@ -25,7 +25,7 @@ import { RecordService } from "../records";
 import { previewFolderOf } from "../restore/previews";
 
 const retryMs = 500;
-/** The texts of all destinations share one record, whose size is limited. */
+/** Error messages are truncated to this length, because all destinations share one record of limited size. */
 export const problemLengthMax = 1_000;
 
 interface Order {
@@ -58,7 +58,7 @@ export class Verifier {
           ...order,
           plan,
           path: join(previewFolderOf(member), `${hex16(member.randomId())}.verify`),
-          // Nobody can read what a crash leaves behind, and the next start removes it.
+          // The key exists only in memory, so files left by a crash are unreadable. The next start removes them.
           dataKeys: throwawayKeys().shared,
           checkpointBytes: member.storage.housekeeping.checkpointBytes,
         },

@@ -20,7 +20,7 @@ type Granted = Required<SetupObject>;
 const conditionName = "setup-access";
 const shownMax = 10;
 
-/** The names themselves might not fit into a record. */
+/** Names are stored as short hashes, because a record has a size limit. */
 const idOf = ({ kind, name }: Granted): string => hash("sha256", `${kind} ${name}`, "base64").slice(0, 8);
 const namesOf = (list: readonly { readonly name: string }[] = []) => list.map(({ name }) => name);
 const recordOf = ({ namedRecords }: State) => namedRecords.get(grantedAccessKind, grantedAccessName)?.value;
@@ -59,7 +59,7 @@ export function planGranted(setup: Setup, plan: Plan): void {
   planRecord(plan, idsIn(setup));
 }
 
-/** What an operator lists in `keelson apply` is wanted, even if the setup file has dropped it. */
+/** Objects listed in `keelson apply` are no longer reported, even if the setup file has dropped them. */
 export function planKept(setup: Setup, plan: Plan, hasFile: boolean): void {
   const record = recordOf(plan.member.state);
   if (record === undefined) return;

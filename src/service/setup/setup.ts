@@ -50,7 +50,7 @@ export function setupWarnings({
   );
 }
 
-/** For `--check` and the log. Also warns of what only the cluster can decide. */
+/** For `--check` and the log. Also warns about references that can be checked only against the cluster. */
 export function applyFileWarnings(setup: Setup): string[] {
   const known = new Set([rootName, ...(setup.users ?? []).map(({ name }) => name)]);
   return [...setupWarnings(setup), ...issuerWarnings(setup.issuers ?? [], known)];

@@ -133,7 +133,7 @@ export class StartupApply {
   async #run(): Promise<void> {
     const { member, log } = this.#parts;
     for (; !member.stopping; await member.pause(retryMs)) {
-      // A refused version may become applicable through its correction, and must not overwrite that.
+      // Stop retrying a rejected file once it is edited. A late success would overwrite the corrected setup.
       const isSuperseded =
         this.#unapplied.state === "failed" && this.#edited !== undefined && this.#mayServeEarly();
       if (this.#applied === undefined && !isSuperseded) await this.#apply();
@@ -192,7 +192,7 @@ export class StartupApply {
   async #follow(): Promise<void> {
     const edited = this.#edited;
     if (edited === undefined) this.#changed = undefined;
-    // Clients that wait for authentication must not be let in by a file that no longer asks for it.
+    // Clients that wait for authentication must not be admitted because of a file that no longer asks for it.
     else if (this.#applied !== undefined || this.#mayServeEarly()) await this.#compare(edited);
     const applied = this.#applied;
     const { access } = this.#parts.service;

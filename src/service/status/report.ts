@@ -138,7 +138,7 @@ export function memberReportOf(member: MemberView, view: ViewFacts, machine?: Ma
   };
 }
 
-/** What was found out for a thorough report. */
+/** The additional results of a thorough report. */
 export interface Examination {
   readonly machines?: ReadonlyMap<string, Machine> | undefined;
   readonly isBackupChecked?: boolean;

@@ -66,7 +66,7 @@ export function judgeShared(answers: readonly Answer[]): Condition {
     .map((flag) => `--${flag}`);
   if (flags.length > 0) {
     const [text, remedy] = ["Settings differ between members", "Use the same values on all members."];
-    // Every rolling change of a flag passes through this state.
+    // This is only a warning, because settings differ during every rolling change of a flag.
     return {
       ...warning(conditionName, `${text}.`, remedy),
       forRoot: { text: `${text}: ${flags.join(", ")}.`, remedy },

@@ -36,7 +36,7 @@ export interface BoltEntry {
 export interface BoltFile extends Disposable {
   readonly bytes: number;
   read(offset: number, length: number): Buffer;
-  /** Called for bytes that an import does not read again. */
+  /** Releases a range of bytes that the import has finished reading. */
   release?(offset: number, length: number): void;
 }
 
