@@ -74,7 +74,7 @@ export async function sample(scenario: Scenario, subject: Subject, options: Samp
       lastStartMs = performance.now() - beginMs;
       return started.at(-1)!;
     },
-    async startCluster(flags = [], size = 3) {
+    async startCluster(flags = [], size = 3, more = {}) {
       const directory = join(scratch, "cluster");
       const cluster = await startCluster({
         size,
@@ -83,6 +83,7 @@ export async function sample(scenario: Scenario, subject: Subject, options: Samp
         fsync: true,
         directory,
         flags: allFlags(flags),
+        ...more,
       });
       clusters.push(cluster);
       return cluster;

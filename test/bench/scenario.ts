@@ -1,5 +1,5 @@
 /** What a scenario of the benchmark is given, and what it returns. */
-import type { Cluster } from "../tools/cluster";
+import type { Cluster, ClusterOptions } from "../tools/cluster";
 import type { ManagedCluster } from "../tools/managed-cluster";
 import type { Release } from "../tools/released";
 import type { Server } from "../tools/server";
@@ -39,11 +39,13 @@ export function higher(key: string, title: string, unit: string, ratioGoal?: num
   return { ...lower(key, title, unit, ratioGoal), better: "higher" };
 }
 
+export const serversOf = (cluster: Cluster): Server[] => cluster.members.map(({ server }) => server!);
+
 /** What a scenario may use: one kind of server on one data directory, started when it asks. */
 export interface Bench {
   start(flags?: readonly string[], port?: number): Promise<Server>;
   /** Members side by side, each syncing its log. By default three. */
-  startCluster(flags?: readonly string[], size?: number): Promise<Cluster>;
+  startCluster(flags?: readonly string[], size?: number, options?: Partial<ClusterOptions>): Promise<Cluster>;
   /** The same in managed mode, with the default log level. */
   startManagedCluster(): Promise<ManagedCluster>;
   /** Time from the process's start until it serves, in milliseconds. */

@@ -9,7 +9,7 @@ import { Etcdctl } from "./etcdctl";
 import { freePorts, keelsonCommand, scratchDir, Server, type ExitStatus, type ServerKind } from "./server";
 import { until } from "./until";
 
-interface ClusterOptions {
+export interface ClusterOptions {
   /** The number of members at the start. With 0, members can be added with {@link Cluster.newMember}. */
   readonly size: number;
   /** "keelson" by default. With KEELSON_TEST_SUBJECT=etcd it is a reference etcd. */
@@ -23,6 +23,8 @@ interface ClusterOptions {
    * test can put a proxy in between.
    */
   readonly advertisePeerUrl?: (position: number, listenUrl: string) => string;
+  /** How {@link startCluster} starts each member. */
+  readonly firstStart?: (member: ClusterMember) => StartOptions;
   readonly token?: string;
   /** The name of each member. By default m1, m2, … */
   readonly name?: (position: number) => string;
@@ -265,7 +267,7 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   for (let position = 0; position < options.size; position++) await cluster.newMember();
   cluster.founders = [...cluster.members];
   try {
-    await Promise.all(cluster.founders.map((member) => member.launch()));
+    await Promise.all(cluster.founders.map((member) => member.launch(options.firstStart?.(member))));
     await cluster.ready();
     for (const member of cluster.founders)
       await until(`${member.name} knows all client URLs`, () => knowsAllClientUrls(member));

@@ -1,12 +1,12 @@
-/** Pods and nodes in Kubernetes' protobuf encoding, and custom resources in JSON. */
+/** Pods, nodes, leases and events in Kubernetes' protobuf encoding, and custom resources in JSON. */
 import type { Vocabulary } from "./vocabulary";
 
-/** The objects of one workload. They start small, and are grown to the requested size. */
+/** The objects of one workload. Those with `grow` start small, and are grown to the requested size. */
 export interface Draft {
   /** The key, without the name's suffix. */
   readonly keyPrefix: string;
   /** Adds one item, such as an environment variable. Returns about how many bytes that adds. */
-  grow(): number;
+  grow?(): number;
   /** `checksum` becomes the value of an annotation. */
   encode(checksum: string): string;
 }
@@ -55,8 +55,8 @@ function managedFields(manager: string, time: string, set: object, subresource =
   return field(17, entry, field(7, fields(JSON.stringify(set))), field(8, subresource));
 }
 
-function envelope(kind: string, metadata: string, spec: string, status: string): string {
-  return `k8s\0${fields(fields("v1", kind), fields(metadata, spec, status), "", "")}`;
+function envelope(kind: string, ...parts: string[]): string {
+  return `k8s\0${fields(fields("v1", kind), fields(...parts), "", "")}`;
 }
 
 function imageName(v: Vocabulary): string {
@@ -330,5 +330,48 @@ export function customResource(v: Vocabulary): Draft {
       };
       return `${JSON.stringify({ apiVersion, kind: kind[0]!.toUpperCase() + kind.slice(1), metadata, spec, status })}\n`;
     },
+  };
+}
+
+/** What a kubelet renews every ten seconds. About 500 bytes. */
+export function nodeLease(v: Vocabulary): Draft {
+  const namePrefix = `${v.phrase(2)}-${v.sharedHex(8)}-`;
+  const name = namePrefix + v.placeholders.suffix;
+  const [nodeUid, renewed] = [v.uid(), v.timeMessage()];
+  const metadata = [
+    fields(name, "", "kube-node-lease", "", v.uid(), "") + field(8, v.timeMessage()),
+    field(13, field(1, "Node"), field(3, name), field(4, nodeUid), field(5, "v1")),
+    managedFields("kubelet", renewed, {
+      "f:metadata": { "f:ownerReferences": { ".": {}, [`k:{"uid":"${nodeUid}"}`]: {} } },
+      "f:spec": owned("holderIdentity leaseDurationSeconds renewTime"),
+    }),
+  ].join("");
+  return {
+    keyPrefix: `/registry/leases/kube-node-lease/${namePrefix}`,
+    encode: () => envelope("Lease", metadata, field(1, name) + integer(2, 40) + field(4, renewed)),
+  };
+}
+
+/** An event about a pod. About 700 bytes. */
+export function event(v: Vocabulary): Draft {
+  const { placeholders } = v;
+  const [namespace, time] = [v.phrase(2), v.timeMessage()];
+  const namePrefix = `${v.phrase(2)}-${v.templateHash()}-`;
+  const podName = namePrefix + placeholders.suffix;
+  const metadata = [
+    fields(`${podName}.${placeholders.perObject("hex", 16)}`, "", namespace, "", v.uid(), "") +
+      field(8, time),
+    managedFields(
+      "kubelet",
+      time,
+      owned("count firstTimestamp involvedObject lastTimestamp message reason reportingInstance source type"),
+    ),
+  ].join("");
+  const involved = fields("Pod", namespace, podName, v.uid(), "v1", placeholders.perObject("digit", 9));
+  const message = `Container image "${imageName(v)}:${v.version()}" already present on machine`;
+  const source = fields("kubelet", `ip-${v.ip().replaceAll(".", "-")}.ec2.internal`);
+  return {
+    keyPrefix: `/registry/events/${namespace}/${namePrefix}`,
+    encode: () => envelope("Event", metadata, involved, "Pulled", message, source, time, time),
   };
 }

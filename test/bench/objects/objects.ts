@@ -1,11 +1,15 @@
 /** Keys and values like those of a large Kubernetes cluster. Each is a function of the seed, an index and a version. */
-import { customResource, node, pod } from "./kinds";
+import { customResource, type Draft, node, pod } from "./kinds";
 import { FastRandom, nameAlphabet, suffixLength, Template } from "./template";
 import { Vocabulary } from "./vocabulary";
 
 interface ObjectOptions {
-  /** The mean size, from 4,000 to 100,000. The sizes of workloads differ by up to a quarter of it. */
-  readonly valueBytes: number;
+  /** The mean size, from 4,000 (the default) to 100,000. The sizes of workloads differ by up to a quarter of it. */
+  readonly valueBytes?: number;
+  /** The kind of all objects. By default kinds are mixed. */
+  readonly kind?: (vocabulary: Vocabulary) => Draft;
+  /** By default, as many as have 8 MB of templates. */
+  readonly workloads?: number;
   /** Whether all values are encrypted secrets. By default every tenth is. */
   readonly incompressible?: boolean;
   readonly seed?: number;
@@ -28,6 +32,7 @@ export class KubernetesObjects {
   /** Up to this index, all keys differ. */
   static readonly countMax = suffixCount;
   readonly #seed: number;
+  readonly #meanBytes: number;
   readonly #workloadCount: number;
   /** The second half are those of secrets. */
   readonly #workloads: (Workload | undefined)[];
@@ -35,11 +40,12 @@ export class KubernetesObjects {
   readonly #suffix = new Uint8Array(suffixLength);
 
   constructor(private readonly options: ObjectOptions) {
-    if (!(options.valueBytes >= 4_000 && options.valueBytes <= 100_000)) {
+    this.#meanBytes = options.valueBytes ?? 4_000;
+    if (!(this.#meanBytes >= 4_000 && this.#meanBytes <= 100_000)) {
       throw new RangeError(`objects have 4,000 to 100,000 bytes, not ${options.valueBytes}`);
     }
     this.#seed = options.seed ?? 1;
-    this.#workloadCount = Math.round(templateBytes / options.valueBytes);
+    this.#workloadCount = options.workloads ?? Math.round(templateBytes / this.#meanBytes);
     this.#workloads = Array.from({ length: 2 * this.#workloadCount });
   }
 
@@ -107,9 +113,8 @@ export class KubernetesObjects {
     const uniform = ((hash ^ (hash >>> 16)) >>> 0) / 2 ** 32;
     // Some workloads have many more replicas than others: at 4 KB, the largest has 0.6 % of all objects.
     const number = Math.floor(uniform * Math.sqrt(uniform) * this.#workloadCount);
-    return this.#workload(
-      this.options.incompressible || index % 10 === 9 ? number + this.#workloadCount : number,
-    );
+    const isSecret = this.options.incompressible || (this.options.kind === undefined && index % 10 === 9);
+    return this.#workload(isSecret ? number + this.#workloadCount : number);
   }
 
   #workload(number: number): Workload {
@@ -118,16 +123,16 @@ export class KubernetesObjects {
 
   #build(number: number): Workload {
     const vocabulary = new Vocabulary(this.#seed * 2 * this.#workloadCount + number);
-    const wantedBytes = Math.round(this.options.valueBytes * (0.75 + ((number * 0.618034) % 1) / 2));
+    const wantedBytes = Math.round(this.#meanBytes * (0.75 + ((number * 0.618034) % 1) / 2));
     if (number >= this.#workloadCount) {
       return {
         keyPrefix: Buffer.from(`/registry/secrets/${vocabulary.phrase(2)}/${vocabulary.phrase(2)}-`),
         valueBytes: secretPrefix.length + 16 * Math.round((wantedBytes - secretPrefix.length) / 16),
       };
     }
-    const draft = kinds[number % kinds.length]!(vocabulary);
+    const draft = (this.options.kind ?? kinds[number % kinds.length]!)(vocabulary);
     let bytes = draft.encode("").length;
-    while (bytes < wantedBytes - 140) bytes += draft.grow();
+    while (draft.grow !== undefined && bytes < wantedBytes - 140) bytes += draft.grow();
     const text = draft.encode(vocabulary.sharedHex(64));
     const template = new Template(text, vocabulary.placeholders);
     return { keyPrefix: Buffer.from(draft.keyPrefix), valueBytes: template.length, template };

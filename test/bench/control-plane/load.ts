@@ -1,0 +1,179 @@
+/** The load of a running control plane: one API server per member, which writes, reads, watches and compacts. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { SeededRng } from "../../../src/base/rng";
+import { openConnections, storeRevision } from "../../../src/command/bench/client";
+import { Histogram } from "../../../src/command/bench/histogram";
+import { KV } from "../../../src/proto/gen/etcd/rpc_pb";
+import { until } from "../../tools/until";
+import { callOn, expectEqual } from "../large/calls";
+import { event, nodeLease, pod } from "../objects/kinds";
+import { KubernetesObjects } from "../objects/objects";
+import { ApiServer } from "./api-server";
+import type { Members } from "./members";
+import { WatchLag } from "./watch-lag";
+
+const saturatedInFlight = 128;
+const nodeCount = 1_000;
+
+export class Latencies {
+  readonly writes = new Histogram();
+  readonly gets = new Histogram();
+  /** Complete only after {@link ControlPlaneLoad.finish}. */
+  readonly watchLags = new Histogram();
+}
+
+/** The objects of one kind that are updated. */
+class Resource {
+  readonly revisions: Float64Array;
+  /** The indexes of those that are not being written. Two writes of one object would conflict. */
+  readonly idle: number[];
+
+  constructor(
+    readonly name: string,
+    readonly objects: KubernetesObjects,
+    count: number,
+  ) {
+    this.revisions = new Float64Array(count);
+    this.idle = [...this.revisions.keys()];
+  }
+}
+
+const pods = new KubernetesObjects({ kind: pod, valueBytes: 5_200 });
+const nodeLeases = new KubernetesObjects({ kind: nodeLease, workloads: 10 });
+const events = new KubernetesObjects({ kind: event, workloads: 1_500 });
+
+export class ControlPlaneLoad implements Disposable {
+  /** Replace it to start a new interval. */
+  latencies = new Latencies();
+  readonly #rng = new SeededRng(1);
+  readonly #pods: Resource;
+  readonly #nodeLeases = new Resource("leases", nodeLeases, nodeCount);
+  readonly #lag: WatchLag;
+  /** Aborted by the first failure. */
+  readonly #ended = new AbortController();
+  #isWriting = true;
+  #inFlight = 0;
+  #writeCount = 0;
+  #eventCount = 0;
+
+  private constructor(
+    private readonly apiServers: readonly ApiServer[],
+    podCount: number,
+  ) {
+    this.#pods = new Resource("pods", pods, podCount);
+    this.#lag = new WatchLag(apiServers.length);
+  }
+
+  /** Creates the objects and starts the load. With `perSecond` = Infinity, 128 requests are in flight. */
+  static async start(
+    { targets }: Members,
+    options: { readonly pods: number; readonly perSecond: number; readonly compactionMs: number },
+  ): Promise<ControlPlaneLoad> {
+    const connections = await openConnections(targets, targets.length);
+    const load = new ControlPlaneLoad(
+      connections.map((connection) => new ApiServer(connection)),
+      options.pods,
+    );
+    for (const resource of [load.#pods, load.#nodeLeases]) await load.#createAndWatch(resource);
+    load.add(load.#compact(options.compactionMs));
+    if (options.perSecond < Infinity) load.add(load.#offer(options.perSecond));
+    else for (let at = 0; at < saturatedInFlight; at++) load.add(load.#saturate(at));
+    return load;
+  }
+
+  /** Makes a failure of `work` a failure of the load. */
+  add(work: Promise<unknown>): void {
+    work.catch((error: unknown) => this.#ended.abort(error));
+  }
+
+  /** Lets the load run. Rejects when it fails or is disposed. */
+  async run(durationMs: number): Promise<void> {
+    const { signal } = this.#ended;
+    await sleep(durationMs, undefined, { signal }).catch(() => signal.throwIfAborted());
+  }
+
+  /** Stops writing, and checks that every watcher gets every event. */
+  async finish(): Promise<void> {
+    this.#isWriting = false;
+    await until("every write has its response and its events", () => {
+      this.#ended.signal.throwIfAborted();
+      return this.#inFlight === 0 && this.#lag.incomplete === 0;
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#isWriting = false;
+    this.#ended.abort();
+    for (const { connection } of this.apiServers) connection.close();
+  }
+
+  async #createAndWatch({ name, objects, revisions }: Resource): Promise<void> {
+    const indexes = revisions.keys();
+    const create = async (apiServer: ApiServer) => {
+      for (const index of indexes)
+        revisions[index] = await apiServer.write(objects.key(index), objects.value(index), 0);
+    };
+    await Promise.all(this.apiServers.flatMap((one) => Array.from({ length: 8 }, () => create(one))));
+    const after = revisions.reduce((a, b) => Math.max(a, b));
+    for (const apiServer of this.apiServers)
+      this.add(apiServer.watch(name, after, (revision) => this.#lag.delivered(revision, performance.now())));
+  }
+
+  /** As in Kubernetes, each compaction is to the revision at the time of the previous one. */
+  async #compact(intervalMs: number): Promise<void> {
+    const { connection } = this.apiServers[0]!;
+    for (let revision = await storeRevision(connection); ;) {
+      await this.run(intervalMs);
+      if (!this.#isWriting) return;
+      revision = (await callOn(connection, KV.method.compact, { revision })).header!.revision;
+    }
+  }
+
+  /** Starts writes at random times (a Poisson process), whether or not earlier ones have finished. */
+  async #offer(perSecond: number): Promise<void> {
+    for (let dueAtMs = performance.now(); this.#isWriting;) {
+      this.add(this.#write(this.apiServers[this.#rng.below(this.apiServers.length)]!));
+      dueAtMs -= (1_000 / perSecond) * Math.log(1 - this.#rng.below(2 ** 30) / 2 ** 30);
+      const earlyMs = dueAtMs - performance.now();
+      if (earlyMs > 0) await Bun.sleep(earlyMs);
+    }
+  }
+
+  async #saturate(position: number): Promise<void> {
+    while (this.#isWriting) await this.#write(this.apiServers[position % this.apiServers.length]!);
+  }
+
+  async #write(apiServer: ApiServer): Promise<void> {
+    this.#inFlight++;
+    const tenth = this.#rng.below(10);
+    if (tenth === 0) await this.#send(apiServer, events, this.#eventCount++, 0, await apiServer.eventLease());
+    else await this.#update(apiServer, tenth <= 4 ? this.#pods : this.#nodeLeases);
+    this.#inFlight--;
+  }
+
+  async #update(apiServer: ApiServer, { name, objects, revisions, idle }: Resource): Promise<void> {
+    if (idle.length === 0) throw new Error(`the rate is not held: all ${name} wait for a response`);
+    const at = this.#rng.below(idle.length);
+    const index = idle[at]!;
+    idle[at] = idle.at(-1)!;
+    idle.pop();
+    revisions[index] = await this.#send(apiServer, objects, index, revisions[index]!);
+    this.#lag.responded(revisions[index], performance.now(), this.latencies.watchLags);
+    idle.push(index);
+  }
+
+  /** Every second write follows a get. Returns the new revision. */
+  async #send(apiServer: ApiServer, objects: KubernetesObjects, index: number, revision: number, lease = 0n) {
+    const [key, version] = [objects.key(index), ++this.#writeCount];
+    if (version % 2 === 0) {
+      const askedAtMs = performance.now();
+      expectEqual("revision of a linearizable get", await apiServer.get(key), revision);
+      this.latencies.gets.record(performance.now() - askedAtMs);
+    }
+    const value = objects.value(index, version);
+    const sentAtMs = performance.now();
+    const written = await apiServer.write(key, value, revision, lease);
+    this.latencies.writes.record(performance.now() - sentAtMs);
+    return written;
+  }
+}
