@@ -20,7 +20,8 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
   #closed = false;
   #error: unknown = undefined;
   #wakeReader: (() => void) | undefined;
-  #wakeSender: (() => void) | undefined;
+  /** The watch service waits in two places at once: to send events, and to read the next request. */
+  readonly #senders: (() => void)[] = [];
   #wakeRequests: (() => void) | undefined;
 
   /**
@@ -79,7 +80,7 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
     // pause would block all other work.
     await new Promise<void>((resolve) => setImmediate(resolve));
     while (this.#waiting.length >= waitingMax && !this.#closed) {
-      await new Promise<void>((resolve) => (this.#wakeSender = resolve));
+      await new Promise<void>((resolve) => this.#senders.push(resolve));
     }
   }
 
@@ -88,7 +89,7 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
     for (;;) {
       const message = this.#waiting.shift();
       if (message !== undefined) {
-        this.#wakeSender?.();
+        this.#wakeSenders();
         return decodeAnswer(this.#output, message);
       }
       if (this.#ended) {
@@ -103,15 +104,19 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
   poll(): MessageShape<Output> | undefined {
     const message = this.#waiting.shift();
     if (message === undefined) return undefined;
-    this.#wakeSender?.();
+    this.#wakeSenders();
     return decodeAnswer(this.#output, message);
   }
 
   /** Ends the stream. The service gets no more requests, and further messages are dropped. */
   close(): void {
     this.#closed = true;
-    this.#wakeSender?.();
+    this.#wakeSenders();
     this.#wakeRequests?.();
+  }
+
+  #wakeSenders(): void {
+    for (const wake of this.#senders.splice(0)) wake();
   }
 
   #end(error: unknown): void {
