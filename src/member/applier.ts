@@ -5,12 +5,14 @@ import type { Raft } from "../consensus/raft";
 import type { ConfigurationChange, Entry } from "../consensus/types";
 import { refuse } from "../base/errors";
 import { toCounter, type MemberId } from "../base/ids";
+import { sliceBudgetMs } from "../base/limits";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { RestoreEntry } from "../state/restore/graft";
 import { dueRestore } from "../state/restore/restores";
 import type { MoveBatch } from "../proto/gen/keelson/move_pb";
 import type { Applied, ApplyResult, AuthResult } from "../state/results";
 import type { StateMachine } from "../state/state-machine";
+import { contendedBudget } from "../watch/bounds";
 import type { WatchHub } from "../watch/hub";
 import { decodeCommand } from "./requests/command-codec";
 import type { Lessor, LeaseSource, LeaseTiming } from "./leases/lessor";
@@ -89,6 +91,8 @@ export class Applier {
   readonly #parts: ApplierParts;
   /** A long-running entry that is partly applied. It continues in a later turn of the event loop. */
   #long: ApplyInProgress | undefined;
+  #isYielding = false;
+  #lastAppliedAtMs = 0;
   /** Counts slow entries, for metrics. */
   slowCount = 0;
 
@@ -113,6 +117,7 @@ export class Applier {
       if (this.#long.isWaiting === true) return this.#compact(this.#long);
       return this.#finish(this.#long, state.resume());
     }
+    if (this.#yieldsToWatchers()) return "again";
     proposals.termApplied(entry.term);
     if (entry.kind === "configuration") {
       this.#applyConfiguration(entry);
@@ -126,6 +131,24 @@ export class Applier {
     const work = { entry, proposal, command, startedAtMs };
     if (command?.operation.case === "restore") return this.#restore(work, command);
     return command?.operation.case === "compaction" ? this.#compact(work) : this.#start(work);
+  }
+
+  /**
+   * True if the next entry must wait a turn for a watcher that is behind (`watch/pacing.ts`). No timer is involved, so
+   * a turn in which the client takes nothing costs only microseconds.
+   */
+  #yieldsToWatchers(): boolean {
+    const { hub, clock } = this.#parts;
+    if (this.#isYielding) return true;
+    if (hub.pacing.isDue && clock.monotonicMs() - this.#lastAppliedAtMs >= sliceBudgetMs)
+      hub.pacing.forgive();
+    if (!hub.pacing.isDue) return false;
+    const stream = hub.pacing.takeTurn();
+    // This step bypasses the scheduler, which cannot restrain the writers of other members.
+    if (stream !== undefined && hub.isRunnable(stream)) hub.work(contendedBudget, stream);
+    this.#isYielding = true;
+    clock.defer(() => (this.#isYielding = false));
+    return true;
   }
 
   #start(work: ApplyInProgress): "done" | "again" {
@@ -208,7 +231,8 @@ export class Applier {
     const { result, changes } = applied;
     if (changes !== undefined) hub.publish(changes);
     if (result.kind !== "put") this.#notifyParts(work.entry, work.command, result);
-    const tookMs = clock.monotonicMs() - work.startedAtMs;
+    this.#lastAppliedAtMs = clock.monotonicMs();
+    const tookMs = this.#lastAppliedAtMs - work.startedAtMs;
     if (work.command !== undefined)
       observer?.applied(work.command, result, tookMs, work.proposal !== undefined);
     if (tookMs >= warningApplyMs) {

@@ -1,10 +1,12 @@
-import { expect, test } from "bun:test";
-import { create } from "@bufbuild/protobuf";
+import { expect, spyOn, test } from "bun:test";
+import { create, fromBinary } from "@bufbuild/protobuf";
+import { Cluster } from "../../test/sim/cluster";
 import { World } from "../../test/sim/world";
 import {
   DeleteRangeRequestSchema,
   PutRequestSchema,
   WatchCreateRequestSchema,
+  WatchResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
 
 test("the size of watch fragments follows --max-request-bytes", () => {
@@ -22,3 +24,71 @@ test("the size of watch fragments follows --max-request-bytes", () => {
   world.clock.settle(member.write({ case: "deleteRange", value: create(DeleteRangeRequestSchema, range) }));
   expect(sizes.map((bytes) => Math.floor(bytes / 90_000))).toEqual([0, 6, 4]);
 });
+
+const burstWrites = 400;
+
+/**
+ * Sends a burst of writes through the leader, and watches them on a follower. After each response, the client's
+ * connection is full until `turnBytes` per turn of the event loop have emptied it.
+ */
+function watchBurst({ turnBytes = 64 * 1024, pausedWrites = 0, replays = false, fairScheduling = true }) {
+  const cluster = new Cluster(3, 1, { fairScheduling }).start();
+  const { clock } = cluster;
+  // The turns of a saturated member are long compared with the network's delay.
+  clock.defer = (callback) => void clock.after(2, callback);
+  const [leader, follower] = [cluster.leader(), cluster.followers()[0]!];
+  function write(count: number): void {
+    const last = leader.state.revision + count;
+    for (let i = 0; i < count; i++) {
+      const put = { key: Buffer.from(i % 2 === 0 ? "/pods/a" : "/leases/a"), value: Buffer.alloc(5_000) };
+      void leader.write({ case: "put", value: create(PutRequestSchema, put) });
+    }
+    while (follower.state.revision < last) clock.step(Infinity);
+  }
+  let [received, unreadBytes, isReading] = [0, 0, false];
+  function read(): void {
+    if (!isReading) return;
+    unreadBytes = Math.max(0, unreadBytes - turnBytes);
+    clock.defer(unreadBytes > 0 ? read : () => stream.drained());
+  }
+  const stream = follower.hub.openStream(
+    {
+      send({ chunks }) {
+        const bytes = Buffer.concat(chunks);
+        const { events } = fromBinary(WatchResponseSchema, bytes);
+        if (events.length === 0) return true;
+        received += events.length;
+        unreadBytes = bytes.length;
+        clock.defer(read);
+        return false;
+      },
+    },
+    0,
+  );
+  if (replays) write(burstWrites);
+  for (const key of ["/pods/a", "/leases/a"]) {
+    const request = { key: Buffer.from(key), prevKv: true, startRevision: replays ? 1n : 0n };
+    stream.create(create(WatchCreateRequestSchema, request));
+  }
+  write(pausedWrites);
+  // The client starts to read when the burst arrives, because an idle member would let it catch up at once.
+  const publish = spyOn(follower.hub, "publish").mockImplementation((changes) => {
+    publish.mockRestore();
+    isReading = turnBytes > 0;
+    if (stream.paused) read();
+    follower.hub.publish(changes);
+  });
+  const turns = spyOn(follower.hub.pacing, "takeTurn");
+  write(burstWrites);
+  return { missing: pausedWrites + burstWrites - received, pacedTurns: turns.mock.calls.length };
+}
+
+test.each([{}, { pausedWrites: 200 }, { fairScheduling: false }])(
+  "writes do not outrun a client that keeps reading: %j",
+  (options) => expect(watchBurst(options).missing).toBeLessThan(50),
+);
+
+test.each([{ turnBytes: 0 }, { turnBytes: 1_024 }, { replays: true }])(
+  "writes do not wait for a stalled or slow client, or for a replay of old revisions: %j",
+  (options) => expect(watchBurst(options).pacedTurns).toBeLessThan(10),
+);

@@ -48,6 +48,10 @@ export const joinedEventBytesMax = 2 * 1024;
 export const tailRevisionsMax = 16_384;
 /** Limit on the bytes of recent revisions in memory. Counts their key-values and any loaded `prev_kv` values. */
 export const tailBytesMax = 8 * 1024 ** 2;
+/** While writes are paced (`pacing.ts`), this many bytes of events are published per turn of the event loop. */
+export const pacedTurnBytes = 16 * 1024;
+/** Pacing ends at most this many bytes of events after the client has stopped reading. */
+export const pacingCreditBytesMax = 1024 ** 2;
 /** If a watcher asked for fragments, its responses are split at --max-request-bytes plus this overhead, as in etcd. */
 export const fragmentOverheadBytes = 512 * 1024;
 export const fragmentBytesDefault = 1_572_864 + fragmentOverheadBytes;

@@ -37,6 +37,7 @@ import { collect, type Collected, type PartlyCollected, type ScanWindow } from "
 import { type Interest, interestName, wantsType } from "./interest";
 import { endOfKeys, IntervalIndex } from "./interval-index";
 import { groupsWatching, isTooLargeForLive, revisionTooLarge } from "./large-revision";
+import { Pacing } from "./pacing";
 import { RevisionEvents } from "./revision-events";
 import { Group, type PendingEvent, type StreamHub, Watcher, WatchStream, type WatchSink } from "./stream";
 import { Tail } from "./tail";
@@ -106,6 +107,7 @@ const noWatcher = -1n;
 
 /** All watchers of a member. Deterministic: no clock, no timer, no socket. Times are passed as arguments. */
 export class WatchHub implements StreamHub {
+  readonly pacing = new Pacing();
   readonly #header: (revision: Revision) => Uint8Array;
   readonly #wakeMember: () => void;
   readonly #fragmentBytes: number;
@@ -500,6 +502,7 @@ export class WatchHub implements StreamHub {
       this.#join(interest),
       startRevision === 0 ? this.#revision + 1 : startRevision,
       startRevision,
+      this.#revision,
       request.fragment,
       request.progressNotify,
     );
@@ -584,7 +587,10 @@ export class WatchHub implements StreamHub {
   // --- Live events ---------------------------------------------------------------------------------------------
 
   #queue(group: Group, entry: RevisionEvents, index: number): void {
-    if (group.synced.size === 0 || !wantsType(group.interest, entry.changes[index]!)) return;
+    const change = entry.changes[index]!;
+    if (!wantsType(group.interest, change)) return;
+    this.pacing.published(group, change);
+    if (group.synced.size === 0) return;
     const bytes = entry.event(index, group.interest.previous);
     if (group.pending.length === 0) this.#dirty.push(group);
     group.pending.push({ revision: entry.revision, bytes });
@@ -764,6 +770,7 @@ export class WatchHub implements StreamHub {
     if (watcher.next > this.#revision) this.#markSynced(watcher);
     if (batch.events.length === 0) return;
     this.#caughtUpBytes += batch.bytes;
+    this.pacing.served(watcher, batch.bytes);
     if (watcher.fragment) {
       this.#sendEvents(watcher, headerField(this.#header(this.#revision)), batch.events);
       return;
@@ -879,6 +886,7 @@ export class WatchHub implements StreamHub {
     this.#leaveUnsynced(watcher);
     group.synced.delete(watcher);
     watcher.synced = false;
+    if (group.pacedFor === watcher) group.pacedFor = undefined;
     if (--this.#watchers === 0) this.#tail.restart(this.#revision + 1);
     if (--group.members > 0) return;
     const { start, end } = group.interest;

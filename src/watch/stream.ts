@@ -186,6 +186,9 @@ export class Group {
    */
   readonly synced = new Set<Watcher>();
   pending: PendingEvent[] = [];
+  /** While this watcher is behind, the group's next `creditBytes` bytes of events are paced (`pacing.ts`). */
+  pacedFor: Watcher | undefined;
+  creditBytes = 0;
 
   constructor(
     readonly name: string,
@@ -211,6 +214,8 @@ export class Watcher {
     readonly floor: Revision,
     /** The start revision that the client asked for, or 0. No progress notification is sent for a lower revision. */
     readonly startRevision: Revision,
+    /** The hub's revision when the watcher was created. */
+    readonly createdAt: Revision,
     readonly fragment: boolean,
     readonly progressNotify: boolean,
   ) {

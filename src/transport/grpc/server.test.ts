@@ -522,7 +522,8 @@ describe("streams", () => {
     stream.pause();
     const before = watch.slowSends;
     stream.write(message(Buffer.from([0x1a, 0x00])));
-    await until("the flood began", () => watch.slowSends > before);
+    // A watcher would fall behind if the first message that has to wait already stopped the sender.
+    await until("a mebibyte was accepted", () => watch.slowSends >= before + 64);
     await steadySleep(100);
     const sent = watch.slowSends - before;
     await steadySleep(100);

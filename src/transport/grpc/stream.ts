@@ -1,7 +1,7 @@
 /** A streaming gRPC call, with backpressure in both directions between the client and the handler. */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import { KV } from "../../proto/gen/etcd/rpc_pb";
+import { KV, Watch } from "../../proto/gen/etcd/rpc_pb";
 import type { Answer, ServerStream, StreamHandler } from "../../api/call";
 import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
@@ -9,6 +9,14 @@ import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 /** Reading from the client pauses when the handler's request queue exceeds one of these limits. */
 const queuedMessagesMax = 128;
 const queuedBytesMax = 256 * 1024;
+/**
+ * A watch stream reports backpressure only when this much is queued. Any message above the frame size is queued until
+ * the end of the turn, and that must not make its watchers fall behind.
+ */
+const watchAheadBytesMax = 1024 ** 2;
+const watchAheadMessagesMax = 128;
+/** That applies only while the unread responses of all clients take less than this share of their budget. */
+const watchAheadShareMax = 1 / 32;
 
 type Request = MessageShape<DescMessage>;
 type Done = IteratorResult<Request, undefined>;
@@ -40,6 +48,8 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   #queuedBytes = 0;
   #waiting: { resolve(result: Done): void; reject(error: unknown): void } | undefined;
   #drainWaiters: (() => void)[] = [];
+  /** What has been queued for the client since the stream's queue was last empty. */
+  #aheadBytes = 0;
 
   constructor(...args: ConstructorParameters<typeof GrpcCall>) {
     super(...args);
@@ -122,13 +132,21 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     this.respond();
     this.core.observer.sent?.(this.row, bytes);
     this.connection.wrote();
-    if (!this.head.compressesAnswers) return this.sendMessage(encoded);
+    if (!this.head.compressesAnswers) return this.sendMessage(encoded) || this.#staysAhead(bytes);
     const before = this.#compressing;
     const compressing = this.#sendCompressed(encoded, before).finally(() => {
       if (this.#compressing === compressing) this.#compressing = undefined;
     });
     this.#compressing = compressing;
     return false;
+  }
+
+  /** Counts a message that was queued. Returns true if the handler may continue to send. */
+  #staysAhead(bytes: number): boolean {
+    if (this.method !== Watch.method.watch) return false;
+    this.#aheadBytes += Math.max(bytes, watchAheadBytesMax / watchAheadMessagesMax);
+    const { total, capacity } = this.core.responses;
+    return this.#aheadBytes < watchAheadBytesMax && total < capacity * watchAheadShareMax;
   }
 
   async #sendCompressed(encoded: Encoded, before: Promise<void> | undefined): Promise<void> {
@@ -148,6 +166,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   }
 
   override onDrain(): void {
+    this.#aheadBytes = 0;
     if (this.#drainWaiters.length === 0) return;
     const waiting = this.#drainWaiters;
     this.#drainWaiters = [];

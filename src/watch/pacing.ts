@@ -1,0 +1,53 @@
+/**
+ * Keeps writes from outrunning a watcher that is behind although its client reads. Every stage of delivery moves a
+ * limited number of bytes per turn of the event loop, so the member limits the bytes that it publishes per turn too.
+ */
+import type { Change } from "../state/mvcc/changes";
+import { pacedTurnBytes, pacingCreditBytesMax } from "./bounds";
+import type { Group, Watcher, WatchStream } from "./stream";
+
+export class Pacing {
+  #owedBytes = 0;
+  /** The group and the change that last added to `#owedBytes`. */
+  #group: Group | undefined;
+  #change: Change | undefined;
+
+  /** True if the member should let a turn pass before it applies the next entry. */
+  get isDue(): boolean {
+    return this.#owedBytes >= pacedTurnBytes;
+  }
+
+  /**
+   * Called when a watcher that was behind has been sent `bytes`. As many bytes of later events may be paced for it, so
+   * a slow client affects few writes, and a stalled one none. A replay of old revisions earns no credit, and neither
+   * does a fan-out that the scheduler has deferred: both would slow down other tenants.
+   */
+  served(watcher: Watcher, bytes: number): void {
+    if (watcher.next <= watcher.createdAt + 1 || watcher.stream.isDeferred) return;
+    const { group } = watcher;
+    group.pacedFor = watcher;
+    group.creditBytes = Math.min(pacingCreditBytesMax, group.creditBytes + bytes);
+  }
+
+  /** Called for each new change, with each group that watches it. */
+  published(group: Group, change: Change): void {
+    if (group.creditBytes <= 0 || group.pacedFor?.synced !== false) return;
+    const bytes = (change.packed ?? change.record).length * (group.interest.previous ? 2 : 1);
+    group.creditBytes -= bytes;
+    if (change === this.#change) return;
+    this.#owedBytes += bytes;
+    this.#group = group;
+    this.#change = change;
+  }
+
+  /** Records that the member lets a turn pass. Returns the stream that needs it. */
+  takeTurn(): WatchStream | undefined {
+    this.#owedBytes -= pacedTurnBytes;
+    return this.#group?.pacedFor?.stream;
+  }
+
+  /** Called when the next entry has waited long enough. */
+  forgive(): void {
+    this.#owedBytes = 0;
+  }
+}
