@@ -62,6 +62,7 @@ export function tickLeader(core: Core): void {
   leadership.heartbeatElapsed++;
   if (leadership.heartbeatElapsed >= core.options.heartbeatTicks) {
     leadership.heartbeatElapsed = 0;
+    for (const follower of leadership.progress.values()) follower.lossCheckDue = true;
     sendHeartbeats(core, leadership, true);
   }
 }
@@ -244,7 +245,9 @@ export function leaderOnHeartbeatAnswer(core: Core, message: MessageOf<"heartbea
   // The follower is reachable, so another probe may be sent. The response to that probe will show whether earlier
   // appends were lost.
   follower.probeSent = false;
-  if (follower.state === "probe" || follower.match < core.log.lastIndex) {
+  // Reads cause many more heartbeats than ticks do, and under load some entries are always unacknowledged.
+  if (follower.state === "probe" || (follower.lossCheckDue && follower.match < core.log.lastIndex)) {
+    follower.lossCheckDue = false;
     follower.appendDue = true;
     leadership.flushDue = true;
   }

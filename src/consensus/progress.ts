@@ -24,6 +24,8 @@ export class Progress {
   probeSent = false;
   /** True if an append must be sent to this follower, even if there are no new entries. */
   appendDue = true;
+  /** True if the next heartbeat response starts a check for lost appends. Set once per heartbeat interval. */
+  lossCheckDue = true;
   /** True if the leader has heard from this follower since the last CheckQuorum. */
   recentlyActive: boolean;
   /**

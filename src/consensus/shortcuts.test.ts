@@ -21,6 +21,18 @@ describe("R13: a follower's ReadIndex request", () => {
   });
 });
 
+test("a leader checks for lost appends once per heartbeat interval, however many reads it confirms", () => {
+  const leader = new LoneMember(3).lead(2n, 3n);
+  leader.acknowledge(1, 2n, 3n);
+  leader.raft.propose([new Uint8Array(1)]);
+  const answer = { kind: "heartbeat-answer", from: 2n, term: 1, readRound: 0 } as const;
+  for (let interval = 0; interval < 2; interval++) {
+    leader.tick();
+    expect(leader.hear(answer)).toMatchObject([{ kind: "append", previousIndex: 2, entries: [] }]);
+    expect(leader.hear(answer)).toEqual([]);
+  }
+});
+
 describe("a commit notice", () => {
   const notice = {
     kind: "append",

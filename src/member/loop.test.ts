@@ -76,3 +76,24 @@ test("new entries start being written before committed ones are applied", async 
   await new Promise(setImmediate);
   expect(events).toEqual(["send", "write", "apply"]);
 });
+
+test("the acknowledgements of batches that shared a sync are sent together", async () => {
+  const readies = [1, 2].map(() => ({
+    ...nothing,
+    persist: {},
+    sendAfterPersist: [{ kind: "append-answer" }],
+  }));
+  const raft = { hasReady: () => readies.length > 0, ready: () => readies.shift(), persisted() {} };
+  const events: string[] = [];
+  const peers = { send: () => events.push("queue"), flush: () => events.push("send") };
+  const loop = new ConsensusLoop(
+    raft as never,
+    { append: async () => {} } as never,
+    systemClock,
+    peers as never,
+  );
+  loop.start({ submitQueued() {} } as never);
+  loop.wake();
+  await new Promise(setImmediate);
+  expect(events).toEqual(["send", "queue", "queue", "send"]);
+});

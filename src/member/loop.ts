@@ -53,6 +53,7 @@ interface PendingBatch {
   readonly done?: () => void;
   /** When the batch was passed to the log, in monotonic milliseconds. */
   readonly givenAtMs: number;
+  appended?: Promise<void>;
 }
 
 /**
@@ -273,7 +274,8 @@ export class ConsensusLoop {
     // The disk write starts after this turn. Flush outgoing Raft messages before then, so that the followers write the
     // entries in parallel with the leader.
     this.#flushDue = true;
-    this.#log.append(pending.batch).then(
+    pending.appended = this.#log.append(pending.batch);
+    pending.appended.then(
       () => this.#persisted(pending),
       (error: unknown) => this.#appendFailed(error),
     );
@@ -285,7 +287,9 @@ export class ConsensusLoop {
     } catch (error) {
       return this.#host.fatal(error);
     }
-    this.#turn();
+    // Batches that shared a sync also share a turn, so that their acknowledgements leave in one write.
+    const next = this.#unpersisted[0]?.appended;
+    if (next === undefined || Bun.peek.status(next) !== "fulfilled") this.#turn();
   }
 
   #confirmPersisted(pending: PendingBatch): void {
