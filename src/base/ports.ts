@@ -37,6 +37,11 @@ export interface DiskFile {
    * not be used again.
    */
   sync(): Promise<void>;
+  /**
+   * Opens another handle of this file. Its syncs report every write error from now on, even if another handle has
+   * reported it too. Returns undefined if that is not possible.
+   */
+  reopen?(): DiskFile | undefined;
   truncate(size: number): void;
   /**
    * Reserves disk space up to `size`, so that later writes there cannot fail on a full

@@ -7,6 +7,10 @@ export function wrapSyncs(disk: Disk, around: (sync: () => Promise<void>) => Pro
     write: (offset, bytes) => file.write(offset, bytes),
     read: (offset, length, reusable) => file.read(offset, length, reusable),
     sync: () => around(() => file.sync()),
+    reopen() {
+      const other = file.reopen?.();
+      return other && wrapFile(other);
+    },
     truncate: (size) => file.truncate(size),
     allocate: (size) => file.allocate(size),
     dropCache: () => file.dropCache?.(),

@@ -38,6 +38,19 @@ function registerDiskContract(name: string, make: () => Disk): void {
       expect([...disk.open(`${directory}/a`, "read").read(0, 9)]).toEqual([0, 0, 0, 1]);
     });
 
+    test("a reopened file is the same one, even if another has taken its name", async () => {
+      const file = disk.open(`${directory}/a`, "create");
+      file.write(0, Uint8Array.of(7));
+      disk.remove(`${directory}/a`);
+      disk.open(`${directory}/a`, "create").close();
+      // Only some file systems allow it.
+      const other = file.reopen?.() ?? file;
+      if (other !== file) file.close();
+      await other.sync();
+      expect([...other.read(0, 9)]).toEqual([7]);
+      other.close();
+    });
+
     test("a hard link outlives the original name, and is moved and removed with its directory", async () => {
       const file = disk.open(`${directory}/a`, "create");
       file.write(0, Uint8Array.of(7));

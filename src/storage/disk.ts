@@ -16,7 +16,7 @@ import {
   writeSync,
 } from "node:fs";
 import { access, constants as modes, copyFile, link, open, rm, stat, unlink } from "node:fs/promises";
-import { constants } from "node:os";
+import { constants, release } from "node:os";
 import { dirname, resolve } from "node:path";
 import { freeBytesOf, sizeBytesOf } from "../base/files/file-system-size";
 import type { Disk, DiskFile } from "../base/ports";
@@ -45,10 +45,20 @@ export function reserve(descriptor: number, size: number, library: Libc | undefi
   }
 }
 
+/** The `statfs` types of ext4 and XFS. */
+const errorTrackingTypes: ReadonlySet<number> = new Set([0xef53, 0x58465342]);
+
+/** Whether a failed write is known to be reported to every open handle. Older kernels tell only the first that syncs. */
+function reportsErrorsPerHandle(path: string): boolean {
+  const isRecentLinux = process.platform === "linux" && Number.parseInt(release(), 10) >= 5;
+  return isRecentLinux && errorTrackingTypes.has(statfsSync(path).type);
+}
+
 class SystemFile implements DiskFile {
   readonly #descriptor: number;
   readonly #path: string;
   readonly #library: () => Libc | undefined;
+  #mayReopen: boolean | undefined;
 
   constructor(descriptor: number, path: string, library: () => Libc | undefined) {
     this.#descriptor = descriptor;
@@ -78,6 +88,19 @@ class SystemFile implements DiskFile {
     return new Promise((resolve, reject) => {
       fdatasync(this.#descriptor, (error) => (error ? reject(error) : resolve()));
     });
+  }
+
+  reopen(): DiskFile | undefined {
+    // Unlike the file's name, this path cannot lead to another file.
+    const path = `/proc/self/fd/${this.#descriptor}`;
+    try {
+      this.#mayReopen ??= reportsErrorsPerHandle(path);
+      return this.#mayReopen ? new SystemFile(openSync(path, "r+"), this.#path, this.#library) : undefined;
+    } catch {
+      // The process is out of descriptors, or /proc is not mounted.
+      this.#mayReopen = false;
+      return undefined;
+    }
   }
 
   truncate(size: number): void {

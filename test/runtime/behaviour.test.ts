@@ -112,6 +112,21 @@ test("the process exits while a Worker is blocked in a read", async () => {
   expect(await child.exited).toBe(3);
 });
 
+test("the thread pool can have more threads than there are cores", async () => {
+  const size = navigator.hardwareConcurrency + 2;
+  // Each call occupies a thread, because a FIFO without a writer cannot be opened.
+  const blocking = program(`
+    const { open, stat } = require("node:fs/promises");
+    const fifo = import.meta.dir + "/fifo";
+    Bun.spawnSync(["mkfifo", fifo]);
+    for (let i = 1; i < ${size}; i++) void open(fifo, "r"), await stat(fifo);
+    process.kill(process.pid, "SIGKILL");`);
+  const env = { ...process.env, UV_THREADPOOL_SIZE: String(size) };
+  const child = Bun.spawn([process.execPath, blocking], { env, timeout: 60_000 });
+  await child.exited;
+  expect(child.signalCode).toBe("SIGKILL");
+});
+
 test("the variables for garbage collection and memory release are read at startup", async () => {
   // Several timers, so that one pause of the process cannot use up the whole time.
   const waiting = program("for (let round = 0; round < 6; round++) await Bun.sleep(100);");

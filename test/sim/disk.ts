@@ -69,6 +69,8 @@ class Inode {
   unsynced: FileOperation[] = [];
   /** The number of operations that have been synced so far. */
   settled = 0;
+  /** The error codes of all failed syncs. */
+  readonly errors: string[] = [];
 
   static of(bytes: Uint8Array<ArrayBuffer>): Inode {
     const inode = new Inode();
@@ -142,6 +144,8 @@ interface RunningSync {
   readonly inode: Inode;
   /** The sync covers the operations of the file before this number, counted from the file's creation. */
   readonly upTo: number;
+  /** How many of the file's errors the handle has reported, or were reported before it was opened. */
+  readonly seen: { errors: number };
   readonly done: PromiseWithResolvers<void>;
 }
 
@@ -189,9 +193,9 @@ export class SimulatedDisk implements Disk {
     this.#syncErrorCode = code;
   }
 
-  /** Completes the oldest running sync. Returns false if there is none. */
-  completeSync(): boolean {
-    const running = this.#running.shift();
+  /** Completes a running sync, by default the oldest. Returns false if there is none. */
+  completeSync(at = 0): boolean {
+    const [running] = this.#running.splice(at, 1);
     if (running === undefined) return false;
     this.#finishSync(running);
     return true;
@@ -335,6 +339,7 @@ export class SimulatedDisk implements Disk {
 
   #handle(inode: Inode, mode: "create" | "open" | "read"): DiskFile {
     const life = this.#life;
+    const seen = { errors: inode.errors.length };
     let open = true;
     const use = (): void => {
       if (this.#cut || life !== this.#life) throw new PowerCutError("the file was opened before the restart");
@@ -372,7 +377,7 @@ export class SimulatedDisk implements Disk {
           return Promise.reject(error);
         }
         const upTo = inode.settled + inode.unsynced.length;
-        const running = { inode, upTo, done: Promise.withResolvers<void>() };
+        const running = { inode, upTo, seen, done: Promise.withResolvers<void>() };
         if (this.#manualSync) this.#running.push(running);
         else if (this.#scheduleSync === undefined) this.#finishSync(running);
         else {
@@ -387,6 +392,7 @@ export class SimulatedDisk implements Disk {
         }
         return running.done.promise;
       },
+      reopen: () => this.#handle(inode, mode),
       truncate: (size) => change({ kind: "truncate", size }),
       allocate: (size) => change({ kind: "allocate", size }),
       size: () => {
@@ -409,18 +415,19 @@ export class SimulatedDisk implements Disk {
     inode.unsynced.push(part);
   }
 
-  #finishSync({ inode, upTo, done }: RunningSync): void {
+  #finishSync({ inode, upTo, seen, done }: RunningSync): void {
     // A later sync may have been faster and covered the same operations.
     const covered = inode.settle(Math.max(0, upTo - inode.settled));
     if (this.#syncErrors > 0) {
       this.#syncErrors--;
       // As on Linux, the written bytes now count as synced. Readers still see them, but no
       // later sync writes them to disk.
-      done.reject(errno(this.#syncErrorCode, "the simulated disk failed to sync"));
-      return;
-    }
-    for (const operation of covered) inode.durable.apply(operation);
-    done.resolve();
+      inode.errors.push(this.#syncErrorCode);
+    } else for (const operation of covered) inode.durable.apply(operation);
+    // Each handle reports an error once, to whichever of its syncs ends first.
+    if (seen.errors === inode.errors.length) return done.resolve();
+    seen.errors = inode.errors.length;
+    done.reject(errno(inode.errors.at(-1)!, "the simulated disk failed to sync"));
   }
 
   /** The size of all files together. */

@@ -63,8 +63,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     patches: [
       {
         file: "src/storage/wal/segmented-log.ts",
-        find: "const refusal = await this.#sync();",
-        replace: "const refusal = undefined as LogFullError | undefined; void this.#sync();",
+        find: "try {\n      await file.sync();",
+        replace: "try {\n      await void file.sync().catch(() => {});",
       },
     ],
   },

@@ -5,8 +5,9 @@
  */
 import { ptr } from "bun:ffi";
 import { readdirSync, readlinkSync } from "node:fs";
-import { totalmem } from "node:os";
+import { availableParallelism, totalmem } from "node:os";
 import { openLibrary } from "../../storage/libc";
+import { syncsMax } from "../../storage/wal/sync-overlap";
 
 /**
  * With 16 GiB of memory or more, the runtime lets the heap grow to three times its live size before it collects
@@ -29,6 +30,8 @@ function heapGrowthSettings(): Record<string, string> {
 }
 
 export const runtimeSettings: Readonly<Record<string, string>> = {
+  // The default is one thread per core. Syncs of the log must not wait for each other, or for compression.
+  UV_THREADPOOL_SIZE: String(Math.max(syncsMax + 2, availableParallelism())),
   // By default, two timers each start a collection about every second, even if little was allocated. A collection
   // pauses the event loop for about 3 ms, so in a cluster of three members more than 1 % of the writes would wait for
   // one.

@@ -12,6 +12,7 @@ import { type Scan, scanLog } from "./recovery";
 import { clearFrom, moveUncertain, removeInOrder, scanAgain, unfinishedName } from "./repair";
 import { segmentName, segmentSequence } from "./segment";
 import { SegmentedLog } from "./segmented-log";
+import type { SyncOverlap } from "./sync-overlap";
 import type {
   DurableLog,
   LogEncoding,
@@ -39,6 +40,7 @@ interface CreateLogOptions {
   readonly observer?: LogObserver | undefined;
   readonly keyRing?: LogKeys | undefined;
   readonly encoding?: LogEncoding | undefined;
+  readonly overlap?: SyncOverlap | undefined;
 }
 
 interface OpenLogOptions {
@@ -55,6 +57,7 @@ interface OpenLogOptions {
   readonly observer?: LogObserver | undefined;
   readonly keyRing?: LogKeys | undefined;
   readonly encoding?: LogEncoding | undefined;
+  readonly overlap?: SyncOverlap | undefined;
 }
 
 /** Whether the directory has a log, even a damaged one. It must then be opened, not created. */

@@ -8,7 +8,8 @@ import type { Disk } from "../../base/ports";
 import { SeededRng } from "../../base/rng";
 import { PowerCutError, SimulatedDisk } from "../../../test/sim/disk";
 import { wrapSyncs } from "../disk-wrap";
-import { createLog, LogFailedError, LogFullError, logExists, openLog } from "./open-log";
+import { createLog, LogDamagedError, LogFailedError, LogFullError, logExists, openLog } from "./open-log";
+import { SyncOverlap, syncsMax } from "./sync-overlap";
 import { compressing, testLogKeys } from "./test-support";
 import type { DurableLog, LogBatch, LogEncoding, LogKeys, RecoveredLog } from "./types";
 
@@ -82,6 +83,12 @@ class CheckFailed extends Error {
   override readonly name = "CheckFailed";
 }
 
+class ConstantOverlap extends SyncOverlap {
+  override allows(): boolean {
+    return true;
+  }
+}
+
 /** Uses a log like a member over several process runs, and checks the log at the start of each. */
 class Driver {
   log: DurableLog | undefined;
@@ -98,6 +105,8 @@ class Driver {
   cuts = 0;
   snapshots = 0;
   compressions = 0;
+  overtakings = 0;
+  overlap: SyncOverlap | undefined;
 
   /** Batches that may not be on disk yet, oldest first. They are appended again when the disk was full. */
   #unpersisted: { readonly batch: LogBatch; readonly done: PromiseWithResolvers<void> }[] = [];
@@ -135,6 +144,13 @@ class Driver {
     return this.history[this.acknowledged]!;
   }
 
+  #completeSync(): void {
+    const { runningSyncs } = this.simulated;
+    const at = runningSyncs > 1 ? this.rng.below(runningSyncs) : 0;
+    if (at > 0) this.overtakings++;
+    this.simulated.completeSync(at);
+  }
+
   /** Completes syncs until the promise is settled or the power is cut. */
   async settle<Value>(promise: Promise<Value>): Promise<Value> {
     const watch = { settled: false };
@@ -146,14 +162,14 @@ class Driver {
       await ticks();
       if (watch.settled) return promise;
       this.offerAgain();
-      this.simulated.completeSync();
+      this.#completeSync();
     }
     throw new CheckFailed("an operation of the log never finished");
   }
 
   /** Starts the log, new or old, and checks what it found. */
   async start(): Promise<void> {
-    const options = { directory, disk: this.disk, segmentBytes, ...this.#encoding() };
+    const options = { directory, disk: this.disk, segmentBytes, overlap: this.overlap, ...this.#encoding() };
     if (!logExists(directory, this.disk)) {
       if (this.acknowledged > 0) throw new CheckFailed("the whole log is gone");
       this.log = await this.settle(createLog({ ...options, identity }));
@@ -315,10 +331,10 @@ class Driver {
       if (rng.below(2) === 0) this.applied = index;
     } else {
       await ticks();
-      if (rng.below(2) === 0) this.simulated.completeSync();
+      if (rng.below(2) === 0) this.#completeSync();
     }
     if (rng.below(3) === 0) await ticks();
-    if (rng.below(3) === 0) this.simulated.completeSync();
+    if (rng.below(3) === 0) this.#completeSync();
     this.offerAgain();
   }
 
@@ -375,10 +391,22 @@ const forgetsDirectories: Wrap = (disk) => ({
   syncDirectoryLater: async () => {},
 });
 
+/** A planted fault: overlapping syncs share a handle, so only one of them learns of an error. */
+const sharesHandles: Wrap = (disk) => ({
+  ...wrapSyncs(disk, (sync) => sync()),
+  open(path, mode) {
+    const file = disk.open(path, mode);
+    return { ...file, reopen: () => ({ ...file, close: () => {} }) };
+  },
+});
+
+/** Syncs overlap if the seed is even. */
 function makeDriver(seed: number, wrap: Wrap = sound): Driver {
   const rng = new SeededRng(seed);
   const simulated = new SimulatedDisk(rng.fork(1), { manualSync: true });
-  return new Driver(simulated, wrap(simulated), rng.fork(2), rng.fork(3));
+  const driver = new Driver(simulated, wrap(simulated), rng.fork(2), rng.fork(3));
+  if (seed % 2 === 0) driver.overlap = new ConstantOverlap();
+  return driver;
 }
 
 /** Cuts the power at the given operation, cuts it once more later, and ends without faults. */
@@ -475,11 +503,12 @@ describe("[P1] power failures", () => {
   });
 
   test("random runs with power failures, kills and failed syncs lose nothing acknowledged", async () => {
-    const seen = { lives: 0, repairs: 0, cuts: 0, snapshots: 0, compressions: 0 };
+    const seen = { lives: 0, repairs: 0, cuts: 0, snapshots: 0, compressions: 0, overtakings: 0 };
     const failure = await firstFailure(async (seed) => {
       const driver = await randomRun(seed);
       seen.lives += driver.lives;
       seen.repairs += driver.repairs;
+      seen.overtakings += driver.overtakings;
       seen.cuts += driver.cuts;
       seen.compressions += driver.compressions;
       seen.snapshots += driver.snapshots;
@@ -489,6 +518,7 @@ describe("[P1] power failures", () => {
     expect(seen.lives).toBeGreaterThan(randomRuns * 4);
     expect(seen.repairs).toBeGreaterThan(randomRuns / 4);
     expect(seen.compressions).toBeGreaterThan(randomRuns * 20);
+    expect(seen.overtakings).toBeGreaterThan(randomRuns * 4);
     expect(seen.cuts).toBeGreaterThan(randomRuns / 4);
     expect(seen.snapshots).toBeGreaterThan(randomRuns / 4);
   });
@@ -547,17 +577,6 @@ describe("failed syncs", () => {
     expect(simulated.operations - before).toBe(2);
   });
 
-  test("never run two at a time on one log", async () => {
-    const driver = makeDriver(7);
-    await driver.start();
-    let most = 0;
-    for (let i = 0; i < 200; i++) {
-      await driver.step();
-      most = Math.max(most, driver.simulated.runningSyncs);
-    }
-    expect(most).toBe(1);
-  });
-
   test("an append resolves only when its sync is done", async () => {
     const driver = makeDriver(3);
     await driver.start();
@@ -572,6 +591,118 @@ describe("failed syncs", () => {
     driver.simulated.completeSync();
     await wait;
   });
+});
+
+describe("overlapping syncs", () => {
+  /** Appends `count` batches in separate turns, and completes no sync. */
+  async function syncing(count: number, wrap?: Wrap, seed = 2): Promise<Driver> {
+    const driver = makeDriver(seed, wrap);
+    await driver.start();
+    for (let index = 1; index <= count; index++) {
+      void driver.append({ entries: [{ index, term: 1, kind: "command", data: new Uint8Array(3) }] });
+      await ticks();
+    }
+    return driver;
+  }
+
+  async function complete({ simulated }: Driver, at: number): Promise<void> {
+    expect(simulated.completeSync(at)).toBe(true);
+    await ticks();
+  }
+
+  test("are limited in number, and are not used on a fast disk", async () => {
+    expect((await syncing(8)).simulated.runningSyncs).toBe(syncsMax);
+    expect((await syncing(8, sound, 7)).simulated.runningSyncs).toBe(1);
+  });
+
+  test("acknowledge a batch when its own and all earlier syncs are done", async () => {
+    const driver = await syncing(3);
+    await complete(driver, 1);
+    expect(driver.acknowledged).toBe(0);
+    await complete(driver, 0);
+    expect(driver.acknowledged).toBe(2);
+  });
+
+  test("leave an unsynced end, whichever of their frames survive", async () => {
+    for (let kept = 0; kept < 16; kept++) {
+      const driver = await syncing(4);
+      await complete(driver, 0);
+      driver.simulated.cutPower();
+      // Three frames and a marker are unsynced.
+      let write = 0;
+      driver.simulated.restart(() => ((kept >> write++) & 1 ? "kept" : "dropped"));
+      expect(write).toBe(4);
+      await driver.restart();
+      await driver.finish();
+    }
+  });
+
+  test("do not hide damage to an acknowledged frame", async () => {
+    const driver = await syncing(3);
+    const { simulated: disk } = driver;
+    const { path } = driver.log!.files[0]!;
+    await complete(driver, 0);
+    await driver.restart();
+    disk.flipBit(path, Buffer.from(disk.content(path)).indexOf("KLOG", 1) + 70, 0);
+    const opening = openLog({ directory, disk, segmentBytes, tailBytesMax: 0, appliedIndex: 0 });
+    await expect(driver.settle(opening)).rejects.toThrow(LogDamagedError);
+  });
+
+  test.each([0, 1, 2])("are all undone if sync %d finds the disk full", async (at) => {
+    const driver = await syncing(3);
+    driver.simulated.failSyncs(1, "ENOSPC");
+    for (const next of [at, 0, 0]) await complete(driver, next);
+    expect([driver.refusals, driver.log!.lastIndex]).toEqual([3, 0]);
+    await driver.settle(driver.append({ entries: [] }));
+    driver.simulated.cutPower();
+    await driver.restart();
+    await driver.start();
+    expect(driver.log!.lastIndex).toBe(3);
+  });
+
+  test("end before a later write is refused", async () => {
+    const driver = await syncing(1);
+    driver.log!.files[0]!.file.write = () => {
+      throw Object.assign(new Error("no space"), { code: "ENOSPC" });
+    };
+    void driver.append({ entries: [], hardState: { term: 2, vote: 0n, commit: 0 } });
+    await ticks();
+    expect(driver.refusals).toBe(0);
+    await complete(driver, 0);
+    expect([driver.acknowledged, driver.refusals]).toEqual([1, 1]);
+  });
+
+  test("each learn of a write error, and a build in which they share a handle is caught", async () => {
+    async function run(wrap: Wrap): Promise<void> {
+      // The second sync gets the error, but its thread is slow to report that.
+      const isLate = () => new Promise<void>(() => {});
+      const driver = await syncing(2, (disk) => wrapSyncs(wrap(disk), (sync) => sync().catch(isLate)));
+      driver.simulated.failSyncs(1);
+      await complete(driver, 1);
+      await complete(driver, 0);
+      driver.simulated.cutPower();
+      await driver.restart();
+      await driver.finish();
+    }
+    await run(sound);
+    await expect(run(sharesHandles)).rejects.toThrow(CheckFailed);
+  });
+});
+
+test("appends do not wait for the preparation of the next segment", async () => {
+  const simulated = new SimulatedDisk(new SeededRng(1));
+  const disk = {
+    ...wrapSyncs(simulated, (sync) => sync()),
+    syncDirectoryLater: () => new Promise<void>(() => {}),
+  };
+  const log = await createLog({ directory, disk, identity, segmentBytes });
+  await log.append({
+    entries: [{ index: 1, term: 1, kind: "command", data: new Uint8Array(segmentBytes / 2) }],
+  });
+  expect(simulated.list(directory)).toHaveLength(2);
+  const appended = log.append({ entries: [], hardState: { term: 2, vote: 0n, commit: 1 } });
+  await ticks();
+  expect(Bun.peek.status(appended)).toBe("fulfilled");
 });
 
 describe("a full disk", () => {

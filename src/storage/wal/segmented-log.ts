@@ -2,7 +2,7 @@
 import { assert } from "../../base/assert";
 import type { Entry, HardState } from "../../consensus/types";
 import type { LogIndex, Term } from "../../base/ids";
-import type { Disk } from "../../base/ports";
+import type { Disk, DiskFile } from "../../base/ports";
 import type { EntryIndex } from "./entry-index";
 import { fullError, isFull, LogClosedError, LogFailedError, type LogFullError } from "./errors";
 import { EntryReader } from "./entry-reader";
@@ -10,6 +10,7 @@ import { FrameBuilder, frameAlignment, type FrameFields, frameHeaderBytes, Frame
 import { compressionOf, PendingFrame, type QueuedBatch } from "./pending-frame";
 import { removeInOrder } from "./repair";
 import { type Segment, segmentName, startReserveBytes } from "./segment";
+import { SyncOverlap, syncsMax } from "./sync-overlap";
 import type { DurableLog, LogBatch, LogEncoding, LogIdentity, LogKeys, LogObserver } from "./types";
 import { verifySegment } from "./verify";
 import { messageOf } from "../../base/errors";
@@ -34,6 +35,20 @@ interface LogOptions {
   readonly observer?: LogObserver | undefined;
   readonly encoding?: LogEncoding | undefined;
   readonly keyRing?: LogKeys | undefined;
+  readonly overlap?: SyncOverlap | undefined;
+}
+
+/** A frame that is written, but not acknowledged yet. */
+interface SyncingFrame {
+  readonly frame: PendingFrame;
+  /** The handle through which the frame is synced. */
+  readonly file: DiskFile;
+  /** The log's end and chain after this frame. */
+  readonly end: number;
+  readonly chain: bigint;
+  readonly startedAtMs: number;
+  /** Undefined while the sync is running. */
+  durationMs: number | undefined;
 }
 
 /** The state of a log when it was created or opened. */
@@ -98,9 +113,17 @@ export class SegmentedLog implements DurableLog {
   readonly #builder = new FrameBuilder();
   readonly #small = new FrameBuilder(1024);
   #pending: PendingFrame | undefined;
-  /** The frame that is being synced. */
-  #syncing: PendingFrame | undefined;
+  /** Oldest first. All of them are in the active segment. */
+  readonly #syncing: SyncingFrame[] = [];
+  /** Set from the time that a sync finds the disk full until the other running syncs have ended. */
+  #refusal: LogFullError | undefined;
+  /** Further handles of the active segment, for overlapping syncs. */
+  readonly #handles: DiskFile[] = [];
+  readonly #overlap: SyncOverlap;
+  /** Tells `close` that a sync has ended. */
+  #onSyncEnd: (() => void) | undefined;
   #pumping: Promise<void> | undefined;
+  #preparing: Promise<void> | undefined;
   #spare: Segment["file"] | undefined;
   #prepareAgainAt = 0;
   /** If the active segment's sequence number is below this, the next frame starts a new segment. `roll` sets it. */
@@ -118,6 +141,7 @@ export class SegmentedLog implements DurableLog {
     this.#observer = options.observer ?? {};
     this.#encoding = options.encoding;
     this.#keyRing = options.keyRing;
+    this.#overlap = options.overlap ?? new SyncOverlap();
     this.#segmentBytes = segmentBytes;
     this.#startReserveBytes = startReserveBytes(segmentBytes);
     this.#startEnd = state.end + Math.min(bytesPerStartMax, this.#startReserveBytes / reservedStarts);
@@ -172,7 +196,9 @@ export class SegmentedLog implements DurableLog {
     if (this.#closed) return Promise.reject(new LogClosedError("the log is closed"));
     const { entries, hardState, snapshot } = batch;
     if (entries.length === 0 && hardState === undefined && snapshot === undefined) {
-      return (this.#pending ?? this.#syncing)?.batches.at(-1)!.done.promise ?? Promise.resolve();
+      return (
+        (this.#pending ?? this.#syncing.at(-1)?.frame)?.batches.at(-1)!.done.promise ?? Promise.resolve()
+      );
     }
     const refusal = this.#misfit(batch);
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -217,7 +243,10 @@ export class SegmentedLog implements DurableLog {
     (this.#pending ??= new PendingFrame()).add(queued, resets);
   }
 
-  /** Writes and syncs frames until none is pending. Never runs concurrently with itself. */
+  /**
+   * Writes frames and starts their syncs, until none is pending or the next one must wait for a running sync. Never runs
+   * concurrently with itself.
+   */
   async #pump(): Promise<void> {
     // Batches that are appended in the same turn of the event loop share the first write.
     await undefined;
@@ -227,32 +256,120 @@ export class SegmentedLog implements DurableLog {
         await compression;
         continue;
       }
+      const isOverlapping = this.#syncing.length > 0;
+      const handle = isOverlapping && this.#mayOverlap(this.#pending) ? this.#idleHandle() : undefined;
+      if (isOverlapping && handle === undefined) break;
       try {
         if (this.#needsNewSegment(this.#pending.storedBytes)) await this.#roll();
         if (this.#pending === undefined) break;
-        this.#writeReady();
+        void this.#syncFrame(this.#writeReady(), handle ?? this.#active.file);
       } catch (error) {
         if (isFull(error)) {
+          this.#builder.clear();
+          // Batches are settled in order, so this frame is tried again after the running syncs.
+          if (isOverlapping) break;
           this.#refusePending(fullError(error));
           // Each frame's header records how far the log is synced. This frame did not fit on the disk, so try to record
           // the synced offset in a sync marker, which is much smaller.
-          this.#writeMarker();
+          if (this.#synced === this.#end) this.#writeMarker();
           continue;
         }
         this.#fail(error);
         break;
       }
-      const refusal = await this.#sync();
-      if (refusal !== undefined) this.#refuseSyncing(refusal);
-      const syncing = this.#syncing;
-      // `#syncing` was cleared if the sync or a concurrent `cut` failed. The frame's promise is then already rejected.
-      if (syncing === undefined) continue;
-      this.#syncing = undefined;
-      syncing.resolve();
-      if ((this.#pending?.readyCount ?? 0) === 0) this.#writeMarker();
-      await this.#prepareAhead();
     }
     this.#pumping = undefined;
+  }
+
+  #mayOverlap({ storedBytes, plainBytes }: PendingFrame): boolean {
+    const oldestMs = this.#nowMs() - this.#syncing[0]!.startedAtMs;
+    return (
+      this.#syncing.length < syncsMax &&
+      this.#refusal === undefined &&
+      this.#overlap.allows(oldestMs, this.#end - this.#synced + plainBytes) &&
+      !this.#needsNewSegment(storedBytes)
+    );
+  }
+
+  /**
+   * Returns a handle of the active segment that no sync is using. Linux reports a write error once per handle, so of two
+   * syncs that shared one, the wrong one could succeed. The handle must be open before its frame is written.
+   */
+  #idleHandle(): DiskFile | undefined {
+    const { file } = this.#active;
+    const idle = [file, ...this.#handles].find((handle) =>
+      this.#syncing.every((sync) => sync.file !== handle),
+    );
+    if (idle !== undefined) return idle;
+    const opened = file.reopen?.();
+    if (opened !== undefined) this.#handles.push(opened);
+    return opened;
+  }
+
+  #closeHandles(): void {
+    for (const handle of this.#handles.splice(0)) handle.close();
+  }
+
+  /** Syncs the frame that was just written. */
+  async #syncFrame(frame: PendingFrame, file: DiskFile): Promise<void> {
+    const startedAtMs = this.#nowMs();
+    const sync: SyncingFrame = {
+      frame,
+      file,
+      end: this.#end,
+      chain: this.#chain,
+      startedAtMs,
+      durationMs: undefined,
+    };
+    const isOverlapping = this.#syncing.push(sync) > 1;
+    try {
+      await file.sync();
+    } catch (error) {
+      if (isFull(error)) this.#refusal ??= fullError(error);
+      else this.#fail(error);
+    }
+    sync.durationMs = this.#nowMs() - startedAtMs;
+    this.#overlap.synced(sync.durationMs, isOverlapping);
+    this.#onSyncEnd?.();
+    if (this.#failed !== undefined) return;
+    if (this.#refusal === undefined) this.#acknowledge();
+    else if (!this.#isSyncRunning) this.#refuseSyncing(this.#refusal);
+  }
+
+  get #isSyncRunning(): boolean {
+    return this.#syncing.some(({ durationMs }) => durationMs === undefined);
+  }
+
+  /**
+   * Resolves the frames whose own and earlier syncs have all succeeded. A later sync proves nothing about an earlier
+   * frame, because it skips pages whose write has failed.
+   */
+  #acknowledge(): void {
+    const syncing = this.#syncing;
+    if (syncing[0]!.durationMs === undefined) return;
+    while (syncing[0]?.durationMs !== undefined) {
+      const { frame, end, chain, durationMs } = syncing.shift()!;
+      this.#noteSynced(end, chain, durationMs!);
+      frame.resolve();
+    }
+    if (syncing.length > 0 || (this.#pending?.readyCount ?? 0) === 0) this.#writeMarker();
+    if (this.#pending !== undefined) this.#pumping ??= this.#pump();
+    this.#prepareAhead();
+  }
+
+  #noteSynced(end: number, chain: bigint, durationMs: number): void {
+    this.#observer.synced?.(durationMs, end - this.#synced);
+    this.#synced = end;
+    this.#syncedChain = chain;
+  }
+
+  #nowMs(): number {
+    return this.#observer.monotonicMs?.() ?? 0;
+  }
+
+  /** Each running sync may add a marker when it ends. */
+  get #markerSpaceBytes(): number {
+    return markerSpaceBytes + this.#syncing.length * frameHeaderBytes;
   }
 
   #needsNewSegment(frameBytes: number): boolean {
@@ -261,7 +378,8 @@ export class SegmentedLog implements DurableLog {
     if (used === slotAt + frameHeaderBytes) return false;
     const keptBytes = this.#end + frameBytes <= this.#startEnd ? 0 : this.#startReserveBytes;
     return (
-      roundUp(used + frameBytes) + markerSpaceBytes + keptBytes > Math.max(this.#segmentBytes, allocated)
+      roundUp(used + frameBytes) + this.#markerSpaceBytes + keptBytes >
+      Math.max(this.#segmentBytes, allocated)
     );
   }
 
@@ -270,13 +388,13 @@ export class SegmentedLog implements DurableLog {
   }
 
   /** Writes the batches that do not wait for compression. The others stay pending. */
-  #writeReady(): void {
+  #writeReady(): PendingFrame {
     const { batches, readyCount } = this.#pending!;
     if (readyCount === batches.length) return this.#writePending();
     this.#pending = undefined;
     for (const queued of batches.slice(0, readyCount)) this.#enqueue(queued);
     try {
-      this.#writePending();
+      return this.#writePending();
     } finally {
       // If the write has failed, these batches are refused with it.
       for (const queued of batches.slice(readyCount)) this.#enqueue(queued);
@@ -284,7 +402,7 @@ export class SegmentedLog implements DurableLog {
   }
 
   /** Writes the pending frame to the page cache, without a sync, and adds its entries to the index. */
-  #writePending(): void {
+  #writePending(): PendingFrame {
     const pending = this.#pending!;
     const segment = this.#active;
     const offsets = pending.encode(
@@ -293,10 +411,9 @@ export class SegmentedLog implements DurableLog {
       this.#keyRing?.keys.active,
     );
     const { frame, chain } = this.#builder.finish(this.#fields(FrameType.batch, this.#end));
-    this.#preallocate(segment, segment.used + frame.length + markerSpaceBytes);
-    const startedAtMs = this.#observer.monotonicMs?.() ?? 0;
-    segment.file.write(segment.used, frame);
-    this.#observer.written?.((this.#observer.monotonicMs?.() ?? 0) - startedAtMs);
+    this.#preallocate(segment, segment.used + frame.length + this.#markerSpaceBytes);
+    const durationMs = this.#write(frame);
+    this.#observer.written?.(durationMs);
     if (frame.length < pending.plainBytes) this.#observer.saved?.(pending.plainBytes - frame.length);
 
     const index = this.#index;
@@ -319,10 +436,20 @@ export class SegmentedLog implements DurableLog {
     segment.used += frame.length;
     this.#end += frame.length;
     this.#chain = chain;
-    this.#syncing = pending;
     this.#pending = undefined;
     this.#full = undefined;
     this.#builder.clear();
+    return pending;
+  }
+
+  /** Writes a frame at the end of the active segment, and returns the duration in milliseconds. */
+  #write(frame: Uint8Array): number {
+    const { file, used } = this.#active;
+    const startedAtMs = this.#nowMs();
+    file.write(used, frame);
+    const durationMs = this.#nowMs() - startedAtMs;
+    if (this.#syncing.length > 0) this.#overlap.written(durationMs);
+    return durationMs;
   }
 
   #preallocate(segment: Segment, bytes: number): void {
@@ -332,12 +459,11 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Syncs the active segment. Returns an error when the disk has no space. After any other error the log
-   * cannot be used any more.
+   * Syncs the active segment while no frame is being synced. Returns an error when the disk has no space. After any
+   * other error the log cannot be used any more.
    */
   async #sync(): Promise<LogFullError | undefined> {
-    const target = this.#end;
-    const started = this.#observer.monotonicMs?.() ?? 0;
+    const startedAtMs = this.#nowMs();
     try {
       await this.#active.file.sync();
     } catch (error) {
@@ -345,10 +471,7 @@ export class SegmentedLog implements DurableLog {
       this.#fail(error);
       return undefined;
     }
-    const bytes = target - this.#synced;
-    this.#synced = target;
-    this.#syncedChain = this.#chain;
-    this.#observer.synced?.((this.#observer.monotonicMs?.() ?? 0) - started, bytes);
+    this.#noteSynced(this.#end, this.#chain, this.#nowMs() - startedAtMs);
     return undefined;
   }
 
@@ -359,34 +482,38 @@ export class SegmentedLog implements DurableLog {
     this.#active.used = this.#end - this.#active.position;
   }
 
-  /** Handles a sync that failed on a full disk. The frame counts as not written. The log continues in a new segment. */
+  /**
+   * Handles a sync that failed on a full disk. All unacknowledged frames count as not written. The log continues in a
+   * new segment.
+   */
   #refuseSyncing(error: LogFullError): void {
-    const syncing = this.#syncing;
-    this.#syncing = undefined;
+    const frames = this.#syncing.splice(0).map(({ frame }) => frame);
+    this.#refusal = undefined;
     // Batches appended during the sync come after the failed frame in the log, so they must fail too.
     this.#refusePending(error);
-    syncing?.undo?.();
+    for (const frame of frames.toReversed()) frame.undo?.();
+    this.#closeHandles();
     this.#cutUnsynced();
     this.#spoiled = true;
     // Overwrites the failed frame with a sync marker, so that recovery does not find the refused entries.
     if (this.#active.used > 0) this.#writeMarker();
     // No part of this segment was synced, so it is dropped. The next segment reuses its file name.
     else this.#index.segments.pop()!.file.close();
-    syncing?.reject(error);
+    for (const frame of frames) frame.reject(error);
   }
 
   /**
-   * Appends a sync marker: an empty frame which records that all earlier frames are synced. Recovery then knows that a
-   * bad frame before the marker is corruption, not a torn write. If another batch is ready, no marker is needed,
+   * Appends a sync marker: an empty frame which records how far the log is synced. Recovery then knows that a
+   * bad frame before that position is corruption, not a torn write. If another batch is ready, no marker is needed,
    * because every frame's header records how far the log is synced.
    */
   #writeMarker(): void {
     const segment = this.#active;
-    if (this.#synced !== this.#end || segment.used + frameHeaderBytes > segment.allocated) return;
+    if (segment.used + frameHeaderBytes > segment.allocated) return;
     this.#small.clear();
     const { frame, chain } = this.#small.finish(this.#fields(FrameType.marker, this.#end));
     try {
-      segment.file.write(segment.used, frame);
+      this.#write(frame);
     } catch (error) {
       // A full disk is tolerated: the marker only helps recovery to tell damage from a torn write.
       if (!isFull(error)) this.#fail(error);
@@ -401,9 +528,11 @@ export class SegmentedLog implements DurableLog {
 
   /** Continues the log in the next file. Before that, everything written to the current one is synced. */
   async #roll(): Promise<void> {
+    await this.#preparing;
+    if (this.#failed !== undefined) throw this.#failed;
     if (this.#spare === undefined) await this.#prepare();
     if (this.#synced !== this.#end) {
-      // Only a sync marker can be unsynced here. If the disk is full, the marker is dropped. That is safe, because the
+      // Only sync markers can be unsynced here. If the disk is full, they are dropped. That is safe, because the
       // new segment's first frame also records how far the log is synced.
       if ((await this.#sync()) !== undefined) this.#cutUnsynced();
       if (this.#failed !== undefined) throw this.#failed;
@@ -423,6 +552,7 @@ export class SegmentedLog implements DurableLog {
     if (this.#snapshot !== undefined) builder.snapshot(this.#snapshot);
     const { frame, chain } = builder.finish(this.#fields(FrameType.start, this.#end));
     this.#spare!.write(0, frame);
+    this.#closeHandles();
     const used = frame.length + frameHeaderBytes;
     index.segments.push({
       sequence,
@@ -465,16 +595,17 @@ export class SegmentedLog implements DurableLog {
     this.#spare = file;
   }
 
-  async #prepareAhead(): Promise<void> {
+  /** Starts to prepare the next segment once half of the active one is used. Writes continue meanwhile. */
+  #prepareAhead(): void {
     const { used } = this.#active;
     if (this.#spare !== undefined || used < this.#segmentBytes / 2 || used < this.#prepareAgainAt) return;
-    try {
-      await this.#prepare();
-    } catch (error) {
-      if (!isFull(error)) return this.#fail(error);
-      this.#prepareAgainAt = used + this.#segmentBytes / 16;
-      this.#observer.preparationFailed?.(fullError(error));
-    }
+    this.#preparing ??= this.#prepare()
+      .catch((error: unknown) => {
+        if (!isFull(error)) return this.#fail(error);
+        this.#prepareAgainAt = used + this.#segmentBytes / 16;
+        this.#observer.preparationFailed?.(fullError(error));
+      })
+      .finally(() => (this.#preparing = undefined));
   }
 
   #refusePending(error: LogFullError): void {
@@ -492,8 +623,8 @@ export class SegmentedLog implements DurableLog {
       cause,
     });
     this.#failed ??= failed;
-    for (const frame of [this.#syncing, this.#pending]) frame?.reject(this.#failed);
-    this.#syncing = undefined;
+    for (const { frame } of this.#syncing) frame.reject(this.#failed);
+    this.#pending?.reject(this.#failed);
     this.#pending = undefined;
     this.#builder.clear();
   }
@@ -571,9 +702,9 @@ export class SegmentedLog implements DurableLog {
     );
     if (this.#isSuspended) return;
     if (this.#snapshot !== undefined && this.#snapshot.index <= index) this.#snapshot = undefined;
-    // The frame being synced may overwrite older entries. If its sync fails, those entries are needed again. So
+    // A frame being synced may overwrite older entries. If its sync fails, those entries are needed again. So
     // removing segments is left to the next `cut`.
-    if (this.#syncing?.replaces === true) return;
+    if (this.#syncing.some(({ frame }) => frame.replaces)) return;
     const count = this.#index.removable(index);
     // Old segments may be deleted only once the oldest remaining segment has its first frame synced. That frame holds a
     // copy of the hard state, which could otherwise be lost.
@@ -638,11 +769,14 @@ export class SegmentedLog implements DurableLog {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    while (this.#pumping !== undefined) await this.#pumping;
+    while (this.#pumping !== undefined || this.#isSyncRunning)
+      await (this.#pumping ?? new Promise<void>((resolve) => (this.#onSyncEnd = resolve)));
+    await this.#preparing;
     try {
       if (this.#failed === undefined) await this.claimSynced();
     } finally {
       for (const { file } of this.#index.segments) file.close();
+      this.#closeHandles();
       this.#spare?.close();
     }
   }

@@ -96,7 +96,7 @@ export interface LogEncoding {
 
 /** Callbacks through which the log reports to the metrics. */
 export interface LogObserver {
-  /** The clock that measures `durationMs` below. If it is absent, all durations are 0. */
+  /** The clock that measures `durationMs` below. If it is absent, all durations are 0, and syncs never overlap. */
   monotonicMs?(): number;
   synced?(durationMs: number, bytes: number): void;
   /** A frame was written to the system's cache, but is not synced yet. */
