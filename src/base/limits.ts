@@ -26,11 +26,7 @@ export const startReserveBytes = 4 * 1024 ** 2;
 export const waitingCommitBytesMax = 16 * 1024 ** 2;
 /** With less free disk space than this, proposals are refused. Deletes and compactions are still accepted. */
 export const diskReserveBytes = 64 * 1024 ** 2;
-/**
- * How many bytes of the newest log entries consensus loads at startup and keeps in memory. The limit is small, so that
- * entries are dropped early and freed by a minor garbage collection. An entry that is kept for 0.1 s can only be freed
- * by a full collection.
- */
+/** How many bytes of the newest log entries consensus loads at startup, and keeps in memory for a lagging follower. */
 export const logTailBytesMax = 4 * 1024 ** 2;
 /** Proposals are refused while the total size of the uncommitted entries exceeds this. */
 export const uncommittedBytesMax = 256 * 1024 ** 2;

@@ -32,6 +32,13 @@ export class Leadership {
   /** Ranges of entries that the next Ready asks storage for. */
   wanted: { low: LogIndex; high: LogIndex; bytesMax: number }[] = [];
 
+  /** The index through which all members have the log. The leader has it through `lastIndex`. */
+  lowestMatch(lastIndex: LogIndex): LogIndex {
+    let lowest = lastIndex;
+    for (const { match } of this.progress.values()) lowest = Math.min(lowest, match);
+    return lowest;
+  }
+
   /**
    * Updates `progress` to match the members in `configuration`. Replication to a new member starts after `lastIndex`.
    */

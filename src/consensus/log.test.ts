@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { Inflights } from "./inflights";
-import { Log } from "./log";
+import { Log, spareTailBytes } from "./log";
 import { TermRuns } from "./term-runs";
 import { entry } from "./test-support/lone-member";
 import type { Entry } from "./types";
@@ -26,6 +26,20 @@ const operation = fc.oneof(
 );
 
 describe("Log", () => {
+  test("keeps only a short tail of the entries that are persisted, delivered and replicated", () => {
+    const data = new Uint8Array(0.4 * spareTailBytes);
+    const tail = Array.from({ length: 10 }, (_, at) => ({ ...entry(at + 1, 1), data }));
+    const hardState = { term: 1, vote: 0n, commit: 10 };
+    const log = new Log({ ...fresh, hardState, tail, lastIndex: 10, applied: 5 }, 1e6);
+    const firstAfterTrim = (replicated: number): number => {
+      log.trim(replicated);
+      return log.tailFirst;
+    };
+    expect([0, 3, 10].map(firstAfterTrim)).toEqual([1, 4, 6]);
+    log.deliver();
+    expect(firstAfterTrim(10)).toBe(9);
+  });
+
   test("matches an array model under random operations, with ordered cursors and a bounded tail", () => {
     fc.assert(
       fc.property(
@@ -83,7 +97,7 @@ describe("Log", () => {
                 );
                 delivered += entries.length;
                 log.appliedTo(delivered);
-                log.trim();
+                log.trim(0);
                 break;
               }
               case "cut":

@@ -3,7 +3,7 @@
  *
  *     start ≤ applied ≤ delivered ≤ commit ≤ last
  *
- * Entries up to `delivered` were handed out to be applied. Old entries leave memory when `tailBytesMax` is exceeded,
+ * Entries up to `delivered` were handed out to be applied. Old entries leave memory in `trim`,
  * but only once they are on disk and delivered. They are read from storage when they are needed again.
  */
 import { assert } from "../base/assert";
@@ -15,6 +15,11 @@ import { Unstable } from "./unstable";
 
 /** Added to the size of each entry's data when entries are counted against a byte limit. */
 const entryOverheadBytes = 32;
+/**
+ * The tail shrinks to this size when no follower needs it. That is enough for a new leader to serve a follower that is
+ * slightly behind. A longer tail would survive young garbage collections, and accumulate until a full one.
+ */
+export const spareTailBytes = 64 * 1024;
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + entryOverheadBytes;
@@ -360,13 +365,14 @@ export class Log {
   }
 
   /**
-   * Evicts the oldest entries from memory to stay within `#tailBytesMax`. An entry is evicted only after it has been
-   * persisted and handed out to be applied.
+   * Evicts the oldest entries from memory to stay within `#tailBytesMax`, or within `spareTailBytes` for those up to
+   * `replicated`, which this member need not send. An entry must first be persisted and handed out to be applied.
    */
-  trim(): void {
-    if (this.#tailBytes <= this.#tailBytesMax) return;
+  trim(replicated: LogIndex): void {
     const limit = Math.min(this.unstable.persisted, this.#delivered);
     while (this.#tailBytes > this.#tailBytesMax && this.#tailFirst <= limit) this.#dropFirst();
+    const unneeded = Math.min(limit, replicated);
+    while (this.#tailBytes > spareTailBytes && this.#tailFirst <= unneeded) this.#dropFirst();
     this.#removeVacated();
   }
 

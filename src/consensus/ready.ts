@@ -74,7 +74,7 @@ export function takeReady(core: Core, announced: Announced): Ready {
     announced.term = core.term;
     announced.leader = core.leader;
   }
-  log.trim();
+  log.trim(core.leadership?.lowestMatch(log.lastIndex) ?? log.lastIndex);
   return {
     hardState,
     mustSync: persist !== undefined,
