@@ -117,12 +117,12 @@ export class OnDemandThread<Job, Details = never> {
     private readonly errorOf?: ErrorOf<Details>,
   ) {}
 
-  async run<Outcome>(job: Job): Promise<Outcome> {
+  async run<Outcome>(job: Job, progress?: ReportProgress): Promise<Outcome> {
     clearTimeout(this.#idleTimer);
     if (this.#thread?.isClosed !== false) this.#thread = new WorkerThread(this.start(), this.errorOf).unref();
     this.#running++;
     try {
-      return await this.#thread.run<Outcome>(job);
+      return await this.#thread.run<Outcome>(job, progress);
     } finally {
       if (--this.#running === 0) this.#idleTimer = setTimeout(() => this.terminate(), this.idleMs).unref();
     }

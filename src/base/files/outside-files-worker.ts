@@ -23,16 +23,17 @@ function tailOf(path: string, bytesMax: number): Uint8Array {
   }
 }
 
-serveJobs<FileJob>((job, tell) => {
+serveJobs<FileJob>(async (job, tell) => {
   if (job.kind === "tail") return tailOf(job.path, job.bytesMax);
   if (job.kind === "fingerprint") return fingerprintOf(job.paths);
   let known = job.fingerprint;
-  setInterval(() => {
+  while (Atomics.load(job.stopped, 0) === 0) {
+    await Bun.sleep(watchIntervalMs);
     const current = fingerprintOf(job.paths);
-    if (current === known) return;
+    if (current === known) continue;
     known = current;
     for (const path of job.paths) tailOf(path, watchedBytesMax);
     tell(1, 1);
-  }, watchIntervalMs);
-  return new Promise(() => {});
+  }
+  return undefined;
 });

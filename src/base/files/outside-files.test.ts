@@ -1,4 +1,4 @@
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, spyOn, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -27,6 +27,23 @@ test("a change is reported, even one made before the Worker has started", async 
   writeFileSync(paths[0]!, "new");
   expect(await promise).not.toBe(before);
   stop();
+});
+
+test("watches share a Worker only if their files are on the same file system, and stop separately", async () => {
+  const [first, second] = [join(folder, "first"), join(folder, "second")];
+  for (const path of [first, second]) writeFileSync(path, "old");
+  const posted = spyOn(Worker.prototype, "postMessage");
+  const { promise, resolve } = Promise.withResolvers<string>();
+  const stops = [first, second, "/dev/null"].map((path) =>
+    watchFiles([path], fingerprintOf([path]), () => path.startsWith(folder) && resolve(path)),
+  );
+  const workers = [...posted.mock.contexts];
+  posted.mockRestore();
+  expect(workers.map((worker) => workers.indexOf(worker))).toEqual([0, 0, 2]);
+  stops[0]!();
+  for (const path of [first, second]) writeFileSync(path, "changed");
+  expect(await promise).toBe(second);
+  for (const stop of stops) stop();
 });
 
 test("a cached file keeps its last content while a read hangs, and reads do not pile up", async () => {

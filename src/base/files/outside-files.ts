@@ -8,7 +8,13 @@ import { dirname, resolve } from "node:path";
 import { OnDemandThread, WorkerThread } from "../worker-thread";
 
 export type FileJob =
-  | { readonly kind: "watch"; readonly paths: readonly string[]; readonly fingerprint: string }
+  /** Reports each change as progress, until `stopped[0]` is 1. */
+  | {
+      readonly kind: "watch";
+      readonly paths: readonly string[];
+      readonly fingerprint: string;
+      readonly stopped: Int32Array;
+    }
   | { readonly kind: "fingerprint"; readonly paths: readonly string[] }
   | { readonly kind: "tail"; readonly path: string; readonly bytesMax: number };
 
@@ -31,7 +37,8 @@ function nearestExisting(path: string) {
   }
 }
 
-const textOf = ({ ino, size, mtimeNs, ctimeNs }: BigIntStats) => `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
+const textOf = ({ dev, ino, size, mtimeNs, ctimeNs }: BigIntStats) =>
+  `${dev} ${ino} ${size} ${mtimeNs} ${ctimeNs}`;
 
 /** A fingerprint of the files' metadata. It follows symbolic links, which Kubernetes swaps to update a volume. */
 export function fingerprintOf(paths: readonly string[]): string {
@@ -50,14 +57,31 @@ export function fingerprintOf(paths: readonly string[]): string {
 const newWorker = (): Worker =>
   new Worker(new URL("./outside-files-worker.ts", import.meta.url), { smol: true });
 
-const fingerprinter = new OnDemandThread<FileJob>(newWorker, 10_000);
+const workerIdleMs = 10_000;
+const threads = new Map<string, OnDemandThread<FileJob>>();
 
-/** Like {@link fingerprintOf}, in another thread. Files beside the data do not need the memory of a Worker. */
-export async function fingerprintLater(paths: readonly string[], isOutside: boolean): Promise<string> {
-  if (isOutside) return fingerprinter.run({ kind: "fingerprint", paths });
+/**
+ * A Worker takes about 2 MB, so files on the same file systems share one. Others do not, so that a file system that
+ * hangs does not hide changes on another. The file system of a missing file is unknown, so its path stands for it.
+ */
+function threadFor(paths: readonly string[], fingerprint: string): OnDemandThread<FileJob> {
+  const devices = fingerprint.split(",").map((text, at) => text.split(" ")[0] || paths[at]!);
+  const key = [...new Set(devices)].sort().join();
+  if (!threads.has(key)) threads.set(key, new OnDemandThread(newWorker, workerIdleMs));
+  return threads.get(key)!;
+}
+
+/** Compares the files with `fingerprint` in another thread. Files beside the data do not need the memory of a Worker. */
+export async function areUnchanged(
+  paths: readonly string[],
+  fingerprint: string,
+  isOutside: boolean,
+): Promise<boolean> {
+  if (isOutside)
+    return fingerprint === (await threadFor(paths, fingerprint).run({ kind: "fingerprint", paths }));
   const texts: string[] = [];
   for (const path of paths) texts.push(await stat(path, { bigint: true }).then(textOf, () => ""));
-  return texts.join();
+  return fingerprint === texts.join();
 }
 
 /**
@@ -65,10 +89,14 @@ export async function fingerprintLater(paths: readonly string[], isOutside: bool
  * then, so their file system responds. The returned function stops watching.
  */
 export function watchFiles(paths: readonly string[], fingerprint: string, changed: () => void): () => void {
-  const thread = new WorkerThread<FileJob>(newWorker()).unref();
-  // The job reports each change as progress, and ends only with its Worker.
-  thread.run({ kind: "watch", paths, fingerprint }, () => changed()).catch(() => {});
-  return () => thread.terminate();
+  const stopped = new Int32Array(new SharedArrayBuffer(4));
+  const report = (): void => {
+    if (stopped[0] === 0) changed();
+  };
+  threadFor(paths, fingerprint)
+    .run({ kind: "watch", paths, fingerprint, stopped }, report)
+    .catch(() => {});
+  return () => void Atomics.store(stopped, 0, 1);
 }
 
 /** Resolves with the last `bytesMax` bytes of a file, or with none if it is unreadable. Never resolves if it hangs. */

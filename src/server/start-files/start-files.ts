@@ -1,6 +1,6 @@
 /** Follows the files that the settings name, and judges whether the next start could use them. */
 import { type Condition, failed } from "../../base/domain/condition";
-import { fingerprintLater } from "../../base/files/outside-files";
+import { areUnchanged } from "../../base/files/outside-files";
 import { OnDemandThread } from "../../base/worker-thread";
 import type { ServerOptions } from "../../config/server-options";
 import { restartFilesName } from "../../member/integrity/restart-files";
@@ -50,9 +50,7 @@ export class StartFiles {
     // A problem may end without a change of the file, for example a shortage of file descriptors.
     if (this.#found?.problems.size !== 0) return false;
     const { fingerprints, isOutside } = this.#found;
-    const paths = [...fingerprints.keys()];
-    const current = await fingerprintLater(paths, isOutside === true);
-    return current === [...fingerprints.values()].join();
+    return areUnchanged([...fingerprints.keys()], [...fingerprints.values()].join(), isOutside === true);
   }
 
   async #read(): Promise<void> {

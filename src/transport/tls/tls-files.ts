@@ -110,7 +110,7 @@ export class TlsFiles {
 
   /**
    * If a file is not on the file system of `dataDirectory`, a Worker looks for changes from now on, so that new connections
-   * do not wait for a file system that hangs. The returned function stops the Worker.
+   * do not wait for a file system that hangs. The returned function stops watching.
    */
   watchIfOutside(dataDirectory: string): () => void {
     if (this.#paths.every((path) => isBesideData(path, dataDirectory))) return () => {};
