@@ -5,7 +5,6 @@ import { openFastSocket, type Target } from "../fast-socket";
 import type { ClientSocket, SocketEvents } from "./client-session";
 
 export class NativeSocket implements ClientSocket {
-  readonly retainsBytes = false;
   queuedBytes = 0;
   /** Bytes that were written before the socket was open, or that the kernel did not accept. */
   readonly #queue: Uint8Array[] = [];
@@ -45,7 +44,7 @@ export class NativeSocket implements ClientSocket {
   write(bytes: Uint8Array, length: number): boolean {
     const written = this.queuedBytes === 0 ? this.#writeNow(bytes, length) : 0;
     if (written === length) return true;
-    this.#queue.push(bytes.subarray(written, length));
+    this.#queue.push(Buffer.from(bytes.subarray(written, length)));
     this.queuedBytes += length - written;
     return false;
   }

@@ -15,11 +15,12 @@ export interface TurnEnded {
 
 /** What the output needs from a socket. */
 export interface OutputSocket {
-  /** Whether the socket references written bytes until the end of the tick, as a TLS socket of Node does. */
-  readonly retainsBytes: boolean;
-  /** Bytes that the kernel has not accepted yet. The socket references them meanwhile. */
+  /** Bytes that the kernel has not accepted yet. */
   readonly queuedBytes: number;
-  /** Writes the first `length` bytes. Returns false if the caller should wait until the socket has drained. */
+  /**
+   * Writes the first `length` bytes, and copies those that it must queue. Returns false if the caller should wait until
+   * the socket has drained.
+   */
   write(bytes: Uint8Array, length: number): boolean;
   /** Half-closes the socket, and calls `done` when everything has been sent. */
   end(done: () => void): void;
@@ -32,9 +33,6 @@ const bufferBytes = 64 * 1024;
 const pooledMax = 64;
 const pool: Buffer[] = [];
 const none: Buffer = Buffer.alloc(0);
-
-/** The largest write that is copied before it goes to a TLS socket. Copying lets the output buffer be reused. */
-const copiedBytesMax = 4 * 1024;
 
 /** How many bytes one connection may buffer, and how many it may send per event-loop turn. */
 const highWaterBytes = 256 * 1024;
@@ -52,10 +50,7 @@ export class OutputBudget {
   }
 }
 
-/**
- * Buffers the outgoing frames of one connection. A TLS socket holds on to written bytes until the end of the tick,
- * which prevents reusing the buffer. So small writes to a TLS socket are copied.
- */
+/** Buffers the outgoing frames of one connection. */
 export class Output {
   buffer: Buffer = none;
   /** Where the next byte is written. */
@@ -183,16 +178,12 @@ export class Output {
 
   #write(): void {
     const socket = this.socket;
-    const isCopied = socket.retainsBytes && this.end <= copiedBytesMax;
     const length = this.end;
-    const bytes = isCopied ? Buffer.from(this.buffer.subarray(0, length)) : this.buffer;
     this.end = 0;
     this.#dataId = 0;
     if (this.#ended) return;
-    const more = socket.write(bytes, length);
+    const more = socket.write(this.buffer, length);
     const waiting = socket.queuedBytes;
-    // If the socket still references this buffer, later frames must use a different buffer.
-    if (waiting > 0 && !isCopied) this.buffer = none;
     // The socket's buffer is full, so wait for "drain". Do not wait if all bytes were sent: "drain" may then not fire.
     if (waiting > 0 && !more) {
       this.blocked = true;

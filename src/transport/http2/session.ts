@@ -16,7 +16,7 @@ import {
   writeWindowUpdate,
 } from "../../proto/http2/control-frames";
 import { FrequencyLimit } from "../../proto/http2/frequency-limit";
-import { NodeSocket } from "./node-socket";
+import { NodeSocket, readSocket } from "./node-socket";
 import { type OutputBudget } from "../../proto/http2/output";
 import { errorCode, setting, windowBytesDefault } from "../../proto/http2/protocol";
 import { RequestDecoder, type RequestHeaders } from "./request";
@@ -117,7 +117,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   start(handler: SessionHandler): void {
     this.#handler = handler;
     const socket = this.socket;
-    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
+    readSocket(socket, (chunk) => this.#receive(chunk));
     socket.on("drain", () => this.#drained());
     closeWhenEnded(socket, () => this.destroy());
     socket.on("error", (error: Error) => {
