@@ -38,9 +38,16 @@ test("tenants see no errors and keep their leases beside each kind of flood", as
   expect(valuesOf(" p99")).toHaveLength(3);
 });
 
-test("the writes of an API server run, also as an unprivileged user and through a real API server", async () => {
-  const results = await bench("--rows api-server-writes,busy-8,real-api-server --only keelson");
-  expect(results).toHaveLength(17);
+test("the control-plane load runs on Keelson and on etcd, and both get the slow disk", async () => {
+  const results = await bench("--rows slow-disk,saturated");
+  expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
+  const { ours, theirs } = results.find(({ row }) => row.key === "p50")!;
+  expect(Math.min(ours!, theirs!)).toBeGreaterThan(5);
+});
+
+test("the soak, a cold start, a member as a service and a real API server run", async () => {
+  const results = await bench("--rows soak,cold-start,busy-8,real-api-server --only keelson");
+  expect(results).toHaveLength(20);
   expect(titlesWithout(results, "ours")).toEqual([]);
   expect(results.find(({ row }) => row.key === "failed")!.ours).toBe(0);
 });

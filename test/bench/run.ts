@@ -13,11 +13,10 @@ import { ensureEtcd } from "../tools/etcd";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { ensureReleased, type Release, releases } from "../tools/released";
 import { KubernetesObjects } from "./objects/objects";
-import { profiles, scenarios, usualScenarios } from "./profiles";
+import { profiles, scenarios } from "./profiles";
 import { againstBuild, compared, rowResult, type RowResult, shown, type Side, tableOf } from "./results";
 import { sample, type SampleOptions, type Subject } from "./sample";
 import type { Outcome, Row, Scenario } from "./scenario";
-import { basicScenarios } from "./scenarios";
 import { readCpuTicks, stealShare } from "./steal";
 
 const usage = `usage: npm run bench -- [--rows ${scenarios.map(({ name }) => name).join(",")}]
@@ -65,15 +64,13 @@ function expectOneOf(what: string, name: string, known: readonly string[]): void
 }
 
 function chosenScenarios(): readonly Scenario[] {
-  const { rows, profile, against } = values;
-  if (profile !== undefined) expectOneOf("profile", profile, Object.keys(profiles));
-  if (rows === undefined)
-    return profiles[profile ?? ""] ?? (against === undefined ? usualScenarios : basicScenarios);
-  const available = profiles[profile ?? ""] ?? scenarios;
-  const names = available.map(({ name }) => name);
+  const { rows, profile = "control-plane" } = values;
+  expectOneOf("profile", profile, Object.keys(profiles));
+  if (rows === undefined) return profiles[profile]!;
+  const names = scenarios.map(({ name }) => name);
   return rows.split(",").map((name) => {
     expectOneOf("row", name, names);
-    return available[names.indexOf(name)]!;
+    return scenarios[names.indexOf(name)]!;
   });
 }
 

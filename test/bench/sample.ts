@@ -37,7 +37,7 @@ function asNobody(program: string, scratch: string): { executable: string; wrapp
 
 /** The data is stored on the repository's disk, and removed afterwards. */
 export async function sample(scenario: Scenario, subject: Subject, options: SampleOptions): Promise<Outcome> {
-  const dropsRoot = scenario.isUnprivileged === true && process.getuid!() === 0;
+  const dropsRoot = scenario.runsAsService === true && process.getuid!() === 0;
   // Another user may have no access to the repository. Unlike /tmp, /var/tmp is on a disk.
   const parent = dropsRoot ? "/var/tmp" : join(repositoryDir, ".cache");
   mkdirSync(parent, { recursive: true });
@@ -49,7 +49,11 @@ export async function sample(scenario: Scenario, subject: Subject, options: Samp
   let subjectFlags: readonly string[] | undefined;
   const { kind, executable } = subject;
   const build = executable === undefined ? {} : { executable };
-  const launch = dropsRoot ? asNobody(executable ?? (await ensureEtcd()).etcd, scratch) : build;
+  const launch = dropsRoot
+    ? asNobody(executable ?? (await ensureEtcd()).etcd, scratch)
+    : { ...build, wrapper: [] };
+  // With autogroups, Linux schedules each session as a group.
+  if (scenario.runsAsService) launch.wrapper = ["setsid", ...launch.wrapper];
   const allFlags = (flags: readonly string[]) => [
     ...flags,
     ...(subjectFlags ??= subject.flags?.(scratch) ?? []),

@@ -20,6 +20,12 @@ export interface Outcome {
   readonly failures: readonly string[];
 }
 
+/** The outcome of a scenario that throws if a check fails. */
+export function outcomeOf(values: Readonly<Record<string, number>>): Outcome {
+  const measures = Object.fromEntries(Object.entries(values).map(([key, value]) => [key, { value }]));
+  return { measures, stallMs: 0, failures: [] };
+}
+
 export interface Row {
   readonly key: string;
   readonly title: string;
@@ -73,8 +79,11 @@ export interface Scenario {
   readonly ownFlags?: (scratch: string, executable: string) => readonly string[];
   /** The figures of a sample count even if one of its phases failed, because that phase has none. */
   readonly reportsPartialResults?: true;
-  /** If the benchmark runs as root, `start` runs the server as the user `nobody`, who cannot raise priorities. */
-  readonly isUnprivileged?: true;
+  /**
+   * `start` runs the server as systemd would: in its own scheduling group and, if the benchmark runs as root, as the
+   * user `nobody`, who cannot raise priorities.
+   */
+  readonly runsAsService?: true;
   /** etcd has no such feature, or the goal does not refer to etcd. */
   readonly isKeelsonOnly?: true;
   run(bench: Bench): Promise<Outcome>;

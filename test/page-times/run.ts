@@ -2,9 +2,6 @@
  * How long each page of the console takes to its last byte, on the leader, with a million keys, while the put benchmark
  * runs: `bun test/page-times/run.ts [--members 1] [--keys 1000000] [--loads 20] [--only keys]`. Exit code 1 when the p95 of
  * a page, downloads apart, is above 100 ms. `--rate 2000` limits the puts per second.
- *
- * With `--open 50 [--pairs 7] [--seconds 5]`: what fifty open pages cost a member, alone and for each put.
- * With `--sampling [--seconds 5]`: what the sampling of activity costs.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -15,8 +12,6 @@ import { repositoryDir } from "../tools/install";
 import type { Server } from "../tools/server";
 import { runBench } from "../bench/load";
 import { furtherPages, remainingPages, type Timed } from "./further-pages";
-import { compareOpenPages } from "./open-pages";
-import { measureSampling } from "./sampling-cost";
 
 const goalMs = 100;
 const pauseMs = 50;
@@ -27,10 +22,6 @@ const { values } = parseArgs({
     loads: { type: "string", default: "20" },
     rate: { type: "string" },
     only: { type: "string" },
-    open: { type: "string" },
-    sampling: { type: "boolean" },
-    pairs: { type: "string", default: "7" },
-    seconds: { type: "string", default: "5" },
   },
 });
 const keys = Number(values.keys);
@@ -203,8 +194,6 @@ async function timePages(cluster: Cluster): Promise<boolean> {
   return missed === 0;
 }
 
-if (values.sampling === true) process.exit((await measureSampling(Number(values.seconds))) ? 0 : 1);
-
 const parent = join(repositoryDir, ".cache");
 mkdirSync(parent, { recursive: true });
 const directory = mkdtempSync(join(parent, "pages-"));
@@ -216,14 +205,7 @@ const cluster = await startCluster({
 });
 let met = false;
 try {
-  met =
-    values.open === undefined
-      ? await timePages(cluster)
-      : await compareOpenPages(cluster, {
-          pages: Number(values.open),
-          pairs: Number(values.pairs),
-          seconds: Number(values.seconds),
-        });
+  met = await timePages(cluster);
 } finally {
   await cluster.kill();
   rmSync(directory, { recursive: true, force: true });

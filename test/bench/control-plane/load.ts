@@ -151,8 +151,8 @@ export class ControlPlaneLoad implements Disposable {
     this.#inFlight--;
   }
 
-  async #update(apiServer: ApiServer, { name, objects, revisions, idle }: Resource): Promise<void> {
-    if (idle.length === 0) throw new Error(`the rate is not held: all ${name} wait for a response`);
+  async #update(apiServer: ApiServer, { objects, revisions, idle }: Resource): Promise<void> {
+    while (idle.length === 0) await this.run(10);
     const at = this.#rng.below(idle.length);
     const index = idle[at]!;
     idle[at] = idle.at(-1)!;

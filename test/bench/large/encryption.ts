@@ -3,18 +3,28 @@ import { join } from "node:path";
 import { backupStatus } from "../../tools/backups";
 import { runToEnd } from "../../tools/install";
 import type { Server } from "../../tools/server";
-import { lower, type Scenario } from "../scenario";
+import { runBench } from "../load";
+import { type Bench, lower, type Scenario } from "../scenario";
 import { largeQuota, list, load, objectClient, restart, sampled } from "./large-objects";
-import { smallValueCpu } from "./small-values";
 
 /** An age public key. The benchmark never decrypts a backup. */
-const recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+export const recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
 const objectCount = 100_000;
 
-function encryptDataDirectory(scratch: string, executable: string): string[] {
+export function encryptDataDirectory(scratch: string, executable: string): string[] {
   const keyFile = join(scratch, "master.key");
   runToEnd([executable, "keygen", keyFile]);
   return ["--encryption-key-file", keyFile];
+}
+
+/** The server's CPU time per put in microseconds, with 1,000 requests in flight over 10,000 keys. */
+async function smallPutCpu(bench: Bench, server: Server): Promise<number> {
+  const total = bench.quick ? 2_000 : (bench.objects ?? 150_000);
+  const keys = Math.min(total, 10_000);
+  const argv = `put --sequential --no-probe --clients 100 --in-flight 10 --key-space ${keys} --total ${total}`;
+  const result = await runBench(server, argv.split(" "));
+  if (result.failures.length > 0) throw new Error(result.failures.join("; "));
+  return result.serverCpuMicroseconds;
 }
 
 /** Waits until a verified backup has at least this revision. */
@@ -36,7 +46,7 @@ export const encryptionScenarios: readonly Scenario[] = [
     ownFlags: encryptDataDirectory,
     rows: [lower("put", "encrypted data directory: CPU per put of 256 B", "us", 1.15)],
     async run(bench) {
-      const value = await smallValueCpu(bench, await bench.start(), "put");
+      const value = await smallPutCpu(bench, await bench.start());
       return { measures: { put: { value } }, stallMs: 0, failures: [] };
     },
   },

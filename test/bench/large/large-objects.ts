@@ -1,11 +1,10 @@
 /** The profile `large-objects`: a store of Kubernetes objects is loaded, listed, watched, compacted and restarted. */
 import { Maintenance } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Server } from "../../tools/server";
-import { serversOf } from "../control-plane";
 import { processCpuMs } from "../load";
 import { KubernetesObjects } from "../objects/objects";
 import { memoryBytes } from "../process-cost";
-import { type Bench, higher, lower, type Measure, type Scenario } from "../scenario";
+import { type Bench, higher, lower, type Measure, type Scenario, serversOf } from "../scenario";
 import { call } from "./calls";
 import { ObjectClient } from "./object-client";
 import { compact, databaseBytes, deferredCost, PhaseMeter } from "./phases";
@@ -59,25 +58,16 @@ export function sampled(phases: (sample: Sample) => Promise<void>): Scenario["ru
   };
 }
 
-/** Writes all objects, by default in transactions of 32 puts, and waits until the servers are idle. */
-export async function load(
-  { meter, signal, record }: Sample,
-  client: ObjectClient,
-  servers: Server[],
-  write: () => Promise<unknown> = () => client.write(servers, signal, 0),
-) {
-  const cost = await meter.measure(servers, signal, write, "response");
+/** Writes all objects in transactions of 32 puts, and waits until the servers are idle. */
+export async function load({ meter, signal, record }: Sample, client: ObjectClient, servers: Server[]) {
+  const cost = await meter.measure(servers, signal, () => client.write(servers, signal, 0), "response");
   const deferred = await deferredCost(servers, signal);
   for (const server of servers) await client.verify(server, signal);
   const perWrite = (cpuMs: number) => (1_000 * cpuMs) / client.count;
   record("load", (1_000 * client.count) / cost.responseMs, perWrite(cost.cpuMs + deferred.cpuMs));
   record("load-cpu", perWrite(cost.cpuMs + deferred.cpuMs));
-  record("load-cpu-foreground", perWrite(cost.cpuMs));
-  record("load-cpu-deferred", perWrite(deferred.cpuMs));
   record("load-written", (cost.writtenBytes + deferred.writtenBytes) / client.count);
-  record("load-written-foreground", cost.writtenBytes / client.count);
   record("load-p99", cost.probeP99Ms);
-  record("load-idle", 100 * Math.round(deferred.totalMs / 100));
   record("size", (await databaseBytes(servers[0]!, signal)) / 1e6);
 }
 
@@ -96,7 +86,7 @@ export async function restart({ bench, signal, record }: Sample, client: ObjectC
   await client.verify(restarted, signal);
 }
 
-async function allPhases(sample: Sample): Promise<void> {
+export async function allPhases(sample: Sample): Promise<void> {
   const { bench, meter, signal, record } = sample;
   const client = objectClient(bench, { valueBytes: 4096 });
   const server = await bench.start(largeQuota);
@@ -106,7 +96,7 @@ async function allPhases(sample: Sample): Promise<void> {
   if (bench.runs("list")) await list(sample, client, server);
   if (bench.runs("watch") || bench.runs("compaction")) {
     const written = await client.write([server], signal, 1, 3);
-    // Deferred compression of these writes must not count for the next phase.
+    // Background work for these writes must not count for the next phase.
     await deferredCost([server], signal);
     if (bench.runs("watch")) {
       const cost = await measure(() => client.watch(server, signal, written), "response");

@@ -105,21 +105,14 @@ export class ObjectClient {
    * Creates all objects as an API server does, each with one transaction: compare the revision, put, else get.
    * Continues after a failed request. Returns the errors.
    */
-  async create(
-    servers: readonly Server[],
-    signal: AbortSignal,
-    { inFlight, perSecond = Infinity }: { readonly inFlight: number; readonly perSecond?: number },
-  ): Promise<string[]> {
+  async create(servers: readonly Server[], signal: AbortSignal, inFlight: number): Promise<string[]> {
     const errors: string[] = [];
     const connections = connectionsPerMember * servers.length;
-    const startMs = performance.now();
     let next = 0;
     const send = async (connection: Connection): Promise<void> => {
       while (next < this.count) {
         signal.throwIfAborted();
         const index = next++;
-        const earlyMs = startMs + (1_000 * index) / perSecond - performance.now();
-        if (earlyMs > 0) await Bun.sleep(earlyMs);
         let succeeded = false;
         try {
           await callRaw(connection, methodPaths.txn, this.#encodeCreate(index), (bytes) =>

@@ -59,7 +59,7 @@ async function untilIdle(servers: readonly Server[], signal: AbortSignal, idle: 
   }
 }
 
-/** Measures what the servers do without requests until they are idle, such as deferred compression. */
+/** Measures what the servers do without requests until they are idle, such as a checkpoint. */
 export async function deferredCost(
   servers: readonly Server[],
   signal: AbortSignal,

@@ -352,7 +352,7 @@ export function nodeLease(v: Vocabulary): Draft {
   };
 }
 
-/** An event about a pod. About 700 bytes. */
+/** An event about a pod. About 650 bytes. */
 export function event(v: Vocabulary): Draft {
   const { placeholders } = v;
   const [namespace, time] = [v.phrase(2), v.timeMessage()];

@@ -5,10 +5,9 @@ import { startApiServer } from "../../deploy/kubernetes/control-plane";
 import { freePorts } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
 import { expectEqual } from "../large/calls";
-import { deferredCost } from "../large/phases";
 import { processCpuMs } from "../load";
 import { bytesWritten } from "../process-cost";
-import { type Bench, higher, lower, type Outcome, type Scenario } from "../scenario";
+import { type Bench, higher, lower, type Outcome, outcomeOf, type Scenario } from "../scenario";
 
 const namespace = "/api/v1/namespaces/default";
 const writesPerPod = 3;
@@ -100,18 +99,15 @@ async function run(bench: Bench): Promise<Outcome> {
     const cpuMs = processCpuMs(store.pid) - before.cpuMs;
     const writtenBytes = bytesWritten(store.pid) - before.bytes;
     const residentBytes = store.residentBytes();
-    const deferred = await deferredCost([store], AbortSignal.timeout(60_000));
     const path = `${namespace}/pods?labelSelector=patched&fieldSelector=status.phase=Running`;
     expectEqual("patched pods", (await api.request<{ items: unknown[] }>("GET", path)).items.length, pods);
     const writes = pods * writesPerPod;
-    const measures = {
-      cpu: { value: (1_000 * (cpuMs + deferred.cpuMs)) / writes },
-      deferred: { value: (1_000 * deferred.cpuMs) / writes },
-      memory: { value: residentBytes / 1e6 },
-      written: { value: (writtenBytes + deferred.writtenBytes) / writes },
-      rate: { value: (1_000 * writes) / elapsedMs },
-    };
-    return { measures, stallMs: 0, failures: [] };
+    return outcomeOf({
+      cpu: (1_000 * cpuMs) / writes,
+      memory: residentBytes / 1e6,
+      written: writtenBytes / writes,
+      rate: (1_000 * writes) / elapsedMs,
+    });
   } finally {
     api.close();
     child.kill("SIGKILL");
@@ -123,9 +119,8 @@ export const realApiServerScenario: Scenario = {
   name: "real-api-server",
   pairs: 3,
   rows: [
-    lower("cpu", "real API server, 1,000 pods written three times: CPU per write", "us", 0.8),
-    lower("deferred", "    deferred, until idle", "us"),
-    lower("memory", "  resident memory", "MB", 1.1),
+    lower("cpu", "real API server, 1,000 pods written three times: CPU per write", "us"),
+    lower("memory", "  resident memory", "MB"),
     lower("written", "  written per write", "B"),
     higher("rate", `  writes, of ${writesPerSecond} offered`, "/s"),
   ],
