@@ -48,6 +48,15 @@ test("checkpoints are smaller while a flood shares the member with light clients
   expect(seen).toEqual({ checkpoints: 130, cuts: [64, 128] });
 });
 
+test("checkpoints are smaller under a moderate load, but at most two per second", async () => {
+  const { clock, seen, commit } = stage();
+  for (let i = 0; i < 20; i++) {
+    clock.run(250);
+    await commit(1);
+  }
+  expect(seen.checkpoints).toBe(10);
+});
+
 test("a compaction causes checkpoints although it logs nothing", async () => {
   const { seen, checkpoints, commit } = stage();
   for (let i = 0; i < 10; i++) {

@@ -30,10 +30,11 @@ interface CheckpointsParts {
  */
 const checkpointLoggedBytes = 8 * 1024 ** 2;
 /**
- * Replaces `checkpointLoggedBytes` while some clients flood the member with writes and others use it lightly. Smaller
- * checkpoints keep the light clients' writes from waiting long for the disk.
+ * Replaces `checkpointLoggedBytes` once `smallCheckpointPauseMs` have passed, so that only a heavy load causes large
+ * checkpoints. There is no pause while some clients flood the member with writes and others use it lightly.
  */
-const sharedCheckpointLoggedBytes = 1024 ** 2;
+const smallCheckpointLoggedBytes = 1024 ** 2;
+const smallCheckpointPauseMs = 500;
 /** A checkpoint is also made when compaction or defragmentation has rewritten about this many bytes. */
 const checkpointRewrittenBytes = 2 * 1024 ** 2;
 /**
@@ -55,6 +56,7 @@ export class Checkpoints {
   #isTruncationDue = false;
   #rewrittenBytes = 0;
   #checkpointedAtBytes = 0;
+  #checkpointedAtMs: number;
   #truncatedAtBytes = 0;
   #truncatedAtMs: number;
   #coveredIndexAtTruncation: LogIndex = 0;
@@ -62,6 +64,7 @@ export class Checkpoints {
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
     this.#truncatedAtMs = parts.clock.monotonicMs();
+    this.#checkpointedAtMs = this.#truncatedAtMs;
   }
 
   /** Resolves when the running checkpoint has ended. Undefined when none is running. */
@@ -88,7 +91,10 @@ export class Checkpoints {
   committed(): void {
     const loggedBytes = this.#parts.loggedBytes();
     this.#isTruncationDue ||= loggedBytes - this.#truncatedAtBytes >= truncateBytes;
-    const dueBytes = this.#parts.scheduler.isFlooded ? sharedCheckpointLoggedBytes : checkpointLoggedBytes;
+    const { scheduler, clock } = this.#parts;
+    const isSmall =
+      scheduler.isFlooded || clock.monotonicMs() - this.#checkpointedAtMs >= smallCheckpointPauseMs;
+    const dueBytes = isSmall ? smallCheckpointLoggedBytes : checkpointLoggedBytes;
     const isDue =
       loggedBytes - this.#checkpointedAtBytes >= dueBytes || this.#rewrittenBytes >= checkpointRewrittenBytes;
     if (isDue) this.#start();
@@ -136,6 +142,7 @@ export class Checkpoints {
         warn("not enough disk space for a database checkpoint", { error: error.message });
       this.#wasRefused = true;
     } finally {
+      this.#checkpointedAtMs = clock.monotonicMs();
       if (truncates) {
         this.#isTruncationDue = false;
         this.#truncatedAtMs = clock.monotonicMs();
