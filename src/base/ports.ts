@@ -18,8 +18,6 @@ export interface Clock {
   after(delayMs: number, callback: () => void): CancelTimer;
   /** Calls back once, after the I/O that is pending now. Long work uses this to yield between its slices. */
   defer(callback: () => void): void;
-  /** How long the event loop has been running or waiting for a processor, in total. Undefined if unknown. */
-  processorBusyMs?(): number | undefined;
   /** How long the event loop has been runnable without getting a processor, in total. Undefined if unknown. */
   processorWaitMs?(): number | undefined;
 }

@@ -9,16 +9,12 @@ import type { WorkObserver } from "./work-observer";
 
 const valueBytes = 1_000_000;
 
-function propose(member: Member): Promise<unknown> {
+function put(world: World, member: Member): void {
   const value = create(PutRequestSchema, {
     key: Uint8Array.of(1),
     value: new Uint8Array(valueBytes).fill(7),
   });
-  return member.propose({ case: "put", value });
-}
-
-function put(world: World, member: Member): void {
-  world.clock.settle(propose(member));
+  world.clock.settle(member.propose({ case: "put", value }));
 }
 
 test.each([
@@ -35,24 +31,6 @@ test.each([
     expect(member.log.sizeBytes < valueBytes).toBe(expected);
   },
 );
-
-test("a busy member compresses its log only while the disk does not keep up", () => {
-  const world = new World();
-  world.busyShare = 1;
-  const member = world.start({ compression: true });
-  world.clock.run(2_000);
-  put(world, member);
-  expect(member.log.sizeBytes).toBeGreaterThan(valueBytes);
-  const release = world.holdSyncs();
-  const puts = Array.from({ length: 20 }, () => {
-    const proposed = propose(member);
-    world.clock.run(1);
-    return proposed;
-  });
-  release();
-  world.clock.settle(Promise.all(puts));
-  expect(member.log.sizeBytes).toBeWithin(8 * valueBytes, 13 * valueBytes);
-});
 
 test("checkpoints follow the uncompressed size of the log", () => {
   const world = new World();

@@ -127,8 +127,6 @@ export interface MemberBounds {
   readonly scrub?: Partial<ScrubBounds>;
   /** The rows that one step of a conversion examines. */
   readonly conversionRows: number;
-  /** Compression is deferred only while the database is this far below half of its quota. */
-  readonly deferralMarginBytes: number;
   /** Shorter runs of log entries are not compressed. */
   readonly compressedRunBytesMin: number;
   /** The smallest piece in which a snapshot is downloaded. */

@@ -43,7 +43,7 @@ export const componentMetrics = {
     "Total bytes reclaimed by compactions that ran because the database was near its quota.",
   ),
   keelson_database_deferred_rows: gauge(
-    "Upper bound on the number of rows that were written under load and are waiting for compression.",
+    "Upper bound on the number of rows that 0.4.0 wrote under load and that are waiting for compression.",
   ),
   keelson_quota_alarms_disarmed_total: counter(
     "Total number of NOSPACE alarms that this member disarmed automatically.",

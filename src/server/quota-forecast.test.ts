@@ -8,13 +8,14 @@ test("the console reports an exhausted quota only when writes are rejected", asy
   const harness = await RestHarness.start([`--quota-backend-bytes=${quotaBytes}`]);
   try {
     const { state } = harness.server.member;
-    // Pretend that many rows had their compression deferred. The file may then exceed the quota by an eighth.
-    Object.assign(state.conversion, { lateBytes: 100 * quotaBytes });
     let keys = 0;
     const put = async () => (await harness.ask("PUT", `/kv/${keys++}`, { body: randomBytes(8_000) })).status;
     const page = async () => (await fetch(`${harness.url}/ui/space`)).text();
     const exhausted = "The database quota is exhausted";
 
+    while (state.fileBytes < quotaBytes) expect(await put()).toBeLessThan(300);
+    // Pretend that the database has inherited an allowance from 0.4.0. It may then exceed the quota by an eighth.
+    Object.defineProperty(state.conversion, "lateBytes", { value: 100 * quotaBytes });
     while (state.fileBytes < 1.05 * quotaBytes) expect(await put()).toBeLessThan(300);
     await until("the page has the size", async () => /10\d % of the/.test(await page()));
     expect(await page()).not.toContain(exhausted);

@@ -317,7 +317,6 @@ export class StateMachine {
     this.#now.digest.save();
     this.#now.writers.save();
     this.#now.moments.save();
-    this.#now.conversion.saveDeferred();
     if (this.featureLevel >= hardeningLevel) journal.raiseFormat(hardeningFormat);
     if (!journal.writes) return journal.commit();
     this.#now.store.committing();
@@ -400,17 +399,6 @@ export class StateMachine {
       store.rows.dictionaries.remove(unused);
     }
     return { ...waitingStep, waiting: false };
-  }
-
-  /** While `on` is true, new rows are stored uncompressed. The setting ends when the state is replaced. */
-  deferCompression(on: boolean): void {
-    this.#now.store.rows.defersCompression = on;
-  }
-
-  /** Compresses the next rows that {@link deferCompression} has left uncompressed. */
-  compressionStep(rowsMax: number, bytesMax: number): ConversionStep {
-    if (this.#pending !== undefined || this.journal.isRedoingWrites) return waitingStep;
-    return this.#now.conversion.compressDeferred(rowsMax, bytesMax);
   }
 
   /** Releases up to `pagesMax` free SQLite pages to the file system. Returns true if no free pages remain. */

@@ -1,6 +1,6 @@
 /**
- * Runs whose values compress, and whose members change --compression at each start and are busy from time to time. So
- * members differ in how they store rows, send each other both forms, and crash during conversions and deferred compression.
+ * Runs whose values compress, and whose members change --compression at each start. So
+ * members differ in how they store rows, send each other both forms, and crash during conversions.
  */
 import { hardeningLevel } from "../../src/base/feature-level";
 import { SeededRng } from "../../src/base/rng";
@@ -21,15 +21,6 @@ export function compressionAt(seed: number, host: number, life: number): boolean
   );
 }
 
-/** Each member is busy in half of all periods of 700 ms. */
-export function busyShareAt(seed: number, host: number, atMs: number): number {
-  if (!mixesRowForms(seed)) return 0;
-  return new SeededRng(seed)
-    .fork(26_300 + host)
-    .fork(Math.floor(atMs / 700))
-    .below(2);
-}
-
 const shared = Array.from({ length: 14 }, (_, at) => Bun.SHA256.hash(String(at), "base64")).join();
 
 /** Most of it compresses only with a dictionary. */
@@ -42,7 +33,6 @@ export class RowForms {
     "start with a dictionary": 0,
     "start that needs a conversion": 0,
     "start during a conversion": 0,
-    "start with deferred rows": 0,
   };
 
   /** Returns true for every second start that has rows to convert. That member is to crash. */
@@ -50,7 +40,6 @@ export class RowForms {
     const { counts } = this;
     if (state.store.rows.dictionaries.all().length > 0) counts["start with a dictionary"]++;
     if (state.conversion.progress < 1) counts["start during a conversion"]++;
-    if (state.conversion.deferredRows > 0) counts["start with deferred rows"]++;
     const changesForm = state.store.rows.codec.compresses !== options.compression;
     if (!changesForm || state.featureLevel < hardeningLevel) return false;
     return ++counts["start that needs a conversion"] % 2 === 1;

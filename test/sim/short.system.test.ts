@@ -6,10 +6,10 @@ test("three seeds in managed mode satisfy every invariant", async () => {
   expect(failures(await run(numbered(3, { seconds: 30, managed: true })))).toEqual([]);
 });
 
-test("members that defer compression satisfy every invariant, also across restarts", async () => {
+test("members that change --compression satisfy every invariant, also across restarts", async () => {
   const results = await run([206, 216, 221].map((seed) => ({ seed, seconds: 30 })));
   expect(failures(results)).toEqual([]);
-  expect(results.some(({ counts }) => (counts["rows: start with deferred rows"] ?? 0) > 0)).toBe(true);
+  expect(results.some(({ counts }) => (counts["rows: start that needs a conversion"] ?? 0) > 0)).toBe(true);
 });
 
 test("the same seeds have the same traces in another process", async () => {

@@ -4,7 +4,7 @@ import type { Peers, Ports } from "../../src/member/ports";
 import type { Clock, Disk } from "../../src/base/ports";
 import { SeededRng } from "../../src/base/rng";
 import { wrapSyncs } from "../../src/storage/disk-wrap";
-import { busyTimeOf, compressOn } from "./compression";
+import { compressOn } from "./compression";
 import { VirtualClock } from "./clock";
 import { beginSnapshot, SimulatedDatabases } from "./databases";
 import { PowerCutError, SimulatedDisk, type SimulatedDiskOptions } from "./disk";
@@ -73,8 +73,6 @@ export class World {
   readonly logged: LoggedLine[] = [];
   /** The difference between this machine's wall clock and the right time. */
   wallSkewMs = 0;
-  /** The share of the time in which the event loop counts as busy. */
-  busyShare = 0;
   readonly #rng: SeededRng;
   readonly #databases: SimulatedDatabases;
   /** The number of starts. Work that was scheduled before a crash does not run after it. */
@@ -140,7 +138,6 @@ export class World {
       if (this.#life === life) callback();
     };
     return {
-      processorBusyMs: busyTimeOf(this.clock, () => this.busyShare),
       monotonicMs: () => this.clock.monotonicMs(),
       wallMs: () => this.clock.wallMs() + this.wallSkewMs,
       after: (delayMs, callback) => this.clock.after(delayMs, alive(callback)),

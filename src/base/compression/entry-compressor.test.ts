@@ -17,16 +17,6 @@ test("nothing is compressed in small batches, or while compression is off", () =
   expect(setUp(false).compressor.runsOf(entriesOf([200_000]))).toBeUndefined();
 });
 
-test("while the processor is the bottleneck, runs are compressed only for a congested caller, and then shared", async () => {
-  const { compressor, calls } = setUp();
-  compressor.savesProcessor = true;
-  const entries = entriesOf([20_000, 20_000]);
-  expect(compressor.runsOf(entries)).toBeUndefined();
-  await compressor.runsOf(entries, true)![0]!.busy;
-  expect(compressor.runsOf(entries)![0]!.compressed).toBeDefined();
-  expect(calls).toEqual([40_000]);
-});
-
 test("a run ends at a large entry, a new term and its size limit", () => {
   const { compressor, calls } = setUp();
   const entries = [...entriesOf([100, 70_000, 50_000, 50_000, 40_000]), ...entriesOf([33_000], 2)];

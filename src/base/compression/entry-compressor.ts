@@ -57,8 +57,6 @@ export function payloadBytes(entries: readonly Payload[]): number {
 }
 
 export class EntryCompressor {
-  /** Set while the processor is the bottleneck. New runs are then compressed only for a congested disk or link. */
-  savesProcessor = false;
   readonly #compress: Compress;
   readonly #isEnabled: () => boolean;
   readonly #runBytesMin: number;
@@ -76,15 +74,13 @@ export class EntryCompressor {
 
   /**
    * Divides all `entries` into runs, and starts to compress those that are new. Returns undefined if none of them will
-   * be compressed. `isCongested` says that the caller's disk or link does not keep up.
+   * be compressed.
    */
-  runsOf(entries: readonly Payload[], isCongested = false): Run[] | undefined {
+  runsOf(entries: readonly Payload[]): Run[] | undefined {
     if (payloadBytes(entries) < this.#runBytesMin || !this.#isEnabled()) return undefined;
     const runs: Run[] = [];
     for (let start = 0; start < entries.length;) {
-      const run =
-        this.#find(entries, start) ??
-        this.#begin(entries.slice(start, runEnd(entries, start)), isCongested || !this.savesProcessor);
+      const run = this.#find(entries, start) ?? this.#begin(entries.slice(start, runEnd(entries, start)));
       runs.push(run);
       start += run.payloads.length;
     }
@@ -104,10 +100,10 @@ export class EntryCompressor {
     return run?.payloads.every(matches) === true ? run : undefined;
   }
 
-  #begin(entries: readonly Payload[], isWanted: boolean): Run {
+  #begin(entries: readonly Payload[]): Run {
     const run: Run = { payloads: entries.map(({ data }) => data), compressed: undefined, busy: undefined };
     const bytes = payloadBytes(entries);
-    if (!isWanted || bytes < this.#runBytesMin) return run;
+    if (bytes < this.#runBytesMin) return run;
     this.#known.set(run.payloads[0]!, run);
     if (this.#skip > 0) {
       this.#skip--;

@@ -114,7 +114,6 @@ function startTimers(core: Core, parts: MemberParts): void {
   });
   timers.every(100, () => {
     scheduler.tick();
-    parts.housekeeping.deferredCompression.tick();
     parts.hub.tick(clock.monotonicMs());
     parts.clockSync.check();
     core.history.check();

@@ -44,7 +44,6 @@ export function assembleSpace(member: Host, core: Core, parts: RequestParts & Cl
     checkpointBytes: () => member.storage.housekeeping.checkpointBytes,
     quotaBytes,
     compression: options.compression ?? true,
-    marginBytes: options.bounds?.deferralMarginBytes,
     memberId: self,
     shortage,
     restoreNeedsSpace,

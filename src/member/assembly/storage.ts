@@ -40,7 +40,7 @@ export function assembleStorage(
   core: Core,
   parts: RequestParts & ClusterParts & LeaseParts & HealthParts,
 ): StorageParts {
-  const { log, databasePath, loggedBytes, compressor } = core.opened;
+  const { log, databasePath, loggedBytes } = core.opened;
   const authChanged: AuthListener = (result) => {
     for (const listener of core.authListeners) listener(result);
   };
@@ -49,7 +49,6 @@ export function assembleStorage(
     member,
     log,
     loggedBytes,
-    compressor,
     jobs: core.ports.startDatabaseJobs(databasePath, core.state),
     keepFrom: () => transfers.sender.keepFrom,
     logTruncated: (index, term) => core.raft.compactTo(index, term),

@@ -1,5 +1,6 @@
 /** Runs the conversion of rows (`state/mvcc/conversion.ts`) in short steps, with pauses between them. */
 import { isDamage } from "../../state/database/damage";
+import { digestLevel } from "../../base/feature-level";
 import type { Clock } from "../../base/ports";
 import type { ConversionTarget } from "../../state/mvcc/conversion";
 import type { StateMachine } from "../../state/state-machine";
@@ -11,7 +12,10 @@ import type { Commits } from "./commits";
 import { diskIsFull, Pause } from "./pause";
 
 interface ConversionParts {
-  readonly state: Pick<StateMachine, "conversion" | "conversionStep" | "journal" | "database" | "sizes">;
+  readonly state: Pick<
+    StateMachine,
+    "conversion" | "conversionStep" | "journal" | "database" | "sizes" | "fileBytes" | "featureLevel"
+  >;
   readonly options: Pick<MemberOptions, "compression" | "quotaBytes" | "bounds">;
   readonly clock: Clock;
   readonly commits: Pick<Commits, "schedule" | "whenWritable">;
@@ -32,7 +36,10 @@ const waitingPauseMs = 500;
  * is compacted to free space. Decompression pauses here.
  */
 const freeShareMax = 0.75;
-/** Other conversions continue if they are expected to end below this share of the quota. */
+/**
+ * Other conversions continue if they are expected to end below this share of the quota. The quota allowance that a
+ * database has inherited from 0.4.0 also ends here, so that the next write does not raise NOSPACE.
+ */
 const finalShareMax = 0.95;
 /** Steps shrink near the quota, so that none can cross it. */
 const stepShareOfGap = 1 / 8;
@@ -75,7 +82,18 @@ export class RowConversion {
 
   get #target(): ConversionTarget {
     const { options, clock } = this.#parts;
-    return { compression: options.compression ?? true, nowMs: clock.wallMs() };
+    return {
+      compression: options.compression ?? true,
+      nowMs: clock.wallMs(),
+      endsAllowance: this.#fitsWithoutAllowance,
+    };
+  }
+
+  /** The allowance stays during an upgrade, because members of 0.4.0 accept writes according to their own. */
+  get #fitsWithoutAllowance(): boolean {
+    const { state, options } = this.#parts;
+    if (state.conversion.lateBytes === undefined || state.featureLevel < digestLevel) return false;
+    return options.quotaBytes < 0 || state.fileBytes - emptyStateBytes <= finalShareMax * options.quotaBytes;
   }
 
   startIfPending(): void {
@@ -139,6 +157,8 @@ export class RowConversion {
   #shortage(run: Run, usedBytes: number, quotaBytes: number): { cause: string; fix: string } | undefined {
     const { state, space } = this.#parts;
     if (space().isShort) return { cause: "the disk is almost full", fix: "free up disk space" };
+    // Compressing deferred rows is what brings the database below its quota.
+    if (state.conversion.deferredRows > 0) return undefined;
     // A rotation hardly changes the size, and must be able to finish however full the database is.
     const toleratedBytes = Math.min(quotaBytes / 100, Math.abs(quotaBytes - usedBytes) / 2);
     if (usedBytes <= freeShareMax * quotaBytes || run.grownBytes <= toleratedBytes) return undefined;

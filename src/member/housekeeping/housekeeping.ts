@@ -3,7 +3,6 @@
  * are replaced together with the database.
  */
 import { join } from "node:path";
-import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { LogIndex, Term } from "../../base/ids";
 import { type Records, storedSchedule } from "../../state/backup-records";
@@ -31,7 +30,6 @@ import { CommitRetries } from "./commit-retries";
 import { Commits } from "./commits";
 import { Compaction } from "./compaction";
 import { RowConversion } from "./conversion";
-import { DeferredCompression } from "./deferred-compression";
 import { Defragmentation } from "./defragmentation";
 import { FreePages } from "./free-pages";
 import { diskIsFull } from "./pause";
@@ -41,14 +39,13 @@ import { WritePace } from "./write-pace";
 interface HousekeepingHost extends CompactingMember {
   readonly state: StateMachine;
   readonly options: MemberOptions;
-  readonly space: Pick<SpaceGuard, "isShort" | "disks" | "measureDatabase" | "allowsUncompressed">;
+  readonly space: Pick<SpaceGuard, "isShort" | "disks" | "measureDatabase">;
 }
 
 interface HousekeepingParts {
   readonly scheduler: { readonly isFlooded: boolean };
   readonly member: HousekeepingHost;
   readonly log: DurableLog;
-  readonly compressor: EntryCompressor;
   /** Bytes written to the Raft log since the member started. Used to estimate how much SQLite has written. */
   readonly loggedBytes: () => number;
   readonly ports: Ports;
@@ -68,7 +65,6 @@ export class Housekeeping {
   /** Undefined if automatic compaction is disabled. */
   autoCompaction: CompactionTarget | undefined;
   readonly conversion: RowConversion;
-  readonly deferredCompression: DeferredCompression;
   readonly defragmentation: Defragmentation;
   /** The last entry that is known to be archived at every backup destination. */
   archivedIndex: LogIndex = 0;
@@ -135,12 +131,6 @@ export class Housekeeping {
       defragmentation: this.defragmentation,
     });
     this.compaction = new Compaction({ ...paced(), finished: () => this.#freePages.check() });
-    this.deferredCompression = new DeferredCompression({
-      ...paced(),
-      compressor: parts.compressor,
-      space: () => member.space,
-      defragmentation: this.defragmentation,
-    });
     this.conversion = new RowConversion({
       ...shared,
       commits,

@@ -16,17 +16,15 @@ const copiesOfWrite = 3;
 const reserveShare = 1 / 8;
 /**
  * During its first compression, a database counts as at most this share of the quota, plus its growth since the start.
- * Compression is deferred only below this share.
+ * Release 0.4.0 deferred compression only below this share.
  */
 const uncompressedShareMax = 1 / 2;
 /**
  * SQLite fills pages less when it rewrites rows than when it appends them. So this share of the uncompressed size of
- * the rows that were compressed late does not count, up to `slackShareMax` of the database.
+ * the rows that 0.4.0 deferred does not count, up to `slackShareMax` of the database, until the allowance ends.
  */
 const lateSlackShare = 1 / 16;
 const slackShareMax = 1 / 9;
-/** Covers what is written between two measurements of the database, and the uncompressed log. */
-const deferralMarginBytes = 64 * 1024 ** 2;
 
 interface SpaceGuardOptions {
   readonly state: StateMachine;
@@ -38,8 +36,6 @@ interface SpaceGuardOptions {
   /** Negative if there is no quota. */
   readonly quotaBytes: number;
   readonly compression: boolean;
-  /** Overrides `deferralMarginBytes`. */
-  readonly marginBytes: number | undefined;
   readonly memberId: MemberId;
   /**
    * `refusesWrites` is true if too few members have disk space. The guard calls `check` when this member runs short of
@@ -176,7 +172,7 @@ export class SpaceGuard {
     this.#updateExemption(bytes);
     const countedBytes = bytes - this.#exemptBytes;
     this.#slackBytes = Math.floor(
-      Math.min(lateSlackShare * state.conversion.lateBytes, slackShareMax * Math.max(0, countedBytes)),
+      Math.min(lateSlackShare * (state.conversion.lateBytes ?? 0), slackShareMax * Math.max(0, countedBytes)),
     );
     this.#usedBytes = countedBytes - this.#slackBytes;
     this.#admittedBytes = 0;
@@ -194,14 +190,21 @@ export class SpaceGuard {
       if (this.#compressing !== state.database) this.#exemptBytes = quotaBytes < 0 ? 0 : excessBytes;
       this.#exemptBytes = Math.min(this.#exemptBytes, excessBytes);
       this.#compressing = state.database;
-    } else if (quotaBytes >= 0 && state.conversion.deferredRows > 0) {
+      return;
+    }
+    const { deferredRows, lateBytes } = state.conversion;
+    // The member may have stopped after it compressed the deferred rows, but before it shrank the file.
+    const isJustOpened = lateBytes !== undefined && this.#compressing !== state.database;
+    if (quotaBytes >= 0 && (deferredRows > 0 || isJustOpened)) {
+      this.#compressing = state.database;
       // What compression will save is unknown, but these rows were written below this share of the quota.
       const deferredBytesMax = uncompressedShareMax * quotaBytes;
       this.#exemptBytes = Math.max(
         0,
         Math.min(bytes - deferredBytesMax, Math.max(deferredBytesMax, this.#exemptBytes)),
       );
-    } else if (this.#exemptBytes > 0) {
+    }
+    if (deferredRows === 0 && this.#exemptBytes > 0) {
       const { totalBytes, inUseBytes } = state.sizes();
       this.#exemptBytes = Math.min(this.#exemptBytes, totalBytes - inUseBytes);
     }
@@ -226,14 +229,6 @@ export class SpaceGuard {
   /** Bytes that do not count toward the quota: space that compression will free, or has left unused within pages. */
   get uncountedBytes(): number {
     return this.#exemptBytes + this.#slackBytes;
-  }
-
-  /** Whether the database takes less than half of its quota, and less than half of the disk space available to it. */
-  get allowsUncompressed(): boolean {
-    const { quotaBytes, marginBytes = deferralMarginBytes } = this.#options;
-    const bytes = this.#usedBytes + this.uncountedBytes + this.#admittedBytes + marginBytes;
-    if (this.#isShort || this.#logIsFull || bytes >= this.#spareBytes - this.#writtenBytes) return false;
-    return quotaBytes < 0 || bytes < uncompressedShareMax * quotaBytes;
   }
 
   /** True if free disk space is below the reserve (see `spareBytesOf`), or SQLite cannot commit for lack of space. */

@@ -1,6 +1,6 @@
 /**
  * Rewrites all rows to match the member's compression and encryption settings, in one pass over the table. Also removes
- * the dictionaries that no row needs, and compresses the rows whose compression was deferred. The progress is committed
+ * the dictionaries that no row needs, and compresses the rows that release 0.4.0 has deferred. The progress is committed
  * together with the rows, so it is included when the database is sent to another member.
  */
 import { Type } from "@sinclair/typebox";
@@ -32,10 +32,10 @@ const PassShape = Type.Object({
   firstDictionary: Type.Integer(),
   /** Whether the pass turns compression on or off. Other passes hardly change the size of the database. */
   resizes: Type.Optional(Type.Boolean()),
-  /** Rows after this one may be waiting for compression, whatever the form. Independent of the pass. */
+  /** Release 0.4.0 may have left the rows after this one uncompressed, whatever the form. Independent of the pass. */
   deferredAfter: optional(Type.Integer()),
   /** See {@link Conversion.lateBytes}. Independent of the pass. */
-  lateBytes: Type.Optional(Type.Integer()),
+  lateBytes: optional(Type.Integer()),
 });
 type Pass = JsonOf<typeof PassShape>;
 
@@ -55,6 +55,8 @@ export interface ConversionTarget {
   readonly compression: boolean;
   /** The member's wall clock. It decides only when dictionaries are replaced. */
   readonly nowMs: number;
+  /** Whether the database no longer needs the quota allowance of {@link Conversion.lateBytes}. */
+  readonly endsAllowance?: boolean;
 }
 
 export interface ConversionStep {
@@ -68,12 +70,12 @@ export interface ConversionStep {
 export const waitingStep: ConversionStep = { waiting: true, oldBytes: 0, newBytes: 0 };
 
 export class Conversion {
-  /** The uncompressed size of all rows that {@link compressDeferred} has ever rewritten. */
-  lateBytes = 0;
   readonly #store: MvccStore;
   readonly #stored: StoredValue<Pass>;
   readonly #resealing: Resealing;
   #pass = noPass;
+  /** The last row when the database was opened. No later one can be deferred. */
+  #lastInherited = 0;
 
   constructor(settings: SettingsTable, store: MvccStore, resealing: Resealing) {
     this.#store = store;
@@ -85,9 +87,7 @@ export class Conversion {
   *load(): Generator<void, void> {
     const { rows, journal } = this.#store;
     this.#pass = this.#stored.get() ?? noPass;
-    this.lateBytes = this.#pass.lateBytes ?? 0;
-    const after = this.#pass.deferredAfter;
-    if (after !== undefined) rows.deferred = { after, last: journal.position.nextSequence - 1 };
+    this.#lastInherited = journal.position.nextSequence - 1;
     yield* rows.dictionaries.load(this.#pass.firstDictionary);
     rows.codec.compresses = this.#pass.form.startsWith(compressed);
   }
@@ -98,9 +98,14 @@ export class Conversion {
     return after >= last ? 1 : after / last;
   }
 
-  /** Whether {@link want} would begin a pass, or a pass is in progress, or a dictionary can be removed. */
+  /** Whether {@link want} or {@link step} has work, or a dictionary can be removed. */
   isPending(target: ConversionTarget): boolean {
-    return this.#isPassDue(target) || this.hasRowsLeft || this.unusedDictionary !== undefined;
+    return (
+      this.#isPassDue(target) ||
+      this.#endsAllowance(target) ||
+      this.hasRowsLeft ||
+      this.unusedDictionary !== undefined
+    );
   }
 
   /** Whether rows are still to be compressed or decompressed, because the target's `compression` has changed. */
@@ -113,14 +118,15 @@ export class Conversion {
 
   /** Whether {@link step} has work. */
   get hasRowsLeft(): boolean {
-    return this.progress < 1 || this.#resealing.isPending;
+    return this.deferredRows > 0 || this.progress < 1 || this.#resealing.isPending;
   }
 
   /** Whether every row of every table is encrypted with the active data key or, if there is none, is unencrypted. */
   get isResealed(): boolean {
     const { sealer } = this.#store.journal;
     return (
-      sealer.followsActiveKey && (!sealer.hasOtherForms || (this.resealedShare === 1 && !this.hasRowsLeft))
+      sealer.followsActiveKey &&
+      (!sealer.hasOtherForms || (this.resealedShare === 1 && !this.#resealing.isPending))
     );
   }
 
@@ -158,16 +164,18 @@ export class Conversion {
   want(target: ConversionTarget): void {
     const { rows, journal } = this.#store;
     journal.sealer.writeId();
+    if (this.#endsAllowance(target)) this.#save({ ...this.#pass, lateBytes: undefined });
     if (!this.#isPassDue(target)) return;
     const form = this.#formOf(target);
     const firstDictionary = rows.dictionaries.nextId;
     const last = journal.position.nextSequence - 1;
     const resizes = this.isResizing(target);
-    this.#save({ form, after: 0, last, startedAtMs: target.nowMs, firstDictionary, resizes });
+    const deferredAfter = target.compression ? this.#pass.deferredAfter : undefined;
+    const inherited = { deferredAfter, lateBytes: this.lateBytes };
+    this.#save({ form, after: 0, last, startedAtMs: target.nowMs, firstDictionary, resizes, ...inherited });
     rows.dictionaries.retireBelow(firstDictionary);
     rows.chooser.reset();
     rows.codec.compresses = form.startsWith(compressed);
-    if (!rows.codec.compresses) rows.deferred = undefined;
   }
 
   /** Converts the next rows: at most `rowsMax`, and about `bytesMax` uncompressed bytes. */
@@ -176,36 +184,40 @@ export class Conversion {
     const pass = this.#pass;
     // Rows must not be rewritten while another connection reads a snapshot, which relies on their bytes and checksums.
     if (pins.oldest < 0) return waitingStep;
+    if (this.deferredRows > 0) return this.#compressDeferred(rowsMax, bytesMax);
     if (this.progress === 1) return this.#reseal(rowsMax, bytesMax);
     const { reached, oldBytes, newBytes } = rows.convert(pass.after, pass.last, rowsMax, bytesMax);
     this.#save({ ...pass, after: reached });
     return { waiting: false, oldBytes, newBytes };
   }
 
-  /** At most this many rows are waiting for {@link compressDeferred}. */
+  /** At most this many rows that release 0.4.0 wrote under load are waiting for compression. */
   get deferredRows(): number {
-    const { deferred } = this.#store.rows;
-    return deferred === undefined ? 0 : deferred.last - deferred.after;
+    return this.#lastInherited - (this.#pass.deferredAfter ?? this.#lastInherited);
   }
 
-  /** Like {@link step}, for the oldest rows whose compression was deferred. */
-  compressDeferred(rowsMax: number, bytesMax: number): ConversionStep {
-    const { rows, pins } = this.#store;
-    const { deferred } = rows;
-    if (deferred === undefined || pins.oldest < 0) return waitingStep;
-    const { reached, oldBytes, newBytes } = rows.convert(deferred.after, deferred.last, rowsMax, bytesMax);
-    deferred.after = reached;
-    this.lateBytes += oldBytes;
-    if (reached >= deferred.last) rows.deferred = undefined;
+  /**
+   * The uncompressed size of the deferred rows that have been rewritten, from which their quota allowance is computed.
+   * Undefined if the database has no such allowance.
+   */
+  get lateBytes(): number | undefined {
+    return this.#pass.lateBytes;
+  }
+
+  #endsAllowance({ endsAllowance = false }: ConversionTarget): boolean {
+    return endsAllowance && this.lateBytes !== undefined && this.deferredRows === 0;
+  }
+
+  #compressDeferred(rowsMax: number, bytesMax: number): ConversionStep {
+    const { deferredAfter = 0, lateBytes = 0 } = this.#pass;
+    const last = this.#lastInherited;
+    const { reached, oldBytes, newBytes } = this.#store.rows.convert(deferredAfter, last, rowsMax, bytesMax);
+    this.#save({
+      ...this.#pass,
+      deferredAfter: reached < last ? reached : undefined,
+      lateBytes: lateBytes + oldBytes,
+    });
     return { waiting: false, oldBytes, newBytes };
-  }
-
-  /** Call this before each commit. */
-  saveDeferred(): void {
-    const deferredAfter = this.#store.rows.deferred?.after;
-    const { lateBytes } = this;
-    if (deferredAfter !== this.#pass.deferredAfter || lateBytes !== (this.#pass.lateBytes ?? 0))
-      this.#save({ ...this.#pass, deferredAfter, lateBytes });
   }
 
   #reseal(rowsMax: number, bytesMax: number): ConversionStep {

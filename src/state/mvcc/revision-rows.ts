@@ -63,10 +63,6 @@ export class RevisionRows {
   /** The totals of this table alone. Only valid once the key index is loaded. */
   readonly totals = new RowSum();
   listener: RowsListener | undefined;
-  /** While this is set, new rows are stored uncompressed, and noted in {@link deferred}. */
-  defersCompression = false;
-  /** The rows in (`after`, `last`] may be waiting for compression. `Conversion` stores and shortens this range. */
-  deferred: { after: number; last: number } | undefined = undefined;
   readonly dictionaries: Dictionaries;
   readonly chooser: DictionaryChooser;
   readonly codec: RowCodec;
@@ -130,11 +126,7 @@ export class RevisionRows {
   append(main: Revision, sub: number, record: Uint8Array, plain?: Uint8Array): number {
     this.#longestBytes = Math.max(this.#longestBytes, record.length);
     const sequence = this.#journal.position.nextSequence++;
-    const isDeferred = this.defersCompression && this.codec.mayCompress(record.length);
-    if (isDeferred) (this.deferred ??= { after: sequence - 1, last: 0 }).last = sequence;
-    const sealed = isDeferred
-      ? this.codec.encodeUncompressed(sequence, main, sub, record, plain)
-      : this.codec.encode(sequence, main, sub, record, plain);
+    const sealed = this.codec.encode(sequence, main, sub, record, plain);
     this.#journal.write(sealed.length + 16);
     const checksum = this.#journal.added(sealed, sequence, main, sub);
     this.#journal.append(sequence, main, sub, checksum, sealed);

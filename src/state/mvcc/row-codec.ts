@@ -83,25 +83,16 @@ export class RowCodec {
 
   /** `plain` is the result of `sealPlain(record)`, if the caller has it. */
   encode(sequence: number, main: Revision, sub: number, record: Uint8Array, plain?: Uint8Array): Uint8Array {
-    const compressed = this.mayCompress(record.length)
+    const compressed = this.#mayCompress(record.length)
       ? this.#compress(sequence, main, sub, record)
       : undefined;
-    return compressed ?? this.encodeUncompressed(sequence, main, sub, record, plain);
-  }
-
-  encodeUncompressed(
-    sequence: number,
-    main: Revision,
-    sub: number,
-    record: Uint8Array,
-    plain?: Uint8Array,
-  ): Uint8Array {
+    if (compressed !== undefined) return compressed;
     return this.#sealer.writeId() === plainKeyId
       ? (plain ?? sealPlain(record))
       : this.#sealer.encrypt(record, positionOf(Place.row, sequence, main, sub));
   }
 
-  mayCompress(recordBytes: number): boolean {
+  #mayCompress(recordBytes: number): boolean {
     return this.compresses && recordBytes >= recordBytesMin && recordBytes <= plainBytesMax;
   }
 
@@ -215,7 +206,7 @@ export class RowCodec {
       (isCompressed &&
         (!this.compresses || this.#dictionaries.isRetired(readNumber(stored, dictionaryAt, 4))));
     if (isStale) return this.encode(sequence, main, sub, this.decode(row));
-    if (isCompressed || !this.mayCompress(recordBytesOf(stored))) return undefined;
+    if (isCompressed || !this.#mayCompress(recordBytesOf(stored))) return undefined;
     return this.#compress(sequence, main, sub, this.decode(row));
   }
 }

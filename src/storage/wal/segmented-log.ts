@@ -25,8 +25,6 @@ const markerSpaceBytes = 2 * frameHeaderBytes;
 const bytesPerStartMax = 4096;
 /** The restart reserve must last for at least this many restarts. This limit matters only for small segments. */
 const reservedStarts = 8;
-/** If this much waits for the previous sync, the disk is a bottleneck. */
-const congestedBytes = 8 * 1024 ** 2;
 
 /** What the log needs from its owner. */
 interface LogOptions {
@@ -204,7 +202,7 @@ export class SegmentedLog implements DurableLog {
     if (refusal !== undefined) return Promise.reject(refusal);
 
     const done = Promise.withResolvers<void>();
-    const runs = this.#encoding?.compressor.runsOf(entries, this.queuedBytes >= congestedBytes);
+    const runs = this.#encoding?.compressor.runsOf(entries);
     this.#enqueue({ batch, runs, done });
     this.#pumping ??= this.#pump();
     return done.promise;

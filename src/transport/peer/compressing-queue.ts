@@ -2,9 +2,9 @@
 import { type EntryCompressor, payloadBytes, type Run } from "../../base/compression/entry-compressor";
 import type { Append } from "./codec";
 import type { Lane } from "./lane";
-import { compressedAppendBytesMax, compressingAppendsMax, congestedBytes } from "./limits";
+import { compressedAppendBytesMax, compressingAppendsMax } from "./limits";
 
-type Outlet = Pick<Lane, "send" | "acceptsCompressed" | "queuedBytes">;
+type Outlet = Pick<Lane, "send" | "acceptsCompressed">;
 
 export class CompressingQueue {
   readonly #lane: Outlet;
@@ -20,8 +20,7 @@ export class CompressingQueue {
   send(append: Append): boolean {
     const mayCompress =
       this.#lane.acceptsCompressed && payloadBytes(append.entries) <= compressedAppendBytesMax;
-    const isCongested = this.#lane.queuedBytes >= congestedBytes;
-    const runs = mayCompress ? this.#compressor?.runsOf(append.entries, isCongested) : undefined;
+    const runs = mayCompress ? this.#compressor?.runsOf(append.entries) : undefined;
     if (runs === undefined && this.#waiting.length === 0) return this.#lane.send(append);
     if (this.#waiting.push({ append, runs }) === 1) this.#passOn();
     else if (this.#waiting.length > compressingAppendsMax) this.#passOnFirst();

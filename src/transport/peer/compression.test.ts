@@ -5,7 +5,7 @@ import { type Compress, compressInThreadPool } from "../../base/compression/zstd
 import { ByteWriter, Malformed } from "./bytes";
 import { type Append, decodeMessage, encodeMessage, prefixBytes } from "./codec";
 import { CompressingQueue } from "./compressing-queue";
-import { compressedAppendBytesMax, compressingAppendsMax, congestedBytes } from "./limits";
+import { compressedAppendBytesMax, compressingAppendsMax } from "./limits";
 import { TestMember } from "./test-support";
 import { ignorePausesInEachTest } from "../../../test/tools/pauses";
 
@@ -69,26 +69,10 @@ test("a member of an older release gets nothing compressed", async () => {
   expect((await replicate(4)).calls).toEqual([0, 0]);
 });
 
-test.each([
-  [congestedBytes - 1, 0],
-  [congestedBytes, 1],
-])("with %d bytes queued for a link, a busy member compresses %d runs", (queuedBytes, expected) => {
-  let calls = 0;
-  const compressor = new EntryCompressor(
-    (bytes) => (calls++, Promise.resolve(bytes)),
-    () => true,
-  );
-  compressor.savesProcessor = true;
-  const lane = { acceptsCompressed: true, queuedBytes, send: () => true };
-  new CompressingQueue(lane, compressor).send(appendOf(0, [filled(40_000)]));
-  expect(calls).toBe(expected);
-});
-
 test("while compression hangs, the number of queued appends is limited", () => {
   const sent: unknown[] = [];
   const lane = {
     acceptsCompressed: true,
-    queuedBytes: 0,
     send: (message: unknown) => sent.push(message) > 0,
   };
   const queue = new CompressingQueue(

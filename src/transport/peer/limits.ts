@@ -17,8 +17,6 @@ export const urgentMessageBytesMax = 16 * 1024;
 export const messageBytesMax = 1024 ** 3 + 16 * 1024 ** 2;
 /** Larger appends are not compressed, because the receiver decompresses on its event loop, at about 1 MiB per ms. */
 export const compressedAppendBytesMax = 4 * 1024 ** 2;
-/** If this much waits to be sent to a member, the link is a bottleneck. */
-export const congestedBytes = 4 * 1024 ** 2;
 /** If more appends to one member wait for compression, the oldest is sent uncompressed. */
 export const compressingAppendsMax = 256;
 /** The HTTP/2 flow-control window for receiving on each stream from another member. */

@@ -1,4 +1,4 @@
-/** Saturates a member's event loop with reads, so that it defers the compression of the other clients' writes. */
+/** Saturates a member's event loop with reads. */
 import { KV, RangeRequest_SortOrder, RangeRequest_SortTarget } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { ClusterMember } from "../../tools/cluster";
 import { GrpcClient } from "../../tools/grpc-client";
@@ -19,12 +19,8 @@ const request = {
   success: Array.from({ length: 32 }, () => ({ request: { case: "requestRange" as const, value } })),
 };
 
-/** Returns whether rows were waiting for compression at the end. The member may stop or restart meanwhile. */
-export async function overload(
-  member: ClusterMember,
-  secrets: Secrets,
-  until: Promise<void>,
-): Promise<boolean> {
+/** The member may stop or restart meanwhile. */
+export async function overload(member: ClusterMember, secrets: Secrets, until: Promise<void>): Promise<void> {
   const client = new GrpcClient(secureUrl(member), secrets.root);
   const state = { isOver: false };
   const reading = Array.from({ length: readers }, async () => {
@@ -32,10 +28,6 @@ export async function overload(
   });
   try {
     await until;
-    const metrics = await fetch(`${member.clientUrl}/metrics`, { signal: AbortSignal.timeout(2_000) })
-      .then((response) => response.text())
-      .catch(() => "");
-    return /^keelson_database_deferred_rows [1-9]/m.test(metrics);
   } finally {
     state.isOver = true;
     client.close();

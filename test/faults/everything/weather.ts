@@ -47,9 +47,7 @@ const faults: Record<string, (target: Target) => Promise<false | void>> = {
     server?.signal("SIGCONT");
   },
   crash: ({ member, members }) => members.crash(member),
-  async overload({ member, secrets, journal, last }) {
-    if (await overload(member, secrets, last(2_000))) journal.count("overloads with deferred compression");
-  },
+  overload: ({ member, secrets, last }) => overload(member, secrets, last(2_000)),
   async "KMS outage"({ secrets, last }) {
     const kms = secrets.masterKey?.kms;
     if (kms === undefined) return false;
