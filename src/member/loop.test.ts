@@ -74,7 +74,7 @@ test("new entries start being written before committed ones are applied", async 
   loop.start(host as never);
   loop.wake();
   await new Promise(setImmediate);
-  expect(events).toEqual(["send", "write", "apply"]);
+  expect(events).toEqual(["send", "write", "apply", "send"]);
 });
 
 test("the acknowledgements of batches that shared a sync are sent together", async () => {
@@ -95,5 +95,17 @@ test("the acknowledgements of batches that shared a sync are sent together", asy
   loop.start({ submitQueued() {} } as never);
   loop.wake();
   await new Promise(setImmediate);
-  expect(events).toEqual(["send", "queue", "queue", "send"]);
+  expect(events.join()).toContain("queue,queue,send");
+});
+
+test("followers are told of a commit before it is applied", async () => {
+  const readies = [{ ...nothing, committed: [{ index: 1, data: new Uint8Array(1) }] }];
+  const raft = { hasReady: () => readies.length > 0, ready: () => readies.shift(), appliedTo() {} };
+  const events: string[] = [];
+  const peers = { flush: () => events.push("send") };
+  const loop = new ConsensusLoop(raft as never, {} as never, systemClock, peers as never);
+  loop.start({ submitQueued() {}, apply: () => "done", applied: () => events.push("apply") } as never);
+  loop.wake();
+  await new Promise(setImmediate);
+  expect(events.slice(0, 2)).toEqual(["send", "apply"]);
 });

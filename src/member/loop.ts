@@ -77,8 +77,6 @@ export class ConsensusLoop {
   #host!: LoopHost;
   readonly #commitNotices: CommitNotices;
   #scheduled = false;
-  /** True if `#takeAll` must flush the buffered Raft messages to the peers. */
-  #flushDue = false;
   #stopped = false;
   /** Batches that were passed to the log and are not on disk yet, oldest first. */
   #unpersisted: PendingBatch[] = [];
@@ -169,8 +167,7 @@ export class ConsensusLoop {
 
   #takeAll(): void {
     while (this.#raft.hasReady()) this.#take(this.#raft.ready());
-    if (!this.#flushDue) return;
-    this.#flushDue = false;
+    // Messages leave before this member writes or applies entries, so that the others do so at the same time.
     this.#peers.flush?.();
   }
 
@@ -271,9 +268,6 @@ export class ConsensusLoop {
     let bytes = 0;
     for (const { data } of pending.batch.entries) bytes += data.length;
     this.#olderEntries.logged(bytes);
-    // The disk write starts after this turn. Flush outgoing Raft messages before then, so that the followers write the
-    // entries in parallel with the leader.
-    this.#flushDue = true;
     pending.appended = this.#log.append(pending.batch);
     pending.appended.then(
       () => this.#persisted(pending),
@@ -303,10 +297,7 @@ export class ConsensusLoop {
       // That is safe, because they were never acknowledged.
       if (!this.#stopped) for (const waiting of this.#unpersisted) this.#append(waiting);
     }
-    if (pending.sendAfterPersist.length > 0) {
-      this.#send(pending.sendAfterPersist);
-      this.#flushDue = true;
-    }
+    if (pending.sendAfterPersist.length > 0) this.#send(pending.sendAfterPersist);
     if (pending.persist !== undefined) this.#raft.persisted(pending.persist);
     pending.done?.();
   }
