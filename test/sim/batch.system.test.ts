@@ -105,6 +105,7 @@ test("100 seeds of a virtual minute satisfy every invariant, and the coverage go
     "watch: resumed",
     "load: stale",
     "network: repeated",
+    "disk: overtakenSyncs",
   ];
   expect(await searchGoals(goals, results, { seconds: 60 })).toEqual([]);
 });

@@ -165,6 +165,8 @@ export class SimulatedDisk implements Disk {
   #cut = false;
   /** The number of operations so far that changed something. Power failures are scheduled by it. */
   operations = 0;
+  /** How many syncs have ended after a later sync of the same file. */
+  overtakenSyncs = 0;
   budgetBytes: number;
 
   constructor(rng: Rng, options: SimulatedDiskOptions = {}) {
@@ -417,6 +419,7 @@ export class SimulatedDisk implements Disk {
 
   #finishSync({ inode, upTo, seen, done }: RunningSync): void {
     // A later sync may have been faster and covered the same operations.
+    if (upTo < inode.settled) this.overtakenSyncs++;
     const covered = inode.settle(Math.max(0, upTo - inode.settled));
     if (this.#syncErrors > 0) {
       this.#syncErrors--;

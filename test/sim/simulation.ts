@@ -1080,6 +1080,7 @@ export class Simulation {
     add("watch", this.watchers.counts);
     add("lease", this.leases.counts);
     add("history", this.#judged);
+    add("disk", { overtakenSyncs: this.hosts.reduce((sum, { disk }) => sum + disk.overtakenSyncs, 0) });
     add("network", this.links.counts);
     add("refusal", this.operations.counts.refusals);
     const { reads, writes, stale } = this.operations.counts;

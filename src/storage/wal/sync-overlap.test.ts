@@ -19,11 +19,10 @@ function share(overlap: SyncOverlap, aloneMs: number, overlappingMs: number, wri
 test("syncs overlap on a slow disk that serves them in parallel, unless it hangs or much data waits", () => {
   const overlap = new SyncOverlap();
   expect(share(overlap, 5, 6)).toBeGreaterThan(0.995);
-  expect([overlap.allows(5, 0), overlap.allows(100, 0), overlap.allows(5, 1e6)]).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  expect(overlap.allows(5, 0)).toBe(true);
+  expect(overlap.allows(100, 0)).toBe(false);
+  expect([overlap.allows(5, 1e6), overlap.allows(5, 0)]).toEqual([false, false]);
+  expect(share(overlap, 5, 6)).toBeGreaterThan(0.995);
 });
 
 test("syncs do not overlap on a fast disk, and rarely if that slows syncs or blocks writes", () => {

@@ -7,7 +7,7 @@
 export const syncsMax = 4;
 /** On a faster disk, the saved wait is not worth the additional syncs. */
 const slowSyncMs = 2;
-/** A member with more unsynced data is limited by throughput, which fewer and larger frames serve better. */
+/** More unsynced data pauses overlap: the member is limited by throughput, which fewer syncs serve better. */
 const unsyncedBytesMax = 128 * 1024;
 /** The usual duration is the median of this many syncs that started alone. */
 const sampleSize = 16;
@@ -35,12 +35,8 @@ export class SyncOverlap {
 
   /** `oldestMs` is the age of the oldest running sync. `unsyncedBytes` includes the frame that waits. */
   allows(oldestMs: number, unsyncedBytes: number): boolean {
-    return (
-      this.#isSlowDisk &&
-      this.#pauseLeft === 0 &&
-      unsyncedBytes <= unsyncedBytesMax &&
-      oldestMs <= overdueFactor * this.#usualMs
-    );
+    if (unsyncedBytes > unsyncedBytesMax) this.#pauseLeft = Math.max(this.#pauseLeft, sampleSize);
+    return this.#isSlowDisk && this.#pauseLeft === 0 && oldestMs <= overdueFactor * this.#usualMs;
   }
 
   /** Records a sync. `isOverlapping` says that another one was running when it started. */
