@@ -69,6 +69,8 @@ export interface ServerStream<Input extends DescMessage, Output extends DescMess
   readonly requests: AsyncIterable<MessageShape<Input>>;
   /** True for a stream of the JSON gateway. */
   readonly isGateway?: boolean;
+  /** The bytes that wait for the client, if the transport counts them. */
+  readonly unsentBytes?: number;
   /** Queues a message. Returns false if the client is slow: wait for `drained` before you send more. */
   send(message: Answer<Output>): boolean;
   /** Resolves when there is space in the queue again, or when the stream has ended. */

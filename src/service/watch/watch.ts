@@ -93,7 +93,7 @@ export class WatchService {
       {
         send(message) {
           if (stream.send(message)) return true;
-          queued(queuedBytes + message.chunks.reduce((sum, { length }) => sum + length, 0));
+          queued(stream.unsentBytes || message.chunks.reduce((sum, { length }) => sum + length, 0));
           void stream.drained().then(() => {
             queued(0);
             watching.drained();

@@ -141,6 +141,10 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     return false;
   }
 
+  get unsentBytes(): number {
+    return this.stream.queuedBytes;
+  }
+
   /** Counts a message that was queued. Returns true if the handler may continue to send. */
   #staysAhead(bytes: number): boolean {
     if (this.method !== Watch.method.watch) return false;
