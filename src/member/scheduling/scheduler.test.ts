@@ -146,6 +146,15 @@ describe("writes", () => {
     expect(Math.max(...loads.flatMap(({ latenciesMs }) => latenciesMs))).toBeLessThan(2.4);
   });
 
+  test("a brief stall of the disk does not make the writes of equal clients queue", () => {
+    const { scheduler, pipeline, clock, writer, load } = stage({ baseMs: 20 });
+    for (const user of "abc") load(writer(user, "/x/"), { inFlight: 40 });
+    clock.run(500);
+    pipeline.freeAtMs += 200;
+    clock.run(500);
+    expect(scheduler.delays.recent()).toEqual([]);
+  });
+
   test("heavy flows share the throughput by weight, whatever they have in flight", () => {
     const { writer, load, measure } = stage({ weights: { b: 3 } });
     const [a, b] = [

@@ -11,6 +11,11 @@ const queueingMs = 8;
 /** Replaces `queueingMs` without bystanders. The window then only has to share the throughput fairly, not reduce it. */
 const relaxedQueueingMs = 50;
 /**
+ * Without bystanders, the window shrinks only after writes have been slow for this long. A brief stall of the disk is
+ * not a queue, and a smaller window would delay the writes after it too.
+ */
+const relaxedSlowMs = 500;
+/**
  * Under constant load, the window shrinks briefly to its minimum once per period, to measure the baseline. This is a
  * probe. Periods are based on log time, so that all members probe together. Otherwise each member's baseline would
  * include the queueing that the others cause.
@@ -39,6 +44,8 @@ export class WriteWindow {
    * The last round in which the pipeline was not nearly empty when a write started. Writes in the reserve do not count.
    */
   #crowdedRound = -Infinity;
+  /** When the first of the current series of slow rounds ended. */
+  #slowSinceMs: number | undefined;
   #period: number | undefined;
   #probe: { readonly round: number; readonly atMs: number } | undefined;
 
@@ -89,7 +96,8 @@ export class WriteWindow {
     // The square root damps the correction, because a change of the window takes two rounds to affect the latency.
     const factor = Math.max(0.7, Math.min(1.5, Math.sqrt(targetMs / meanMs)));
     if (factor > 1 && isFull) this.#windowUs = Math.min(windowUsMax, this.#windowUs * factor);
-    if (factor < 1 && !isNearlyEmpty)
+    if (factor >= 1 || isNearlyEmpty) this.#slowSinceMs = undefined;
+    else if (isStrict || nowMs - (this.#slowSinceMs ??= nowMs) >= relaxedSlowMs)
       this.#windowUs = Math.max(windowUsMin, Math.min(this.#windowUs, peakUs) * factor);
   }
 
