@@ -7,8 +7,8 @@ import { Gate } from "../../api/gate";
 export const passwordBytesMax = 72;
 /**
  * How many passwords are hashed at the same time, and how many callers may wait. One hash takes about 50 ms of CPU
- * time, so unlimited hashing would starve the rest of the server. The thread pool has one thread per core, and at least
- * two. One must stay free to sync the Raft log, because a hash with a high cost takes minutes.
+ * time, so unlimited hashing would starve the rest of the server. The thread pool may have as few as two
+ * threads. One must stay free to sync the Raft log, because a hash with a high cost takes minutes.
  */
 const hashesMax = availableParallelism() > 2 ? 2 : 1;
 const waitingMax = 1_000;
