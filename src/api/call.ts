@@ -71,6 +71,8 @@ export interface ServerStream<Input extends DescMessage, Output extends DescMess
   readonly isGateway?: boolean;
   /** The bytes that wait for the client, if the transport counts them. */
   readonly unsentBytes?: number;
+  /** True if sending cannot continue until the client reads. Backpressure can also come from the member's own work. */
+  waitsForClient?(): boolean;
   /** Queues a message. Returns false if the client is slow: wait for `drained` before you send more. */
   send(message: Answer<Output>): boolean;
   /** Resolves when there is space in the queue again, or when the stream has ended. */

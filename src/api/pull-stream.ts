@@ -13,6 +13,8 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
   Input,
   Output
 > {
+  /** Only the operation knows why it is not pulling, so it may set this. */
+  waitsForClient?: () => boolean;
   readonly #output: Output;
   readonly #requests: MessageShape<Input>[];
   readonly #waiting: Answer<Output>[] = [];

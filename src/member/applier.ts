@@ -133,19 +133,15 @@ export class Applier {
     return command?.operation.case === "compaction" ? this.#compact(work) : this.#start(work);
   }
 
-  /**
-   * True if the next entry must wait a turn for a watcher that is behind (`watch/pacing.ts`). No timer is involved, so
-   * a turn in which the client takes nothing costs only microseconds.
-   */
+  /** True if the next entry must wait a turn for a watcher that is behind (`watch/pacing.ts`). */
   #yieldsToWatchers(): boolean {
     const { hub, clock } = this.#parts;
     if (this.#isYielding) return true;
-    if (hub.pacing.isDue && clock.monotonicMs() - this.#lastAppliedAtMs >= sliceBudgetMs)
-      hub.pacing.forgive();
     if (!hub.pacing.isDue) return false;
-    const stream = hub.pacing.takeTurn();
+    const stream = hub.pacing.takeTurn(clock.monotonicMs() - this.#lastAppliedAtMs >= sliceBudgetMs);
+    if (stream === undefined) return false;
     // This step bypasses the scheduler, which cannot restrain the writers of other members.
-    if (stream !== undefined && hub.isRunnable(stream)) hub.work(contendedBudget, stream);
+    if (hub.isRunnable(stream)) hub.work(contendedBudget, stream);
     this.#isYielding = true;
     clock.defer(() => (this.#isYielding = false));
     return true;

@@ -26,12 +26,14 @@ test("the size of watch fragments follows --max-request-bytes", () => {
 });
 
 const burstWrites = 400;
+/** What the member can send in one turn. A lower rate is due to the client. */
+const memberTurnBytes = 64 * 1024;
 
 /**
  * Sends a burst of writes through the leader, and watches them on a follower. After each response, the client's
  * connection is full until `turnBytes` per turn of the event loop have emptied it.
  */
-function watchBurst({ turnBytes = 64 * 1024, pausedWrites = 0, replays = false, fairScheduling = true }) {
+function watchBurst({ turnBytes = memberTurnBytes, pausedWrites = 0, replays = false, fairScheduling = true }) {
   const cluster = new Cluster(3, 1, { fairScheduling }).start();
   const { clock } = cluster;
   // The turns of a saturated member are long compared with the network's delay.
@@ -53,6 +55,7 @@ function watchBurst({ turnBytes = 64 * 1024, pausedWrites = 0, replays = false, 
   }
   const stream = follower.hub.openStream(
     {
+      waitsForClient: () => unreadBytes > 0 && (!isReading || turnBytes < memberTurnBytes),
       send({ chunks }) {
         const bytes = Buffer.concat(chunks);
         const { events } = fromBinary(WatchResponseSchema, bytes);
@@ -88,7 +91,7 @@ test.each([{}, { pausedWrites: 200 }, { fairScheduling: false }])(
   (options) => expect(watchBurst(options).missing).toBeLessThan(50),
 );
 
-test.each([{ turnBytes: 0 }, { turnBytes: 1_024 }, { replays: true }])(
+test.each([{ turnBytes: 0 }, { turnBytes: 24 * 1024 }, { replays: true }])(
   "writes do not wait for a stalled or slow client, or for a replay of old revisions: %j",
   (options) => expect(watchBurst(options).pacedTurns).toBeLessThan(10),
 );

@@ -18,9 +18,9 @@ export class Pacing {
   }
 
   /**
-   * Called when a watcher that was behind has been sent `bytes`. As many bytes of later events may be paced for it, so
-   * a slow client affects few writes, and a stalled one none. A replay of old revisions earns no credit, and neither
-   * does a fan-out that the scheduler has deferred: both would slow down other tenants.
+   * Called when a watcher that was behind has been sent `bytes`. As many bytes of later events may be paced for it. A
+   * replay of old revisions earns no credit, and neither does a fan-out that the scheduler has deferred: both would
+   * slow down other tenants.
    */
   served(watcher: Watcher, bytes: number): void {
     if (watcher.next <= watcher.createdAt + 1 || watcher.stream.isDeferred) return;
@@ -34,20 +34,20 @@ export class Pacing {
     if (group.creditBytes <= 0 || group.pacedFor?.synced !== false) return;
     const bytes = (change.packed ?? change.record).length * (group.interest.previous ? 2 : 1);
     group.creditBytes -= bytes;
-    if (change === this.#change) return;
+    if (change === this.#change || group.pacedFor.stream.waitsForClient) return;
     this.#owedBytes += bytes;
     this.#group = group;
     this.#change = change;
   }
 
-  /** Records that the member lets a turn pass. Returns the stream that needs it. */
-  takeTurn(): WatchStream | undefined {
-    this.#owedBytes -= pacedTurnBytes;
-    return this.#group?.pacedFor?.stream;
-  }
-
-  /** Called when the next entry has waited long enough. */
-  forgive(): void {
-    this.#owedBytes = 0;
+  /**
+   * Call this while {@link isDue}. Returns the stream for which the member must let a turn pass. Cancels the remaining
+   * turns if the next entry `isLate`, or if they would not help because the stream waits for its client.
+   */
+  takeTurn(isLate: boolean): WatchStream | undefined {
+    const stream = this.#group?.pacedFor?.stream;
+    const isUseful = !isLate && stream?.waitsForClient === false;
+    this.#owedBytes = isUseful ? this.#owedBytes - pacedTurnBytes : 0;
+    return isUseful ? stream : undefined;
   }
 }

@@ -18,6 +18,8 @@ export interface WatchSink {
    * then sends nothing on this stream until {@link WatchStream.drained} is called.
    */
   send(message: EncodedMessage): boolean;
+  /** True if the client, not the member, limits delivery right now. By default, every pause is blamed on the client. */
+  waitsForClient?(): boolean;
   /** Called after a watcher that starts at `key` was added (`sign` 1) or removed (-1), for whatever reason. */
   watchersChanged?(key: string, sign: 1 | -1): void;
   /** Called when the server cancels a watcher for a reason other than a compaction. It must not call the hub. */
@@ -82,6 +84,10 @@ export class WatchStream {
   /** True while the client does not keep up. */
   get paused(): boolean {
     return this.#paused;
+  }
+
+  get waitsForClient(): boolean {
+    return this.closed || (this.#sink.waitsForClient?.() ?? this.#paused);
   }
 
   /** Number of messages that wait because the client does not keep up. */

@@ -63,7 +63,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
   protected recent: Stream | undefined;
   /** Streams with data to send, in round-robin order. */
   protected ready: Stream[] = [];
-  protected sendWindow = windowBytesDefault;
+  sendWindow = windowBytesDefault;
   protected peerStreamWindow = windowBytesDefault;
   protected peerFrameBytes = frameBytesDefault;
   protected readonly streamWindowBytes: number;

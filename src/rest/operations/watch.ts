@@ -324,6 +324,7 @@ async function watch(
     },
     body: async (writer) => {
       const out = new MessageWriter(writer, lines);
+      stream.waitsForClient = () => out.stalled > 0;
       const messages = new RevisionMessages(out, start, withPrevious, query);
       const progress = new Heartbeats(out, stream, heartbeatMs);
       // Send the current revision first, so that the client can resume even if it disconnects before the first change.

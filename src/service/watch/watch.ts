@@ -101,6 +101,7 @@ export class WatchService {
           });
           return false;
         },
+        waitsForClient: () => stream.waitsForClient?.() ?? watching.paused,
         watchersChanged: (key, sign) => {
           backend.quotas?.watches.changed(watching, this.#open.get(watching)?.caller.user ?? "", key, sign);
           finishIfIdle(watching, open);

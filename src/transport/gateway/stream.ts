@@ -132,6 +132,10 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
     }
   }
 
+  waitsForClient(): boolean {
+    return this.response.writableNeedDrain || this.response.socket?.writableNeedDrain === true;
+  }
+
   #writeLine(text: string): boolean {
     this.core.observer.sent?.(this.bound.method, text.length);
     return this.response.write(`{"result":${text}}\n`);

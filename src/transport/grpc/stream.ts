@@ -17,6 +17,8 @@ const watchAheadBytesMax = 1024 ** 2;
 const watchAheadMessagesMax = 128;
 /** That applies only while the unread responses of all clients take less than this share of their budget. */
 const watchAheadShareMax = 1 / 32;
+/** A client that has read everything reopens about this much of the default window. A slow one opens less at a time. */
+const openWindowBytesMin = 48 * 1024;
 
 type Request = MessageShape<DescMessage>;
 type Done = IteratorResult<Request, undefined>;
@@ -143,6 +145,12 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
 
   get unsentBytes(): number {
     return this.stream.queuedBytes;
+  }
+
+  waitsForClient(): boolean {
+    const { stream, connection: { session } } = this;
+    const windowBytes = Math.min(stream.sendWindow, session.sendWindow);
+    return session.output.blocked || windowBytes < Math.min(stream.queuedBytes, openWindowBytesMin);
   }
 
   /** Counts a message that was queued. Returns true if the handler may continue to send. */
