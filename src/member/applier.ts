@@ -85,6 +85,11 @@ interface ApplyInProgress {
 /** The longest time that a compaction waits for watchers with deferred events. All later entries wait with it. */
 const watchersWaitMsMax = 1_000;
 const watchersStep = { sentBytesMax: 4 * 1024 ** 2 };
+/**
+ * A backlog of entries yields to watchers for at most this long. Writers on other members do not wait for this one, so
+ * one expensive watcher could otherwise make it fall behind the cluster.
+ */
+const pacedMsMax = 100;
 
 /** Applies entries in log order, one at a time. */
 export class Applier {
@@ -93,6 +98,8 @@ export class Applier {
   #long: ApplyInProgress | undefined;
   #isYielding = false;
   #lastAppliedAtMs = 0;
+  /** The entries up to `lastIndex` were committed when applying began to yield to watchers. */
+  #paced = { lastIndex: 0, sinceMs: 0 };
   /** Counts slow entries, for metrics. */
   slowCount = 0;
 
@@ -117,7 +124,7 @@ export class Applier {
       if (this.#long.isWaiting === true) return this.#compact(this.#long);
       return this.#finish(this.#long, state.resume());
     }
-    if (this.#yieldsToWatchers()) return "again";
+    if (this.#yieldsToWatchers(entry)) return "again";
     proposals.termApplied(entry.term);
     if (entry.kind === "configuration") {
       this.#applyConfiguration(entry);
@@ -133,12 +140,16 @@ export class Applier {
     return command?.operation.case === "compaction" ? this.#compact(work) : this.#start(work);
   }
 
-  /** True if the next entry must wait a turn for a watcher that is behind (`watch/pacing.ts`). */
-  #yieldsToWatchers(): boolean {
-    const { hub, clock } = this.#parts;
+  /** True if the entry must wait a turn for a watcher that is behind (`watch/pacing.ts`). */
+  #yieldsToWatchers({ index }: Entry): boolean {
+    const { hub, clock, raft } = this.#parts;
     if (this.#isYielding) return true;
     if (!hub.pacing.isDue) return false;
-    const stream = hub.pacing.takeTurn(clock.monotonicMs() - this.#lastAppliedAtMs >= sliceBudgetMs);
+    const nowMs = clock.monotonicMs();
+    if (index > this.#paced.lastIndex) this.#paced = { lastIndex: raft.briefStatus().commit, sinceMs: nowMs };
+    const isLate =
+      nowMs - this.#lastAppliedAtMs >= sliceBudgetMs || nowMs - this.#paced.sinceMs >= pacedMsMax;
+    const stream = hub.pacing.takeTurn(isLate);
     if (stream === undefined) return false;
     // This step bypasses the scheduler, which cannot restrain the writers of other members.
     if (hub.isRunnable(stream)) hub.work(contendedBudget, stream);

@@ -33,11 +33,17 @@ const memberTurnBytes = 64 * 1024;
  * Sends a burst of writes through the leader, and watches them on a follower. After each response, the client's
  * connection is full until `turnBytes` per turn of the event loop have emptied it.
  */
-function watchBurst({ turnBytes = memberTurnBytes, pausedWrites = 0, replays = false, fairScheduling = true }) {
+function watchBurst({
+  turnBytes = memberTurnBytes,
+  turnMs = 0.3,
+  pausedWrites = 0,
+  replays = false,
+  fairScheduling = true,
+}) {
   const cluster = new Cluster(3, 1, { fairScheduling }).start();
   const { clock } = cluster;
-  // The turns of a saturated member are long compared with the network's delay.
-  clock.defer = (callback) => void clock.after(2, callback);
+  // The turns of a saturated member take at least as long as a message between members.
+  clock.defer = (callback) => void clock.after(turnMs, callback);
   const [leader, follower] = [cluster.leader(), cluster.followers()[0]!];
   function write(count: number): void {
     const last = leader.state.revision + count;
@@ -82,8 +88,13 @@ function watchBurst({ turnBytes = memberTurnBytes, pausedWrites = 0, replays = f
     follower.hub.publish(changes);
   });
   const turns = spyOn(follower.hub.pacing, "takeTurn");
+  const sinceMs = clock.monotonicMs();
   write(burstWrites);
-  return { missing: pausedWrites + burstWrites - received, pacedTurns: turns.mock.calls.length };
+  return {
+    tookMs: clock.monotonicMs() - sinceMs,
+    missing: pausedWrites + burstWrites - received,
+    pacedTurns: turns.mock.calls.length,
+  };
 }
 
 test.each([{}, { pausedWrites: 200 }, { fairScheduling: false }])(
@@ -95,3 +106,7 @@ test.each([{ turnBytes: 0 }, { turnBytes: 24 * 1024 }, { replays: true }])(
   "writes do not wait for a stalled or slow client, or for a replay of old revisions: %j",
   (options) => expect(watchBurst(options).pacedTurns).toBeLessThan(10),
 );
+
+test("a member that is falling behind the cluster stops waiting for its watchers", () => {
+  expect(watchBurst({ turnMs: 5 }).tookMs).toBeLessThan(600);
+});

@@ -148,7 +148,10 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   }
 
   waitsForClient(): boolean {
-    const { stream, connection: { session } } = this;
+    const {
+      stream,
+      connection: { session },
+    } = this;
     const windowBytes = Math.min(stream.sendWindow, session.sendWindow);
     return session.output.blocked || windowBytes < Math.min(stream.queuedBytes, openWindowBytesMin);
   }
