@@ -503,6 +503,7 @@ export class StateMachine {
 
   /** Size of the database file, including pages that are still in SQLite's WAL. */
   get fileBytes(): number {
+    this.#now.store.rows.storeQueued();
     return this.#now.pragma("page_count") * this.#now.pageBytes;
   }
 

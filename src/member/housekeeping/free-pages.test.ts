@@ -16,6 +16,7 @@ function stage(options: Partial<MemberOptions> = {}) {
       const value = create(PutRequestSchema, { key: Buffer.from(`k${key}`), value: new Uint8Array(bytes) });
       world.clock.settle(member.write({ case: "put", value }));
     }
+    member.state.flush();
     const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
     world.clock.settle(member.write({ case: "compaction", value }));
     world.clock.run(2_000);

@@ -70,6 +70,8 @@ export class Journal {
   readonly position = new Position();
   readonly sealer: Sealer;
   scan: RowScan | undefined;
+  /** Makes the writes that belong to the open transaction but are still queued. */
+  beforeCommit: (() => void) | undefined;
   /** About how many bytes the open transaction has written, including pages that it has rewritten. */
   unflushedBytes = 0;
   /** The last applied entry that is committed to the database. */
@@ -266,6 +268,7 @@ export class Journal {
    */
   commit(isRefusal: IsDiskFullError = () => false): void {
     const at = this.position;
+    this.beforeCommit?.();
     if (!this.writes) {
       if (this.#state === "reading") this.#endRead.run();
       this.#state = "closed";

@@ -141,6 +141,7 @@ describe("with a forged checksum", () => {
       const state = StateMachine.open(openStateDatabase(":memory:", testKeys(1)));
       convertFully(state, true);
       for (const number of [1, 2]) put(state, `k${number}`, valueOf(number).repeat(2));
+      state.flush();
       const [[sequence, main, sub, , own], [, , , , other]] = state.database
         .query("SELECT * FROM revisions")
         .values() as [RowValues, RowValues];

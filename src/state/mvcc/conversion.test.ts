@@ -42,6 +42,7 @@ function fill(state: StateMachine, prefix = "/registry/pods/", valueOf = objectV
   for (let i = 0; i < keys; i++) put(state, `${prefix}${i}`, valueOf(i), i % 3 === 0 ? 7n : 0n);
   put(state, `${prefix}small`, "v");
   remove(state, `${prefix}5`);
+  state.store.rows.storeQueued();
   return state;
 }
 

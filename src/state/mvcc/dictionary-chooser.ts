@@ -63,18 +63,19 @@ export class DictionaryChooser {
     this.#training = undefined;
   }
 
-  /**
-   * Returns the dictionary for a new row. Also records the row as a sample, and runs a few steps of any training in
-   * progress.
-   */
+  /** Runs a few steps of any training in progress. Call this for each row that may be compressed. */
+  train(): void {
+    for (let step = 0; step < trainingStepsPerRow; step++)
+      if (this.#training?.next().done === true) this.#training = undefined;
+  }
+
+  /** Returns the dictionary for a new row. Also records the row as a sample. */
   choose(
     sequence: number,
     record: Uint8Array,
     keyStart: number,
     keyEnd: number,
   ): PrefixDictionary | undefined {
-    for (let step = 0; step < trainingStepsPerRow; step++)
-      if (this.#training?.next().done === true) this.#training = undefined;
     let hash = 0;
     let isSecret = false;
     for (let at = keyStart; at < keyEnd; at++) {

@@ -45,6 +45,14 @@ export interface RowsListener {
   committing(): void;
 }
 
+interface QueuedRow extends RevisionRow {
+  /** The result of `sealPlain(record)`, if the caller has it. */
+  readonly plain: Uint8Array | undefined;
+}
+
+/** New rows are stored together once there are this many rows or bytes. That takes about a millisecond. */
+const queuedRowsMax = 64;
+const queuedBytesMax = 128 * 1024;
 const columns = "sequence, main, sub, checksum, record";
 /** Number of rows fetched by one multi-row query. Such a query is cheaper than one query per row. */
 const batchRows = 32;
@@ -68,6 +76,11 @@ export class RevisionRows {
   readonly codec: RowCodec;
   readonly #journal: Journal;
   readonly #cache = new RecordCache();
+  /** The newest rows, which are not in the table yet. Their sequence numbers are consecutive. */
+  #queued: QueuedRow[] = [];
+  #queuedBytes = 0;
+  /** Set if storing them has failed. The open transaction is then incomplete, and must never be committed. */
+  #failure: unknown;
   #longestBytes = 0;
   /** The mean size of the records in the last page. It is used to estimate how many rows the next page should fetch. */
   #pageRowBytes = 1;
@@ -118,20 +131,63 @@ export class RevisionRows {
     this.#insert = database.prepare("INSERT INTO revisions VALUES (?1, ?2, ?3, ?4, ?5)");
   }
 
+  /** Stores a record and returns its sequence number. */
+  append(main: Revision, sub: number, record: Uint8Array): number {
+    const sequence = this.enqueue(main, sub, record);
+    this.storeQueued();
+    return sequence;
+  }
+
   /**
-   * Stores a record and returns its sequence number. New records are not cached, because few are read soon. Caching
-   * them would also waste memory: only a full garbage collection frees records evicted from the cache.
-   * `plain` is the result of `sealPlain(record)`, if the caller has it.
+   * Like {@link append}, but may leave the work to {@link storeQueued}, so the bytes must not change. New records are not
+   * cached, because few are read soon, and only a full garbage collection frees records evicted from the cache.
    */
-  append(main: Revision, sub: number, record: Uint8Array, plain?: Uint8Array): number {
+  enqueue(main: Revision, sub: number, record: Uint8Array, plain?: Uint8Array): number {
     this.#longestBytes = Math.max(this.#longestBytes, record.length);
     const sequence = this.#journal.position.nextSequence++;
-    const sealed = this.codec.encode(sequence, main, sub, record, plain);
-    this.#journal.write(sealed.length + 16);
+    this.#journal.write(16);
+    if (this.codec.mayCompress(record.length)) this.chooser.train();
+    this.#queued.push({ sequence, main, sub, record, plain });
+    this.#queuedBytes += record.length;
+    if (this.#queued.length >= queuedRowsMax || this.#queuedBytes >= queuedBytesMax) this.storeQueued();
+    return sequence;
+  }
+
+  /**
+   * Encodes and inserts the queued rows. This must precede each commit. Between two requests, the dictionaries
+   * and SQLite's code leave the CPU's caches, so each row costs much less in a batch.
+   */
+  storeQueued(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+    const queued = this.#queued;
+    if (queued.length === 0) return;
+    this.#queued = [];
+    this.#queuedBytes = 0;
+    try {
+      const encoded = queued.map((row) =>
+        this.codec.encode(row.sequence, row.main, row.sub, row.record, row.plain),
+      );
+      for (let at = 0; at < queued.length; at++) this.#store(queued[at]!, encoded[at]!);
+    } catch (error) {
+      throw (this.#failure = error);
+    }
+  }
+
+  #store({ sequence, main, sub }: QueuedRow, sealed: Uint8Array): void {
+    this.#journal.write(sealed.length);
     const checksum = this.#journal.added(sealed, sequence, main, sub);
     this.#journal.append(sequence, main, sub, checksum, sealed);
     this.#changed(sequence, undefined, checksum);
-    return sequence;
+  }
+
+  /** Call this before reading the table, up to the row `sequence`. */
+  #beginRead(sequence = Infinity): void {
+    this.#journal.read();
+    if (sequence >= this.#firstQueued || this.#failure !== undefined) this.storeQueued();
+  }
+
+  get #firstQueued(): number {
+    return this.#journal.position.nextSequence - this.#queued.length;
   }
 
   #changed(sequence: number, before: number | undefined, after: number | undefined): void {
@@ -166,6 +222,8 @@ export class RevisionRows {
 
   /** Like {@link readOnce}, but does not decompress the value. */
   readLazily(sequence: number): LazyRecord {
+    const at = sequence - this.#firstQueued;
+    if (at >= 0 && at < this.#queued.length) return this.#queued[at]!.record;
     return this.#cache.get(sequence) ?? this.#readRow(sequence);
   }
 
@@ -175,7 +233,7 @@ export class RevisionRows {
   }
 
   #readRow(sequence: number): LazyRecord {
-    this.#journal.read();
+    this.#beginRead(sequence);
     try {
       return this.#decodeLazily(this.#find(sequence), sequence);
     } catch (error) {
@@ -275,7 +333,7 @@ export class RevisionRows {
       records.push(cached ?? emptyBytes);
     }
     let at = 0;
-    if (missing.length >= batchRowsMin) this.#journal.read();
+    if (missing.length >= batchRowsMin) this.#beginRead();
     // After a failed commit, some rows exist only in memory (`journal.lost`) until they are written again. The
     // multi-row query would miss them, so rows are read one by one during that time.
     const batched = this.#journal.lost === undefined ? missing.length : 0;
@@ -312,7 +370,7 @@ export class RevisionRows {
   ): RevisionRow<Record>[] {
     const wantedBytes = Math.min(bytesMax, pageBytesMax);
     const wantedRows = Math.min(rowsMax, Math.ceil(wantedBytes / this.#pageRowBytes));
-    this.#journal.read();
+    this.#beginRead();
     try {
       const rows =
         this.#journal.lost === undefined
@@ -402,7 +460,7 @@ export class RevisionRows {
    * Sequence number of the first row whose main revision is at least `main`. Undefined when there is none.
    */
   firstFrom(main: Revision): number | undefined {
-    this.#journal.read();
+    this.#beginRead();
     try {
       const first = this.#search(main);
       // The binary search does not verify checksums and does not notice missing rows. If either has misled it, checking
@@ -449,7 +507,7 @@ export class RevisionRows {
    * most `rowsMax` rows, and about `bytesMax` uncompressed bytes.
    */
   convert(after: number, last: number, rowsMax: number, bytesMax: number): ConvertedRows {
-    this.#journal.read();
+    this.#beginRead();
     const replaced: [old: RowValues, stored: Uint8Array][] = [];
     let [reached, bytes, oldBytes, newBytes] = [after, 0, 0, 0];
     try {
@@ -464,6 +522,7 @@ export class RevisionRows {
         verify(row, reached);
         const stored = this.codec.convert(row);
         if (stored === undefined) continue;
+        if (this.codec.mayCompress(recordBytesOf(stored))) this.chooser.train();
         replaced.push([row, stored]);
         oldBytes += row[4].length;
         newBytes += stored.length;
@@ -504,7 +563,7 @@ export class RevisionRows {
    * `valuesAfter`.
    */
   peek(sequence: number, valuesAfter: Revision, arena: RecordArena): PeekedRow {
-    this.#journal.read();
+    this.#beginRead(sequence);
     try {
       const row = this.#one.values(sequence)[0] as RowValues | undefined;
       verify(row, sequence);

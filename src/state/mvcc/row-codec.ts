@@ -83,7 +83,7 @@ export class RowCodec {
 
   /** `plain` is the result of `sealPlain(record)`, if the caller has it. */
   encode(sequence: number, main: Revision, sub: number, record: Uint8Array, plain?: Uint8Array): Uint8Array {
-    const compressed = this.#mayCompress(record.length)
+    const compressed = this.mayCompress(record.length)
       ? this.#compress(sequence, main, sub, record)
       : undefined;
     if (compressed !== undefined) return compressed;
@@ -92,7 +92,7 @@ export class RowCodec {
       : this.#sealer.encrypt(record, positionOf(Place.row, sequence, main, sub));
   }
 
-  #mayCompress(recordBytes: number): boolean {
+  mayCompress(recordBytes: number): boolean {
     return this.compresses && recordBytes >= recordBytesMin && recordBytes <= plainBytesMax;
   }
 
@@ -206,7 +206,7 @@ export class RowCodec {
       (isCompressed &&
         (!this.compresses || this.#dictionaries.isRetired(readNumber(stored, dictionaryAt, 4))));
     if (isStale) return this.encode(sequence, main, sub, this.decode(row));
-    if (isCompressed || !this.#mayCompress(recordBytesOf(stored))) return undefined;
+    if (isCompressed || !this.mayCompress(recordBytesOf(stored))) return undefined;
     return this.#compress(sequence, main, sub, this.decode(row));
   }
 }

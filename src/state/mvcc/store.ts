@@ -78,6 +78,7 @@ export class MvccStore {
     readonly leases: LeaseTable,
   ) {
     this.rows = new RevisionRows(journal);
+    journal.beforeCommit = () => this.rows.storeQueued();
   }
 
   /** The newest revision that readers may see. */
@@ -175,6 +176,7 @@ export class MvccStore {
 
   /** Call this directly before each commit that writes. */
   committing(): void {
+    this.rows.storeQueued();
     this.listener?.committing();
     this.rows.listener?.committing();
   }
@@ -229,7 +231,7 @@ export class MvccStore {
     const encoded = encodeRecord(keyBytes, create, main, version, value, lease?.encodedId, slab);
     const record = slab === undefined ? encoded : openPlain(encoded);
     this.#addWritten(record);
-    const sequence = this.rows.append(main, sub, record, slab && encoded);
+    const sequence = this.rows.enqueue(main, sub, record, slab && encoded);
     this.indexVersion(entry, key, sequence, main, create, version, lease, record.length);
     this.#changes.push({ type: "put", key, revision: main, sub, created: version === 1, record });
     return version;
@@ -242,7 +244,7 @@ export class MvccStore {
     const sub = this.#changes.length;
     const record = encodeTombstone(fromBinaryString(key), main);
     this.#addWritten(record);
-    const sequence = this.rows.append(main, sub, record);
+    const sequence = this.rows.enqueue(main, sub, record);
     this.indexVersion(this.index.find(key), key, -sequence, main, 0, 0, undefined, record.length);
     this.#changes.push({ type: "delete", key, revision: main, sub, created: false, record });
   }

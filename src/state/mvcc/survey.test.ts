@@ -30,6 +30,7 @@ test("counters and surveys match the rows, and predict what a compaction removes
     if (round === 3) state = reopened(state);
     const compactAt = state.revision - (round % 2) * rng.below(1_000);
     const { total, groups, compactable } = survey(state, { compactAt });
+    state.flush();
     const [rows, bytes] = stored();
     expect([total.versions, total.bytes + total.historyBytes, groups.length]).toEqual([rows, bytes, 30]);
     expect(total).toMatchObject({ ...state.store.index.usage("", undefined) });

@@ -74,6 +74,7 @@ function saved(value = "v") {
   copyBlock();
   for (const row of [2, 2, 3, 4, 5, 6, 7, 8, 9]) put(state, `k${row}`, value);
   apply(state, { case: "leaseGrant", value: { ID: 1n, TTL: 60n } });
+  state.store.rows.storeQueued();
   state.database.run("CREATE TEMP TABLE removed AS SELECT * FROM revisions WHERE sequence = 1");
   compactFully(state, 3);
   state.flush();
