@@ -115,7 +115,7 @@ test.if(process.platform === "linux")(
       const read = (name: string) => readFileSync(`/proc/${member.pid}/${name}`, "utf8").split(/[\0\n]/);
       expect(read("comm")[0]).toBe("etcd");
       expect(read("cmdline")).toEqual([link, "--config-file", "/dev/fd/7", ""]);
-      expect(read("environ")).toContainValues(["BUN_GC_TIMER_INTERVAL=20000", "MIMALLOC_PURGE_DELAY=7"]);
+      expect(read("environ")).toContainValues(["BUN_GC_TIMER_INTERVAL=3000", "MIMALLOC_PURGE_DELAY=7"]);
     } finally {
       member.kill("SIGKILL");
       await member.exited;

@@ -3,8 +3,9 @@
  * runtime, and a finalizer. Memory is never handed out twice, so an array stays valid for as long as it is referenced.
  */
 
-const slabBytes = 128 * 1024;
-const sharedBytesMax = slabBytes / 8;
+/** From 96 KiB on, the allocator uses pages of 4 MiB, and keeps their free space resident while it allocates from them. */
+const slabBytes = 64 * 1024;
+const sharedBytesMax = slabBytes / 4;
 
 /** Any array keeps its whole buffer in memory. So one slab should serve arrays that become garbage in the same order. */
 export class Slab {

@@ -138,7 +138,7 @@ test("the variables for garbage collection and memory release are read at startu
     outputWith({ BUN_JSC_dumpOptions: "1", MIMALLOC_VERBOSE: "1" }),
     outputWith({ BUN_GC_TIMER_INTERVAL: "10" }),
   ]);
-  expect(tuned).toContain("percentCPUPerMBForEdenTimer=0.0001");
+  expect(tuned).toContain("percentCPUPerMBForEdenTimer=0.001");
   for (const name of Object.keys(runtimeSettings))
     if (name.startsWith("BUN_JSC_")) expect(tuned).toContain(`${name.slice("BUN_JSC_".length)}=`);
   expect(tuned).toContain("'purge_delay': 1000");

@@ -1,5 +1,5 @@
 /**
- * Starts the executable again with settings for the runtime's memory management and compiler. The runtime reads them
+ * Starts the executable again with settings for the runtime's memory management and threads. The runtime reads them
  * only from the environment, before any of our code runs. The process keeps its id, name, arguments and inherited
  * descriptors.
  */
@@ -34,18 +34,16 @@ export const runtimeSettings: Readonly<Record<string, string>> = {
   UV_THREADPOOL_SIZE: String(Math.max(syncsMax + 2, availableParallelism())),
   // By default, two timers each start a collection about every second, even if little was allocated. A collection
   // pauses the event loop for about 3 ms, so in a cluster of three members more than 1 % of the writes would wait for
-  // one.
-  BUN_GC_TIMER_INTERVAL: "20000",
-  BUN_JSC_percentCPUPerMBForEdenTimer: "0.0001",
+  // one. Longer intervals than these leave 30 MB more garbage, and save no measurable CPU time. The second timer
+  // adapts to the rate of allocation, and matters only under load.
+  BUN_GC_TIMER_INTERVAL: "3000",
+  BUN_JSC_percentCPUPerMBForEdenTimer: "0.001",
+  // The data of requests that are in progress during a young collection stays until a full one, so full collections
+  // run more often than by default.
+  BUN_JSC_percentCPUPerMBForFullTimer: "0.001",
   // Return freed memory to the system after a second instead of 100 ms. Under load, it is reused within that time.
   MIMALLOC_PURGE_DELAY: "1000",
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "1000",
-  // A write runs through hundreds of functions. Optimize them four times earlier than by default, and use the top tier
-  // only after about 100,000 calls: it takes two thirds of the compiler's time, which only a long load earns back.
-  BUN_JSC_thresholdForOptimizeAfterWarmUp: "250",
-  BUN_JSC_thresholdForOptimizeAfterLongWarmUp: "250",
-  BUN_JSC_thresholdForOptimizeSoon: "250",
-  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",
   ...heapGrowthSettings(),
 };
 
