@@ -1,6 +1,7 @@
 /** Databases in which 0.4.0 has deferred compression. `test/fixtures/deferred-rows.test.ts` opens a real one. */
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
+import { installed, lagging, lines, outrun } from "../../../test/sim/lagging";
 import { World } from "../../../test/sim/world";
 import { refuse } from "../../base/errors";
 import { accountingLevel } from "../../base/feature-level";
@@ -27,6 +28,16 @@ function compressedRows({ state }: Member): unknown {
     .values()[0]![0];
 }
 
+/** This bypasses the member's state, so the member must crash next. */
+function deferAllRows({ state }: Member): void {
+  state.flush();
+  const generation = new Generation(state.database);
+  generation.loadMetadata();
+  const form = generation.settings.value(rowFormKind);
+  form.set({ ...form.get()!, deferredAfter: 0, lateBytes: 0 });
+  generation.journal.commit();
+}
+
 /** All rows are deferred. `restart` ends the previous process and starts another. */
 function inherited() {
   const world = new World();
@@ -36,12 +47,7 @@ function inherited() {
   const puts = Array.from({ length: keys }, (_, at) => put(member, `/pods/${at}`, objectValue(at).repeat(2)));
   world.clock.settle(Promise.all(puts));
   const facts = { hash: hashOf(member.state).hash, fileBytes: member.state.fileBytes };
-  member.state.flush();
-  const generation = new Generation(member.state.database);
-  generation.loadMetadata();
-  const form = generation.settings.value(rowFormKind);
-  form.set({ ...form.get()!, deferredAfter: 0, lateBytes: 0 });
-  generation.journal.commit();
+  deferAllRows(member);
   function restart(options: Partial<MemberOptions> = {}): Member {
     world.crash(false);
     return world.start({ compression: true, ...options });
@@ -88,6 +94,40 @@ test("the allowance lasts until the upgrade is finished and the file fits, and d
   };
   for (const share of [1.05, 0.98, 1.05, 0.9]) putAt(share);
   expect(() => putAt(1.05)).toThrow(refuse("noSpace"));
+});
+
+test("a snapshot with deferred rows is converted, although it exceeds the receiver's quota", () => {
+  const { cluster, leader, node } = lagging({ compression: true, newestLevel: accountingLevel });
+  cluster.crash(node);
+  cluster.network.heal();
+  cluster.clock.run(3_000);
+  for (const { state } of cluster.running()) state.store.rows.codec.compresses = false;
+  for (let at = 0; at < 100; at++)
+    cluster.clock.settle(put(leader, `/pods/${at}`, objectValue(at).repeat(20)));
+  outrun(cluster, leader);
+  const quotaBytes = 0.8 * leader.state.fileBytes;
+  for (const other of cluster.nodes.filter((one) => one !== node)) {
+    deferAllRows(other.member!);
+    cluster.network.disconnect(other.member!.id);
+    other.world.crash(false);
+    // Like busy members of 0.4.0, these leave the rows uncompressed.
+    other.member = other.world.open({
+      ...other.options,
+      bounds: { ...other.options.bounds, conversionRows: 0 },
+    });
+  }
+  const bounds = { ...node.options.bounds, conversionRows: 1 };
+  const member = (node.member = node.world.open({ ...node.options, quotaBytes, bounds }));
+  cluster.until(() => lines(node, installed) > 0);
+  member.space.measure();
+  expect(member.state.fileBytes - emptyStateBytes).toBeGreaterThan(quotaBytes);
+  for (let round = 0; round < 50; round++) {
+    cluster.clock.settle(put(member, "probe"));
+    cluster.clock.run(100);
+  }
+  expect(member.state.fileBytes).toBeLessThan(quotaBytes);
+  expect([member.state.conversion.deferredRows, member.state.cluster.alarms()]).toEqual([0, []]);
+  expect(hashOf(member.state).hash).toBe(hashOf(cluster.leader().state).hash);
 });
 
 test("deferred rows survive commits that fail on a full disk", () => {
