@@ -85,11 +85,6 @@ interface ApplyInProgress {
 /** The longest time that a compaction waits for watchers with deferred events. All later entries wait with it. */
 const watchersWaitMsMax = 1_000;
 const watchersStep = { sentBytesMax: 4 * 1024 ** 2 };
-/**
- * A backlog of entries yields to watchers for at most this long. Writers on other members do not wait for this one, so
- * one expensive watcher could otherwise make it fall behind the cluster.
- */
-const pacedMsMax = 100;
 
 /** Applies entries in log order, one at a time. */
 export class Applier {
@@ -148,7 +143,8 @@ export class Applier {
     const nowMs = clock.monotonicMs();
     if (index > this.#paced.lastIndex) this.#paced = { lastIndex: raft.briefStatus().commit, sinceMs: nowMs };
     const isLate =
-      nowMs - this.#lastAppliedAtMs >= sliceBudgetMs || nowMs - this.#paced.sinceMs >= pacedMsMax;
+      nowMs - this.#lastAppliedAtMs >= sliceBudgetMs ||
+      nowMs - this.#paced.sinceMs >= hub.pacing.backlogMsMax;
     const stream = hub.pacing.takeTurn(isLate);
     if (stream === undefined) return false;
     // This step bypasses the scheduler, which cannot restrain the writers of other members.

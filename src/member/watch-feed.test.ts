@@ -107,6 +107,12 @@ test.each([{ turnBytes: 0 }, { turnBytes: 24 * 1024 }, { replays: true }])(
   (options) => expect(watchBurst(options).pacedTurns).toBeLessThan(10),
 );
 
+test("writes wait only briefly for a client that resumes after a long pause", () => {
+  const pausedWrites = 2_000;
+  const { tookMs } = watchBurst({ pausedWrites, turnBytes: 0 });
+  expect(watchBurst({ pausedWrites }).tookMs - tookMs).toBeLessThan(30);
+});
+
 test("a member that is falling behind the cluster stops waiting for its watchers", () => {
   expect(watchBurst({ turnMs: 5 }).tookMs).toBeLessThan(600);
 });

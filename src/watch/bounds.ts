@@ -50,6 +50,16 @@ export const tailRevisionsMax = 16_384;
 export const tailBytesMax = 8 * 1024 ** 2;
 /** While writes are paced (`pacing.ts`), this many bytes of events are published per turn of the event loop. */
 export const pacedTurnBytes = 16 * 1024;
+/**
+ * A backlog of entries yields to watchers for at most this long. Writers on other members do not wait for this one, so
+ * one expensive watcher could otherwise make it fall behind the cluster.
+ */
+export const pacedMsMax = 100;
+/**
+ * Replaces `pacedMsMax` for a watcher whose events are no longer in memory, usually because its client paused. It can
+ * take seconds to catch up, and all requests and watchers of the member would be delayed throughout.
+ */
+export const farBehindPacedMsMax = 10;
 /** Pacing ends at most this many bytes of events after the client has stopped reading. */
 export const pacingCreditBytesMax = 1024 ** 2;
 /** If a watcher asked for fragments, its responses are split at --max-request-bytes plus this overhead, as in etcd. */

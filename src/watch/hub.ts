@@ -107,7 +107,7 @@ const noWatcher = -1n;
 
 /** All watchers of a member. Deterministic: no clock, no timer, no socket. Times are passed as arguments. */
 export class WatchHub implements StreamHub {
-  readonly pacing = new Pacing();
+  readonly pacing: Pacing;
   readonly #header: (revision: Revision) => Uint8Array;
   readonly #wakeMember: () => void;
   readonly #fragmentBytes: number;
@@ -157,6 +157,7 @@ export class WatchHub implements StreamHub {
     this.#history = options.history;
     this.#revision = options.history.revision;
     this.#tail = new Tail(this.#revision + 1);
+    this.pacing = new Pacing(this.#tail);
     this.#header = options.header;
     this.#wakeMember = options.wake ?? (() => {});
     this.#fragmentBytes = options.fragmentBytes ?? fragmentBytesDefault;

@@ -3,14 +3,23 @@
  * limited number of bytes per turn of the event loop, so the member limits the bytes that it publishes per turn too.
  */
 import type { Change } from "../state/mvcc/changes";
-import { pacedTurnBytes, pacingCreditBytesMax } from "./bounds";
+import { farBehindPacedMsMax, pacedMsMax, pacedTurnBytes, pacingCreditBytesMax } from "./bounds";
 import type { Group, Watcher, WatchStream } from "./stream";
+import type { Tail } from "./tail";
 
 export class Pacing {
+  /** Bytes of paced events that were published, and for which no turn has passed yet. */
   #owedBytes = 0;
   /** The group and the change that last added to `#owedBytes`. */
   #group: Group | undefined;
   #change: Change | undefined;
+
+  constructor(private readonly tail: Pick<Tail, "from">) {}
+
+  /** How long a backlog of entries may yield to the watcher that is being paced for. */
+  get backlogMsMax(): number {
+    return (this.#group?.pacedFor?.next ?? 0) < this.tail.from ? farBehindPacedMsMax : pacedMsMax;
+  }
 
   /** True if the member should let a turn pass before it applies the next entry. */
   get isDue(): boolean {
@@ -25,6 +34,9 @@ export class Pacing {
   served(watcher: Watcher, bytes: number): void {
     if (watcher.next <= watcher.createdAt + 1 || watcher.stream.isDeferred) return;
     const { group } = watcher;
+    const current = group.pacedFor;
+    // A slower client with the same range must not displace one that reads and is further ahead.
+    if (current?.synced === false && current.next > watcher.next && !current.stream.waitsForClient) return;
     group.pacedFor = watcher;
     group.creditBytes = Math.min(pacingCreditBytesMax, group.creditBytes + bytes);
   }

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import * as grpc from "@grpc/grpc-js";
 import { InvariantError } from "../../base/assert";
+import { unreadResponses } from "../../base/byte-budget";
 import { GrpcCode, refusals, refuse } from "../../base/errors";
 import type { PutRequest, RangeRequest, WatchRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import {
@@ -19,6 +20,7 @@ import { ReflectionService } from "../../service/rpc/reflection";
 import { Admission } from "../../api/admission";
 import { nobody } from "../../api/caller";
 import { Output } from "../../proto/http2/output";
+import { StreamCall } from "./stream";
 import type { Running } from "./test-support";
 import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./test-support";
 import { until } from "../../../test/tools/until";
@@ -535,6 +537,26 @@ describe("streams", () => {
     http2.destroy();
     await until("the handler heard of it", () => watch.canceled === canceled + 1);
     await until("the handler ended", () => watch.open === 0);
+  });
+
+  test("beside stalled clients, a watch stream pauses only when it waits for its own client", async () => {
+    using _stalled = { [Symbol.dispose]: unreadResponses.hold("others", unreadResponses.capacity / 16) };
+    using send = spyOn(StreamCall.prototype, "send");
+    for (const [initialWindowSize, isAccepted] of [
+      [65_535, true],
+      [1, false],
+    ] as const) {
+      const http2 = session(running.url);
+      http2.settings({ initialWindowSize });
+      await until("the window is set", () => !http2.connecting && !http2.pendingSettingsAck);
+      send.mockClear();
+      const stream = http2.request(grpcHeaders(watchPath)).on("error", () => {});
+      stream.write(message(Buffer.from([0x1a, 0x00])));
+      await until("the flood began", () => send.mock.results.length > 0);
+      http2.destroy();
+      await until("the handler ended", () => watch.open === 0);
+      expect(send.mock.results[0]!.value).toBe(isAccepted);
+    }
   });
 
   test("a client far ahead of its handler loses no messages, nor the end of the stream", async () => {

@@ -15,8 +15,11 @@ const queuedBytesMax = 256 * 1024;
  */
 const watchAheadBytesMax = 1024 ** 2;
 const watchAheadMessagesMax = 128;
-/** That applies only while the unread responses of all clients take less than this share of their budget. */
-const watchAheadShareMax = 1 / 32;
+/**
+ * That applies only while the unread responses of all clients take less than this share of their budget. Streams that
+ * wait for their clients stop earlier, so that a few dozen of them do not use up the share of clients that read.
+ */
+const watchAheadShareMax = { reading: 1 / 8, waiting: 1 / 32 };
 /** A client that has read everything reopens about this much of the default window. A slow one opens less at a time. */
 const openWindowBytesMin = 48 * 1024;
 
@@ -161,7 +164,8 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     if (this.method !== Watch.method.watch) return false;
     this.#aheadBytes += Math.max(bytes, watchAheadBytesMax / watchAheadMessagesMax);
     const { total, capacity } = this.core.responses;
-    return this.#aheadBytes < watchAheadBytesMax && total < capacity * watchAheadShareMax;
+    const share = this.waitsForClient() ? watchAheadShareMax.waiting : watchAheadShareMax.reading;
+    return this.#aheadBytes < watchAheadBytesMax && total < capacity * share;
   }
 
   async #sendCompressed(encoded: Encoded, before: Promise<void> | undefined): Promise<void> {
