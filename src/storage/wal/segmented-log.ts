@@ -9,8 +9,9 @@ import { EntryReader } from "./entry-reader";
 import { FrameBuilder, frameAlignment, type FrameFields, frameHeaderBytes, FrameType } from "./format";
 import { compressionOf, PendingFrame, type QueuedBatch } from "./pending-frame";
 import { removeInOrder } from "./repair";
+import { RunningSyncs } from "./running-syncs";
 import { type Segment, segmentName, startReserveBytes } from "./segment";
-import { SyncOverlap, syncsMax } from "./sync-overlap";
+import { SyncOverlap } from "./sync-overlap";
 import type { DurableLog, LogBatch, LogEncoding, LogIdentity, LogKeys, LogObserver } from "./types";
 import { verifySegment } from "./verify";
 import { messageOf } from "../../base/errors";
@@ -34,19 +35,6 @@ interface LogOptions {
   readonly encoding?: LogEncoding | undefined;
   readonly keyRing?: LogKeys | undefined;
   readonly overlap?: SyncOverlap | undefined;
-}
-
-/** A frame that is written, but not acknowledged yet. */
-interface SyncingFrame {
-  readonly frame: PendingFrame;
-  /** The handle through which the frame is synced. */
-  readonly file: DiskFile;
-  /** The log's end and chain after this frame. */
-  readonly end: number;
-  readonly chain: bigint;
-  readonly startedAtMs: number;
-  /** Undefined while the sync is running. */
-  durationMs: number | undefined;
 }
 
 /** The state of a log when it was created or opened. */
@@ -111,15 +99,9 @@ export class SegmentedLog implements DurableLog {
   readonly #builder = new FrameBuilder();
   readonly #small = new FrameBuilder(1024);
   #pending: PendingFrame | undefined;
-  /** Oldest first. All of them are in the active segment. */
-  readonly #syncing: SyncingFrame[] = [];
+  readonly #syncs: RunningSyncs;
   /** Set from the time that a sync finds the disk full until the other running syncs have ended. */
   #refusal: LogFullError | undefined;
-  /** Further handles of the active segment, for overlapping syncs. */
-  readonly #handles: DiskFile[] = [];
-  readonly #overlap: SyncOverlap;
-  /** Tells `close` that a sync has ended. */
-  #onSyncEnd: (() => void) | undefined;
   #pumping: Promise<void> | undefined;
   #preparing: Promise<void> | undefined;
   #spare: Segment["file"] | undefined;
@@ -139,7 +121,7 @@ export class SegmentedLog implements DurableLog {
     this.#observer = options.observer ?? {};
     this.#encoding = options.encoding;
     this.#keyRing = options.keyRing;
-    this.#overlap = options.overlap ?? new SyncOverlap();
+    this.#syncs = new RunningSyncs(options.overlap ?? new SyncOverlap(), () => this.#nowMs());
     this.#segmentBytes = segmentBytes;
     this.#startReserveBytes = startReserveBytes(segmentBytes);
     this.#startEnd = state.end + Math.min(bytesPerStartMax, this.#startReserveBytes / reservedStarts);
@@ -194,9 +176,7 @@ export class SegmentedLog implements DurableLog {
     if (this.#closed) return Promise.reject(new LogClosedError("the log is closed"));
     const { entries, hardState, snapshot } = batch;
     if (entries.length === 0 && hardState === undefined && snapshot === undefined) {
-      return (
-        (this.#pending ?? this.#syncing.at(-1)?.frame)?.batches.at(-1)!.done.promise ?? Promise.resolve()
-      );
+      return (this.#pending ?? this.#syncs.frames.at(-1))?.batches.at(-1)!.done.promise ?? Promise.resolve();
     }
     const refusal = this.#misfit(batch);
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -254,8 +234,8 @@ export class SegmentedLog implements DurableLog {
         await compression;
         continue;
       }
-      const isOverlapping = this.#syncing.length > 0;
-      const handle = isOverlapping && this.#mayOverlap(this.#pending) ? this.#idleHandle() : undefined;
+      const isOverlapping = this.#syncs.count > 0;
+      const handle = isOverlapping ? this.#overlapHandle(this.#pending) : undefined;
       if (isOverlapping && handle === undefined) break;
       try {
         if (this.#needsNewSegment(this.#pending.storedBytes)) await this.#roll();
@@ -279,63 +259,28 @@ export class SegmentedLog implements DurableLog {
     this.#pumping = undefined;
   }
 
-  #mayOverlap({ storedBytes, plainBytes }: PendingFrame): boolean {
-    const oldestMs = this.#nowMs() - this.#syncing[0]!.startedAtMs;
-    return (
-      this.#syncing.length < syncsMax &&
+  /** Returns a handle for syncing a frame beside the running syncs, or undefined if the frame must wait for them. */
+  #overlapHandle({ storedBytes, plainBytes }: PendingFrame): DiskFile | undefined {
+    const mayOverlap =
       this.#refusal === undefined &&
-      this.#overlap.allows(oldestMs, this.#end - this.#synced + plainBytes) &&
-      !this.#needsNewSegment(storedBytes)
-    );
-  }
-
-  /**
-   * Returns a handle of the active segment that no sync is using. Linux reports a write error once per handle, so of two
-   * syncs that shared one, the wrong one could succeed. The handle must be open before its frame is written.
-   */
-  #idleHandle(): DiskFile | undefined {
-    const { file } = this.#active;
-    const idle = [file, ...this.#handles].find((handle) =>
-      this.#syncing.every((sync) => sync.file !== handle),
-    );
-    if (idle !== undefined) return idle;
-    const opened = file.reopen?.();
-    if (opened !== undefined) this.#handles.push(opened);
-    return opened;
-  }
-
-  #closeHandles(): void {
-    for (const handle of this.#handles.splice(0)) handle.close();
+      this.#syncs.allowsAnother(this.#end - this.#synced + plainBytes) &&
+      !this.#needsNewSegment(storedBytes);
+    return mayOverlap ? this.#syncs.idleHandle(this.#active.file) : undefined;
   }
 
   /** Syncs the frame that was just written. */
   async #syncFrame(frame: PendingFrame, file: DiskFile): Promise<void> {
-    const startedAtMs = this.#nowMs();
-    const sync: SyncingFrame = {
-      frame,
-      file,
-      end: this.#end,
-      chain: this.#chain,
-      startedAtMs,
-      durationMs: undefined,
-    };
-    const isOverlapping = this.#syncing.push(sync) > 1;
+    const sync = this.#syncs.started({ frame, file, end: this.#end, chain: this.#chain });
     try {
       await file.sync();
     } catch (error) {
       if (isFull(error)) this.#refusal ??= fullError(error);
       else this.#fail(error);
     }
-    sync.durationMs = this.#nowMs() - startedAtMs;
-    this.#overlap.synced(sync.durationMs, isOverlapping);
-    this.#onSyncEnd?.();
+    this.#syncs.ended(sync);
     if (this.#failed !== undefined) return;
     if (this.#refusal === undefined) this.#acknowledge();
-    else if (!this.#isSyncRunning) this.#refuseSyncing(this.#refusal);
-  }
-
-  get #isSyncRunning(): boolean {
-    return this.#syncing.some(({ durationMs }) => durationMs === undefined);
+    else if (!this.#syncs.isAnyRunning) this.#refuseSyncing(this.#refusal);
   }
 
   /**
@@ -343,14 +288,14 @@ export class SegmentedLog implements DurableLog {
    * frame, because it skips pages whose write has failed.
    */
   #acknowledge(): void {
-    const syncing = this.#syncing;
-    if (syncing[0]!.durationMs === undefined) return;
-    while (syncing[0]?.durationMs !== undefined) {
-      const { frame, end, chain, durationMs } = syncing.shift()!;
+    const ended = this.#syncs.takeEnded();
+    if (ended.length === 0) return;
+    for (const { frame, end, chain, durationMs } of ended) {
       this.#noteSynced(end, chain, durationMs!);
       frame.resolve();
     }
-    if (syncing.length > 0 || (this.#pending?.readyCount ?? 0) === 0) this.#writeMarker();
+    // The marker can be omitted only if the next frame is sure to be written at once.
+    if (this.#syncs.count > 0 || (this.#pending?.readyCount ?? 0) === 0) this.#writeMarker();
     if (this.#pending !== undefined) this.#pumping ??= this.#pump();
     this.#prepareAhead();
   }
@@ -367,7 +312,7 @@ export class SegmentedLog implements DurableLog {
 
   /** Each running sync may add a marker when it ends. */
   get #markerSpaceBytes(): number {
-    return markerSpaceBytes + this.#syncing.length * frameHeaderBytes;
+    return markerSpaceBytes + this.#syncs.count * frameHeaderBytes;
   }
 
   #needsNewSegment(frameBytes: number): boolean {
@@ -403,11 +348,7 @@ export class SegmentedLog implements DurableLog {
   #writePending(): PendingFrame {
     const pending = this.#pending!;
     const segment = this.#active;
-    const offsets = pending.encode(
-      this.#builder,
-
-      this.#keyRing?.keys.active,
-    );
+    const offsets = pending.encode(this.#builder, this.#keyRing?.keys.active);
     const { frame, chain } = this.#builder.finish(this.#fields(FrameType.batch, this.#end));
     this.#preallocate(segment, segment.used + frame.length + this.#markerSpaceBytes);
     const durationMs = this.#write(frame);
@@ -446,7 +387,7 @@ export class SegmentedLog implements DurableLog {
     const startedAtMs = this.#nowMs();
     file.write(used, frame);
     const durationMs = this.#nowMs() - startedAtMs;
-    if (this.#syncing.length > 0) this.#overlap.written(durationMs);
+    this.#syncs.written(durationMs);
     return durationMs;
   }
 
@@ -485,12 +426,12 @@ export class SegmentedLog implements DurableLog {
    * new segment.
    */
   #refuseSyncing(error: LogFullError): void {
-    const frames = this.#syncing.splice(0).map(({ frame }) => frame);
+    const frames = this.#syncs.takeEnded().map(({ frame }) => frame);
     this.#refusal = undefined;
     // Batches appended during the sync come after the failed frame in the log, so they must fail too.
     this.#refusePending(error);
     for (const frame of frames.toReversed()) frame.undo?.();
-    this.#closeHandles();
+    this.#syncs.closeHandles();
     this.#cutUnsynced();
     this.#spoiled = true;
     // Overwrites the failed frame with a sync marker, so that recovery does not find the refused entries.
@@ -502,8 +443,8 @@ export class SegmentedLog implements DurableLog {
 
   /**
    * Appends a sync marker: an empty frame which records how far the log is synced. Recovery then knows that a
-   * bad frame before that position is corruption, not a torn write. If another batch is ready, no marker is needed,
-   * because every frame's header records how far the log is synced.
+   * bad frame before that position is corruption, not a torn write. The header of every other frame records this
+   * position too.
    */
   #writeMarker(): void {
     const segment = this.#active;
@@ -550,7 +491,7 @@ export class SegmentedLog implements DurableLog {
     if (this.#snapshot !== undefined) builder.snapshot(this.#snapshot);
     const { frame, chain } = builder.finish(this.#fields(FrameType.start, this.#end));
     this.#spare!.write(0, frame);
-    this.#closeHandles();
+    this.#syncs.closeHandles();
     const used = frame.length + frameHeaderBytes;
     index.segments.push({
       sequence,
@@ -621,7 +562,7 @@ export class SegmentedLog implements DurableLog {
       cause,
     });
     this.#failed ??= failed;
-    for (const { frame } of this.#syncing) frame.reject(this.#failed);
+    for (const frame of this.#syncs.frames) frame.reject(this.#failed);
     this.#pending?.reject(this.#failed);
     this.#pending = undefined;
     this.#builder.clear();
@@ -702,7 +643,7 @@ export class SegmentedLog implements DurableLog {
     if (this.#snapshot !== undefined && this.#snapshot.index <= index) this.#snapshot = undefined;
     // A frame being synced may overwrite older entries. If its sync fails, those entries are needed again. So
     // removing segments is left to the next `cut`.
-    if (this.#syncing.some(({ frame }) => frame.replaces)) return;
+    if (this.#syncs.frames.some((frame) => frame.replaces)) return;
     const count = this.#index.removable(index);
     // Old segments may be deleted only once the oldest remaining segment has its first frame synced. That frame holds a
     // copy of the hard state, which could otherwise be lost.
@@ -767,14 +708,14 @@ export class SegmentedLog implements DurableLog {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    while (this.#pumping !== undefined || this.#isSyncRunning)
-      await (this.#pumping ?? new Promise<void>((resolve) => (this.#onSyncEnd = resolve)));
+    while (this.#pumping !== undefined || this.#syncs.isAnyRunning)
+      await (this.#pumping ?? this.#syncs.nextEnd());
     await this.#preparing;
     try {
       if (this.#failed === undefined) await this.claimSynced();
     } finally {
       for (const { file } of this.#index.segments) file.close();
-      this.#closeHandles();
+      this.#syncs.closeHandles();
       this.#spare?.close();
     }
   }
