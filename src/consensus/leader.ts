@@ -245,7 +245,8 @@ export function leaderOnHeartbeatAnswer(core: Core, message: MessageOf<"heartbea
   // The follower is reachable, so another probe may be sent. The response to that probe will show whether earlier
   // appends were lost.
   follower.probeSent = false;
-  // Reads cause many more heartbeats than ticks do, and under load some entries are always unacknowledged.
+  // Under load some entries are always unacknowledged, and every read round sends heartbeats. `lossCheckDue` keeps
+  // those from each causing an empty append.
   if (follower.state === "probe" || (follower.lossCheckDue && follower.match < core.log.lastIndex)) {
     follower.lossCheckDue = false;
     follower.appendDue = true;

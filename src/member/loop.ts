@@ -53,6 +53,7 @@ interface PendingBatch {
   readonly done?: () => void;
   /** When the batch was passed to the log, in monotonic milliseconds. */
   readonly givenAtMs: number;
+  /** The result of `DurableLog.append`. Undefined if the log was full when the batch was queued. */
   appended?: Promise<void>;
 }
 

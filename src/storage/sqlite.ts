@@ -34,9 +34,9 @@ export const emptyStateBytes = 64 * 1024;
 const creationPragmas = ["page_size = 4096", "auto_vacuum = INCREMENTAL"];
 
 /**
- * With `synchronous = NORMAL`, SQLite syncs its WAL only at checkpoints. That is enough, because the durable Raft log
- * keeps each entry until a finished checkpoint includes it. Automatic checkpoints are off, because they would sync on
- * the event loop. A Worker runs the checkpoints instead.
+ * With `synchronous = NORMAL`, SQLite syncs its WAL only at checkpoints and when it restarts the WAL. That is enough,
+ * because the durable Raft log keeps each entry until a finished checkpoint includes it. Automatic checkpoints are off,
+ * because they would sync on the event loop. A Worker runs the checkpoints instead.
  */
 const connectionPragmas = [
   "journal_mode = WAL",

@@ -16,7 +16,7 @@ interface CheckpointsParts {
   readonly scheduler: { readonly isFlooded: boolean };
   /** Bytes written to the Raft log since startup. Used as an estimate of the bytes written to SQLite's WAL. */
   readonly loggedBytes: () => number;
-  /** Removes old Raft log entries. Those up to `coveredIndex` may go: their effects are in the synced database file. */
+  /** Removes old Raft log entries. Those up to `coveredIndex` may go: their effects are durable in the database. */
   readonly truncateLog: (coveredIndex: LogIndex) => Promise<void>;
   /** Called after each checkpoint, so that the member resumes applying entries if the checkpoint had paused that. */
   readonly wake: () => void;

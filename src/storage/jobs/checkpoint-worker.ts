@@ -40,7 +40,7 @@ export type CheckpointJob =
 export interface CheckpointOutcome {
   /** True when another connection has blocked the checkpoint. */
   readonly busy: boolean;
-  /** Number of pages in SQLite's WAL, and how many of them are in the synced database file. */
+  /** Number of pages in SQLite's WAL, and how many of them were copied to the database file. */
   readonly logPages: number;
   readonly checkpointedPages: number;
   /** Identifies the WAL. SQLite chooses a new value each time it restarts the WAL. */
@@ -146,8 +146,8 @@ function checkpoint({
     const { code = "" } = error as { code?: string };
     // Another connection holds a lock. That is reported as `busy`, not as an error.
     if (code.startsWith("SQLITE_BUSY")) return { busy: true, logPages: 0, checkpointedPages: 0, salt };
-    // SQLite does not say why a write failed, so check whether the disk is full. If it is, the checkpoint can safely be
-    // retried: SQLite marks pages as checkpointed only after a sync.
+    // SQLite does not say why a write failed, so check whether the disk is full. If it is, the checkpoint can be
+    // retried: SQLite copies the pages of a failed checkpoint again.
     if (/^SQLITE_IOERR_(?:WRITE|FSYNC|TRUNCATE)$/.test(code) && isDiskFull(systemDisk(), scratchPath()))
       throw new NoSpaceError(String(error));
     throw error;
