@@ -179,6 +179,35 @@ test.skipIf(calibrating)(
   },
 );
 
+test.skipIf(calibrating)(
+  "ENOSPC during a sync of the database exits the process, because a retry could hide lost pages",
+  async () => {
+    const first = await startKeelson();
+    await first.stop();
+    const { dataDir } = first;
+    const database = join(dataDir, "state-1", "state.db");
+    // The scratch file is the one with which a member tests for a full disk.
+    const paths = [database, `${database}.scratch`].flatMap((path) => ["-P", path]);
+    const calls = "fsync,fdatasync,fallocate";
+    const inject = `-Dfqq --seccomp-bpf -o /dev/null --trace=${calls} --inject=${calls}:error=ENOSPC`;
+    const server = await startKeelson({ dataDir, wrapper: [ensureStrace(), ...inject.split(" "), ...paths] });
+    const body = randomText(200_000);
+    let acknowledged = 0;
+    await until("a checkpoint has failed", async () => {
+      const put = fetch(`${server.url}/api/v1/kv/${acknowledged}`, { method: "PUT", body });
+      if ((await put.catch(() => undefined))?.ok) acknowledged++;
+      return server.exited !== undefined || server.log().includes("disk space for a database checkpoint");
+    });
+    expect(server.exited?.code).toBeGreaterThan(0);
+    // The next start copies all pages from the WAL again.
+    expect(statSync(`${database}-wal`).size).toBeGreaterThan(body.length);
+    const again = await startKeelson({ dataDir });
+    for (let key = 0; key < acknowledged; key++)
+      expect(await (await fetch(`${again.url}/api/v1/kv/${key}`)).text()).toBe(body);
+    await again.stop();
+  },
+);
+
 function databaseDescriptorCount({ pid, dataDir }: Server): number {
   const { dev, ino } = statSync(join(dataDir, "state-1", "state.db"));
   return readdirSync(`/proc/${pid}/fd`)

@@ -147,8 +147,9 @@ function checkpoint({
     // Another connection holds a lock. That is reported as `busy`, not as an error.
     if (code.startsWith("SQLITE_BUSY")) return { busy: true, logPages: 0, checkpointedPages: 0, salt };
     // SQLite does not say why a write failed, so check whether the disk is full. If it is, the checkpoint can be
-    // retried: SQLite copies the pages of a failed checkpoint again.
-    if (/^SQLITE_IOERR_(?:WRITE|FSYNC|TRUNCATE)$/.test(code) && isDiskFull(systemDisk(), scratchPath()))
+    // retried: SQLite copies the pages of a failed checkpoint again. A failed sync is never retried, because it may
+    // have lost pages of the WAL or of earlier checkpoints, which SQLite would not write again.
+    if (/^SQLITE_IOERR_(?:WRITE|TRUNCATE)$/.test(code) && isDiskFull(systemDisk(), scratchPath()))
       throw new NoSpaceError(String(error));
     throw error;
   } finally {

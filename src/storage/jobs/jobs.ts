@@ -326,7 +326,7 @@ class WorkerJobs implements DatabaseJobs {
 
   /**
    * Runs a checkpoint. Once a checkpoint has failed, all later calls throw the same error, because a retried fsync can
-   * report success although data was lost. Only a failure for lack of disk space may be retried.
+   * report success although data was lost. Only a write that failed for lack of disk space may be retried.
    */
   async #runCheckpoint(mode: "PASSIVE" | "RESTART" | "TRUNCATE"): Promise<CheckpointOutcome> {
     if (this.#broken !== undefined) throw this.#broken;
