@@ -70,7 +70,7 @@ export class Journal {
   readonly position = new Position();
   readonly sealer: Sealer;
   scan: RowScan | undefined;
-  /** Makes the writes that belong to the open transaction but are still queued. */
+  /** Called before each commit, to insert the rows that are still queued in memory. */
   beforeCommit: (() => void) | undefined;
   /** About how many bytes the open transaction has written, including pages that it has rewritten. */
   unflushedBytes = 0;

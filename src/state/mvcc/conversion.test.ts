@@ -284,3 +284,10 @@ describe("damage", () => {
     expect(() => StateMachine.open(state.database)).toThrow(DamagedStateError);
   });
 });
+
+test("a conversion trains a dictionary for values that do not compress without one", () => {
+  const shared = Array.from({ length: 64 }, (_, at) => Bun.SHA256.hash(String(at), "base64")).join();
+  const state = fill(open(), "/certificates/", (i) => `${i}${shared}`);
+  convertFully(state, true);
+  expect(compressedRows(state)).toBeGreaterThan(keys / 2);
+});

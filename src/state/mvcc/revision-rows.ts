@@ -139,13 +139,15 @@ export class RevisionRows {
   }
 
   /**
-   * Like {@link append}, but may leave the work to {@link storeQueued}, so the bytes must not change. New records are not
-   * cached, because few are read soon, and only a full garbage collection frees records evicted from the cache.
+   * Queues a record for {@link storeQueued}, and returns its sequence number. The row can be read at once, and its bytes
+   * must not change. New records are not cached, because few are read soon, and only a full garbage collection frees
+   * records evicted from the cache.
    */
   enqueue(main: Revision, sub: number, record: Uint8Array, plain?: Uint8Array): number {
     this.#longestBytes = Math.max(this.#longestBytes, record.length);
     const sequence = this.#journal.position.nextSequence++;
     this.#journal.write(16);
+    // Training is not batched, because the steps for a whole batch would block the event loop.
     if (this.codec.mayCompress(record.length)) this.chooser.train();
     this.#queued.push({ sequence, main, sub, record, plain });
     this.#queuedBytes += record.length;
@@ -180,7 +182,7 @@ export class RevisionRows {
     this.#changed(sequence, undefined, checksum);
   }
 
-  /** Call this before reading the table, up to the row `sequence`. */
+  /** Call this before reading the rows up to `sequence` with SQL. Stores the queued rows if the read needs any. */
   #beginRead(sequence = Infinity): void {
     this.#journal.read();
     if (sequence >= this.#firstQueued || this.#failure !== undefined) this.storeQueued();
@@ -522,7 +524,6 @@ export class RevisionRows {
         verify(row, reached);
         const stored = this.codec.convert(row);
         if (stored === undefined) continue;
-        if (this.codec.mayCompress(recordBytesOf(stored))) this.chooser.train();
         replaced.push([row, stored]);
         oldBytes += row[4].length;
         newBytes += stored.length;

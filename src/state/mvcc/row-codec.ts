@@ -64,13 +64,13 @@ export class RowCodec {
   /** Whether new rows are compressed. `Conversion` sets it. */
   compresses = false;
   readonly #dictionaries: Dictionaries;
-  readonly #chooser: Pick<DictionaryChooser, "choose">;
+  readonly #chooser: Pick<DictionaryChooser, "choose" | "train">;
   readonly #sealer: Sealer;
   readonly #noteDamage: (error: DamagedStateError) => unknown;
 
   constructor(
     dictionaries: Dictionaries,
-    chooser: Pick<DictionaryChooser, "choose">,
+    chooser: Pick<DictionaryChooser, "choose" | "train">,
     sealer: Sealer,
     /** Notified of damage that a {@link PackedRecord} finds later. */
     noteDamage: (error: DamagedStateError) => unknown,
@@ -205,9 +205,11 @@ export class RowCodec {
       stored[isCompressed ? headerBytes : 0] !== this.#sealer.writeId() ||
       (isCompressed &&
         (!this.compresses || this.#dictionaries.isRetired(readNumber(stored, dictionaryAt, 4))));
+    const triesCompression = (isStale || !isCompressed) && this.mayCompress(recordBytesOf(stored));
+    // Train even if the attempt fails: some values compress only with a dictionary.
+    if (triesCompression) this.#chooser.train();
     if (isStale) return this.encode(sequence, main, sub, this.decode(row));
-    if (isCompressed || !this.mayCompress(recordBytesOf(stored))) return undefined;
-    return this.#compress(sequence, main, sub, this.decode(row));
+    return triesCompression ? this.#compress(sequence, main, sub, this.decode(row)) : undefined;
   }
 }
 
