@@ -142,7 +142,8 @@ export class RowConversion {
       ? `${shortage.cause}; ${shortage.fix}`
       : "a snapshot or backup is reading the rows";
     this.#pause.note(waiting ? reason : undefined);
-    if (!waiting) this.#reportProgress(run);
+    // `progress` does not cover deferred rows. They have their own metric.
+    if (!waiting && state.conversion.deferredRows === 0) this.#reportProgress(run);
     this.#stepAfter(waiting ? waitingPauseMs : pauseMs, run);
   }
 

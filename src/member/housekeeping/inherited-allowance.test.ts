@@ -143,6 +143,17 @@ test("deferred rows survive commits that fail on a full disk", () => {
   expect([compressedRows(member), hashOf(member.state).hash, world.fatal]).toEqual([keys, hash, []]);
 });
 
+test("a slow conversion of deferred rows does not log that it is at 100 percent", () => {
+  const { world, restart } = inherited();
+  const { state } = restart({ bounds: { conversionRows: 1 } });
+  world.fillDataDisk(true);
+  world.clock.run(31_000);
+  world.fillDataDisk(false);
+  world.clock.run(3_000);
+  expect(state.conversion.deferredRows).toBeWithin(1, 0.9 * keys);
+  expect(world.logged.map(({ message }) => message)).not.toContain("converting rows");
+});
+
 test.each([true, false])(
   "deferred rows follow new settings: encryption, and compression %p",
   (compression) => {
