@@ -20,7 +20,7 @@ const titlesWithout = (results: readonly RowResult[], side: "ours" | "theirs"): 
 
 test("the phases of large-objects run on Keelson and on etcd", async () => {
   const results = await bench("--rows objects");
-  expect(results).toHaveLength(20);
+  expect(results).toHaveLength(21);
   expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
 });
 

@@ -62,7 +62,7 @@ const coldStart: Scenario = {
   },
 };
 
-const maintenancePhases = ["list", "watch", "compaction", "start"];
+const maintenancePhases = ["list", "watch", "compaction", "second-compaction", "start"];
 
 /** Cheaper writes must not make other work dearer. */
 const readsAndMaintenance: Scenario = {
@@ -73,7 +73,8 @@ const readsAndMaintenance: Scenario = {
   rows: [
     lower("list-cpu", "40,000 objects of 4 KB: CPU of two full lists", "ms", 1.1),
     lower("watch-cpu", "  CPU of a watch catch-up", "ms", 1.1),
-    lower("compaction-cpu", "  CPU of a compaction", "ms", 1.1),
+    lower("compaction-cpu", "  CPU of the first compaction", "ms", 1.1),
+    lower("second-compaction-cpu", "  CPU of the second compaction", "ms", 1.1),
     lower("start-cpu", "  CPU of the startup after kill -9", "ms", 1.1),
   ],
   run: (bench) =>

@@ -115,6 +115,13 @@ export async function allPhases(sample: Sample): Promise<void> {
     record("compacted-size", (await databaseBytes(server, signal)) / 1e6);
     record("memory", memoryBytes(server.pid, "RssAnon") / 1e6);
   }
+  // A process's first compaction includes compiling the code for it.
+  if (bench.runs("second-compaction")) {
+    await client.write([server], signal, 2, 3);
+    await deferredCost([server], signal);
+    const revision = await client.revision(server, signal);
+    record("second-compaction-cpu", (await measure(() => compact(server, signal, revision))).cpuMs);
+  }
   if (bench.runs("defragment")) {
     const failuresBefore = meter.failures.length;
     const cost = await measure(() => call(server, signal, Maintenance.method.defragment, {}));
@@ -154,7 +161,7 @@ export const largeObjectScenarios: readonly Scenario[] = [
   {
     name: "objects",
     pairs: 3,
-    phases: ["load", "list", "watch", "compaction", "defragment", "snapshot", "start"],
+    phases: ["load", "list", "watch", "compaction", "second-compaction", "defragment", "snapshot", "start"],
     rows: [
       higher("load", "writes of 250,000 objects of 4 KB, one member", "/s", 2),
       lower("load-cpu", "the same, CPU per write", "us", 0.6),
@@ -171,6 +178,7 @@ export const largeObjectScenarios: readonly Scenario[] = [
       lower("compaction-written", "the same, written to disk", "MB"),
       lower("compacted-size", "database size after it", "MB"),
       lower("memory", "anonymous memory after it", "MB"),
+      lower("second-compaction-cpu", "a second such compaction: CPU", "ms"),
       lower("defragment-cpu", "defragmentation: CPU", "ms"),
       lower("defragment-p99", "the same, write p99 meanwhile", "ms"),
       lower("snapshot-time", "snapshot: time", "ms"),
