@@ -13,7 +13,7 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
   Input,
   Output
 > {
-  /** Only the operation knows why it is not pulling, so it may set this. */
+  /** Set by the consumer of this stream, which knows whether it is blocked on its client. */
   waitsForClient?: () => boolean;
   readonly #output: Output;
   readonly #requests: MessageShape<Input>[];

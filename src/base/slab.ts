@@ -3,7 +3,7 @@
  * runtime, and a finalizer. Memory is never handed out twice, so an array stays valid for as long as it is referenced.
  */
 
-/** From 96 KiB on, the allocator uses pages of 4 MiB, and keeps their free space resident while it allocates from them. */
+/** Kept below 96 KiB. For larger buffers the allocator uses 4 MiB pages, whose unused space stays resident. */
 const slabBytes = 64 * 1024;
 const sharedBytesMax = slabBytes / 4;
 

@@ -32,7 +32,7 @@ export class Leadership {
   /** Ranges of entries that the next Ready asks storage for. */
   wanted: { low: LogIndex; high: LogIndex; bytesMax: number }[] = [];
 
-  /** The index through which all members have the log. The leader has it through `lastIndex`. */
+  /** The lowest match index of all members. `lastIndex` is the leader's own last index. */
   lowestMatch(lastIndex: LogIndex): LogIndex {
     let lowest = lastIndex;
     for (const { match } of this.progress.values()) lowest = Math.min(lowest, match);

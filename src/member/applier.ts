@@ -93,7 +93,7 @@ export class Applier {
   #long: ApplyInProgress | undefined;
   #isYielding = false;
   #lastAppliedAtMs = 0;
-  /** The entries up to `lastIndex` were committed when applying began to yield to watchers. */
+  /** The commit index and the time at which the current backlog first yielded to watchers. Used to bound its delay. */
   #paced = { lastIndex: 0, sinceMs: 0 };
   /** Counts slow entries, for metrics. */
   slowCount = 0;

@@ -80,7 +80,7 @@ function watchBurst({
     stream.create(create(WatchCreateRequestSchema, request));
   }
   write(pausedWrites);
-  // The client starts to read when the burst arrives, because an idle member would let it catch up at once.
+  // Delay reading until the burst arrives. Otherwise the watcher would catch up before the member is under load.
   const publish = spyOn(follower.hub, "publish").mockImplementation((changes) => {
     publish.mockRestore();
     isReading = turnBytes > 0;

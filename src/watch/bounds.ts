@@ -56,8 +56,8 @@ export const pacedTurnBytes = 16 * 1024;
  */
 export const pacedMsMax = 100;
 /**
- * Replaces `pacedMsMax` for a watcher whose events are no longer in memory, usually because its client paused. It can
- * take seconds to catch up, and all requests and watchers of the member would be delayed throughout.
+ * A lower limit than `pacedMsMax`, for a watcher that must read its events from the database. Its catch-up can take
+ * seconds, and the higher limit would delay all other clients throughout.
  */
 export const farBehindPacedMsMax = 10;
 /** Pacing ends at most this many bytes of events after the client has stopped reading. */

@@ -8,7 +8,7 @@ import type { Group, Watcher, WatchStream } from "./stream";
 import type { Tail } from "./tail";
 
 export class Pacing {
-  /** Bytes of paced events that were published, and for which no turn has passed yet. */
+  /** Bytes published for lagging watchers. Each event-loop turn that applying yields subtracts `pacedTurnBytes`. */
   #owedBytes = 0;
   /** The group and the change that last added to `#owedBytes`. */
   #group: Group | undefined;
@@ -27,8 +27,8 @@ export class Pacing {
   }
 
   /**
-   * Called when a watcher that was behind has been sent `bytes`. As many bytes of later events may be paced for it. A
-   * replay of old revisions earns no credit, and neither does a fan-out that the scheduler has deferred: both would
+   * Records that a lagging watcher was sent `bytes`, and grants it that much pacing credit. Writes slow down for a
+   * watcher only while it has credit. Replays of old revisions and deferred fan-outs earn none, so that they cannot
    * slow down other tenants.
    */
   served(watcher: Watcher, bytes: number): void {

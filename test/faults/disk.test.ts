@@ -186,7 +186,7 @@ test.skipIf(calibrating)(
     await first.stop();
     const { dataDir } = first;
     const database = join(dataDir, "state-1", "state.db");
-    // The scratch file is the one with which a member tests for a full disk.
+    // The member detects a full disk by allocating the scratch file, so that must fail too.
     const paths = [database, `${database}.scratch`].flatMap((path) => ["-P", path]);
     const calls = "fsync,fdatasync,fallocate";
     const inject = `-Dfqq --seccomp-bpf -o /dev/null --trace=${calls} --inject=${calls}:error=ENOSPC`;

@@ -61,8 +61,8 @@ const workerIdleMs = 10_000;
 const threads = new Map<string, OnDemandThread<FileJob>>();
 
 /**
- * A Worker takes about 2 MB, so files on the same file systems share one. Others do not, so that a file system that
- * hangs does not hide changes on another. The file system of a missing file is unknown, so its path stands for it.
+ * Returns the Worker for the file systems that hold `paths`. Workers are shared because each takes about 2 MB, but not
+ * across file systems, so that a hung one does not block the others. Missing files are keyed by path.
  */
 function threadFor(paths: readonly string[], fingerprint: string): OnDemandThread<FileJob> {
   const devices = fingerprint.split(",").map((text, at) => text.split(" ")[0] || paths[at]!);

@@ -89,7 +89,10 @@ export class RowConversion {
     };
   }
 
-  /** The allowance stays during an upgrade, because members of 0.4.0 accept writes according to their own. */
+  /**
+   * Whether the inherited quota allowance can end. False during an upgrade, because 0.4.0 members still admit writes
+   * above the quota.
+   */
   get #fitsWithoutAllowance(): boolean {
     const { state, options } = this.#parts;
     if (state.conversion.lateBytes === undefined || state.featureLevel < digestLevel) return false;

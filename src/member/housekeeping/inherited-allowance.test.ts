@@ -28,7 +28,7 @@ function compressedRows({ state }: Member): unknown {
     .values()[0]![0];
 }
 
-/** This bypasses the member's state, so the member must crash next. */
+/** Writes directly to the database. The member sees the change only after a crash and restart. */
 function deferAllRows({ state }: Member): void {
   state.flush();
   const generation = new Generation(state.database);
@@ -38,7 +38,7 @@ function deferAllRows({ state }: Member): void {
   generation.journal.commit();
 }
 
-/** All rows are deferred. `restart` ends the previous process and starts another. */
+/** Sets up a database whose rows all await compression. `restart` replaces the running member with a new one. */
 function inherited() {
   const world = new World();
   const member = world.start({ compression: true, newestLevel: accountingLevel });

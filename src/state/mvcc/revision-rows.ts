@@ -46,7 +46,7 @@ export interface RowsListener {
 }
 
 interface QueuedRow extends RevisionRow {
-  /** The result of `sealPlain(record)`, if the caller has it. */
+  /** The record already encoded as an uncompressed, unencrypted row, if available. It saves a copy. */
   readonly plain: Uint8Array | undefined;
 }
 

@@ -7,13 +7,15 @@
 export const syncsMax = 4;
 /** On a faster disk, the saved wait is not worth the additional syncs. */
 const slowSyncMs = 2;
-/** More unsynced data pauses overlap: the member is limited by throughput, which fewer syncs serve better. */
+/** Overlap pauses above this much unsynced data, because fewer, larger syncs give more throughput. */
 const unsyncedBytesMax = 128 * 1024;
 /** The usual duration is the median of this many syncs that started alone. */
 const sampleSize = 16;
 /** Without overlap, a write waits for 1.5 syncs on average. An overlapping sync must be clearly faster than that. */
 const usefulFactor = 1.35;
-/** A sync that has run for this many usual durations may hang, and a write to its file could block the event loop. */
+/**
+ * No overlap once a sync has taken this many times the usual duration: the disk may be hung, and a write could block.
+ */
 const overdueFactor = 4;
 /** A slow overlapping sync adds one to the penalty, and a fast one subtracts one. At this penalty, overlap pauses. */
 const penaltyMax = 16;

@@ -20,7 +20,7 @@ const watchAheadMessagesMax = 128;
  * wait for their clients stop earlier, so that a few dozen of them do not use up the share of clients that read.
  */
 const watchAheadShareMax = { reading: 1 / 8, waiting: 1 / 32 };
-/** A client that has read everything reopens about this much of the default window. A slow one opens less at a time. */
+/** A client counts as slow if its flow-control window is smaller than both this and the queued bytes. */
 const openWindowBytesMin = 48 * 1024;
 
 type Request = MessageShape<DescMessage>;

@@ -17,7 +17,7 @@ import {
 } from "../../../src/proto/gen/etcd/rpc_pb";
 import { callOn, callRaw } from "../large/calls";
 
-/** As in Kubernetes, but with shorter times, so that events expire during the warm-up already. */
+/** Events share leases as in Kubernetes. The TTL is shorter, so that expiry starts during the warm-up. */
 const eventLease = { ttlSeconds: 30n, reuseMs: 10_000, objectsMax: 1_000 };
 
 const encoder = new Encoder();
@@ -69,7 +69,9 @@ export class ApiServer {
     return revision;
   }
 
-  /** The lease for one more event. */
+  /**
+   * Returns the shared lease for a new event. Grants a new lease if the current one is too old or has too many keys.
+   */
   eventLease(): Promise<bigint> {
     const [lease, nowMs] = [this.#lease, performance.now()];
     if (lease !== undefined && nowMs < lease.untilMs && lease.objects++ < eventLease.objectsMax)

@@ -43,7 +43,7 @@ const nodeLeases = new KubernetesObjects({ kind: nodeLease, workloads: 10 });
 const events = new KubernetesObjects({ kind: event, workloads: 1_500 });
 
 export class ControlPlaneLoad implements Disposable {
-  /** Replace it to start a new interval. */
+  /** The latencies of the current interval. Assign a new object to start the next one. */
   latencies = new Latencies();
   readonly #rng = new SeededRng(1);
   readonly #pods: Resource;
@@ -81,7 +81,7 @@ export class ControlPlaneLoad implements Disposable {
     return load;
   }
 
-  /** Makes a failure of `work` a failure of the load. */
+  /** Registers a background task. If it rejects, the load fails. */
   add(work: Promise<unknown>): void {
     work.catch((error: unknown) => this.#ended.abort(error));
   }
@@ -162,7 +162,7 @@ export class ControlPlaneLoad implements Disposable {
     idle.push(index);
   }
 
-  /** Every second write follows a get. Returns the new revision. */
+  /** Writes one object and returns its new revision. Half of the writes are preceded by a linearizable get. */
   async #send(apiServer: ApiServer, objects: KubernetesObjects, index: number, revision: number, lease = 0n) {
     const [key, version] = [objects.key(index), ++this.#writeCount];
     if (version % 2 === 0) {

@@ -64,7 +64,7 @@ const coldStart: Scenario = {
 
 const maintenancePhases = ["list", "watch", "compaction", "second-compaction", "start"];
 
-/** Cheaper writes must not make other work dearer. */
+/** Checks lists, watches, compaction and startup for CPU regressions against the last release. */
 const readsAndMaintenance: Scenario = {
   name: "reads-and-maintenance",
   pairs: 3,

@@ -1,4 +1,7 @@
-/** An hour of the load with encryption, backups and short-lived clients. Nothing may grow after the first quarter. */
+/**
+ * Soak test: runs the control-plane load for an hour with encryption, backups and short-lived clients, and reports the
+ * growth of resource use and latency after the first 15 minutes.
+ */
 import { join } from "node:path";
 import type { Target } from "../../../src/client/fast-socket";
 import { Connection } from "../../../src/client/grpc-connection";
