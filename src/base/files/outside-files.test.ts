@@ -29,6 +29,18 @@ test("a change is reported, even one made before the Worker has started", async 
   stop();
 });
 
+test("a change is reported after the Worker has exited", async () => {
+  const paths = [join(folder, "restarted")];
+  const posted = spyOn(Worker.prototype, "postMessage");
+  const { promise, resolve } = Promise.withResolvers<string>();
+  const stop = watchFiles(paths, fingerprintOf(paths), () => resolve("changed"));
+  (posted.mock.contexts[0] as Worker).terminate();
+  posted.mockRestore();
+  writeFileSync(paths[0]!, "new");
+  expect(await Promise.race([promise, Bun.sleep(10_000)])).toBe("changed");
+  stop();
+});
+
 test("watches share a Worker only if their files are on the same file system, and stop separately", async () => {
   const [first, second] = [join(folder, "first"), join(folder, "second")];
   for (const path of [first, second]) writeFileSync(path, "old");

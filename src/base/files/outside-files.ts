@@ -58,6 +58,7 @@ const newWorker = (): Worker =>
   new Worker(new URL("./outside-files-worker.ts", import.meta.url), { smol: true });
 
 const workerIdleMs = 10_000;
+const restartDelayMs = 1_000;
 const threads = new Map<string, OnDemandThread<FileJob>>();
 
 /**
@@ -93,9 +94,14 @@ export function watchFiles(paths: readonly string[], fingerprint: string, change
   const report = (): void => {
     if (stopped[0] === 0) changed();
   };
-  threadFor(paths, fingerprint)
-    .run({ kind: "watch", paths, fingerprint, stopped }, report)
-    .catch(() => {});
+  const watch = (): void => {
+    if (stopped[0] !== 0) return;
+    // Restart the job if its Worker fails. Otherwise new certificates and revocation lists would go unnoticed.
+    threadFor(paths, fingerprint)
+      .run({ kind: "watch", paths, fingerprint, stopped }, report)
+      .catch(() => setTimeout(watch, restartDelayMs).unref());
+  };
+  watch();
   return () => void Atomics.store(stopped, 0, 1);
 }
 
