@@ -23,7 +23,7 @@ function busy(spinning: number, objects: number, timeGoal?: number): Scenario {
     runsAsService: true,
     rows: [
       lower("time", title, "ms", timeGoal),
-      { ...lower("failed", "  failed requests", "count"), ownGoal: 0 },
+      lower("failed", "  failed requests", "count"),
       lower("p99", "  probe p99", "ms"),
     ],
     run: sampled(async ({ bench, meter, signal, record }) => {
@@ -35,9 +35,10 @@ function busy(spinning: number, objects: number, timeGoal?: number): Scenario {
         return await client.create([server], AbortSignal.timeout(1_000 * busyTimeoutSeconds), 64);
       };
       const cost = await meter.measure([server], signal, write, "response");
-      // Here, failed requests are a result.
+      // etcd's failed requests are a result. Keelson's fail the sample, because a median would hide them.
       const [firstError] = [...cost.result, ...meter.failures.splice(0)];
       if (firstError !== undefined) process.stderr.write(` (${firstError})`);
+      if (firstError !== undefined && server.kind !== "etcd") meter.failures.push(firstError);
       if (cost.result.length === 0) await client.verify(server, signal);
       record("time", cost.responseMs, (1_000 * cost.cpuMs) / client.count);
       record("failed", cost.result.length + cost.probeErrors);
