@@ -66,7 +66,7 @@ child.on("exit", (code, signal) => {
       "keelson: unsupported CPU: x86-64-v2 is required (Intel processors since 2009 support it)\n",
     );
   }
-  // Like Bun, Node resets the terminal at exit; see src/server/process/release-terminal.ts. That is useful only after a crash.
+  // Like Bun, Node resets the terminal at exit; see src/server/process/exit.ts. That is useful only after a crash.
   if (signal === null) for (const descriptor of [0, 1, 2]) if (isatty(descriptor)) closeSync(descriptor);
   process.exitCode = code ?? 128 + constants.signals[signal];
 });

@@ -132,6 +132,7 @@ test("preallocation is retried after a signal, and falls back to writing where u
   const { EINTR, EOPNOTSUPP } = constants.errno;
   const answers = [EINTR, EINTR, 0];
   const library: Libc = {
+    _exit() {},
     flock: () => 0,
     posix_fallocate: () => answers.shift() ?? EOPNOTSUPP,
     errorAddress: () => null,

@@ -17,10 +17,16 @@ function system(library: string, calls: readonly string[]): { open: typeof dlope
 }
 
 test("Linux and macOS each have the calls that a member needs", () => {
-  const linux = system("libc.so.6", ["flock", "posix_fallocate", "posix_fadvise", "__errno_location"]);
+  const linux = system("libc.so.6", [
+    "_exit",
+    "flock",
+    "posix_fallocate",
+    "posix_fadvise",
+    "__errno_location",
+  ]);
   expect(openLibc("linux", linux.open).posix_fallocate(3, 0, 1)).toBe(7);
   // macOS cannot reserve space this way; the disk then writes zeros.
-  const macos = openLibc("darwin", system("/usr/lib/libSystem.B.dylib", ["flock", "__error"]).open);
+  const macos = openLibc("darwin", system("/usr/lib/libSystem.B.dylib", ["_exit", "flock", "__error"]).open);
   expect(macos.flock(3, 2)).toBe(7);
   expect(macos.errorAddress() as number).toBe(7);
   expect(macos.posix_fallocate(3, 0, 1)).toBe(constants.errno.EOPNOTSUPP);

@@ -5,6 +5,7 @@ import { messageOf } from "../base/errors";
 
 /** The functions of the C library that members need. */
 export interface Libc {
+  _exit(code: number): void;
   flock(descriptor: number, operation: number): number;
   /** Returns an error number: EOPNOTSUPP where the system or the file system cannot reserve space. */
   posix_fallocate(descriptor: number, offset: number, length: number): number;
@@ -14,15 +15,17 @@ export interface Libc {
   errorAddress(): Pointer | bigint | null;
 }
 
+const _exit = { args: ["i32"], returns: "void" } as const;
 const flock = { args: ["i32", "i32"], returns: "i32" } as const;
 const pointer = { args: [], returns: "ptr" } as const;
 const linuxCalls = {
+  _exit,
   flock,
   posix_fallocate: { args: ["i32", "i64", "i64"], returns: "i32" },
   posix_fadvise: { args: ["i32", "i64", "i64", "i32"], returns: "i32" },
   __errno_location: pointer,
 } as const;
-const darwinCalls = { flock, __error: pointer } as const;
+const darwinCalls = { _exit, flock, __error: pointer } as const;
 
 /**
  * The C library's name on each system. musl accepts glibc's name too. These names resolve to the library that is
@@ -47,9 +50,9 @@ export function openLibrary<Calls extends Record<string, FFIFunction>>(
 /** Loads the C library, and hides the differences between Linux and macOS behind {@link Libc}. */
 export function openLibc(platform: string, open: typeof dlopen = dlopen): Libc {
   if (platform === "darwin") {
-    const { flock, __error } = openLibrary(darwinCalls, platform, open);
+    const { __error, ...calls } = openLibrary(darwinCalls, platform, open);
     return {
-      flock,
+      ...calls,
       posix_fallocate: () => constants.errno.EOPNOTSUPP,
       errorAddress: __error,
     };

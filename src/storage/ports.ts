@@ -80,6 +80,8 @@ export interface DatabaseJobs {
   readonly coveredIndex: LogIndex;
   /** True while SQLite restarts its WAL. A write to the database would then block the event loop. */
   readonly holding: boolean;
+  /** True after a failure that must not be retried. Exit without closing the database, which would run a checkpoint. */
+  readonly isBroken: boolean;
   /** Size of SQLite's WAL file. */
   readonly walBytes: number;
   /** Makes a checkpoint and resolves with the new covered index. */

@@ -3,7 +3,8 @@
  * neither may be had the tests fail and say so.
  */
 import { expect, test } from "bun:test";
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { randomBytes } from "node:crypto";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { GrpcCode } from "../../src/base/errors";
 import { KV, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
@@ -207,6 +208,38 @@ test.skipIf(calibrating)(
     await again.stop();
   },
 );
+
+test.skipIf(calibrating).each([
+  // SQLite calls fsync, and the erasure after enabling encryption calls fdatasync.
+  ["a checkpoint", "fsync"],
+  ["an erasure", "fdatasync"],
+])("a failed sync for %s exits the process without another checkpoint", async (job, call) => {
+  const first = await startKeelson();
+  await fetch(`${first.url}/api/v1/kv/key`, { method: "PUT", body: "value" });
+  await first.kill();
+  const { dataDir } = first;
+  const database = join(dataDir, "state-1", "state.db");
+  const scratch = scratchDir("failed-sync");
+  const [trace, key] = [join(scratch, "trace"), join(scratch, "key")];
+  writeFileSync(key, randomBytes(32), { mode: 0o600 });
+  const flags = job === "an erasure" ? ["--encryption-key-file", key] : [];
+  const inject = `-Dfqq --seccomp-bpf --trace=${call} --inject=${call}:error=ENOSPC`;
+  const wrapper = [ensureStrace(), ...inject.split(" "), "-o", trace, "-P", database];
+  const server = await startKeelson({ dataDir, flags, wrapper });
+  const large = { method: "PUT", body: randomText(1_200_000) };
+  await until("the member has exited", async () => {
+    if (job === "a checkpoint") await fetch(`${server.url}/api/v1/kv/large`, large).catch(() => {});
+    // An open transaction would prevent a checkpoint at the exit.
+    await Bun.sleep(700);
+    return server.exited !== undefined;
+  });
+  expect(server.exited?.code).toBe(1);
+  expect(readFileSync(trace, "utf8").match(/INJECTED/g)).toHaveLength(1);
+  expect(statSync(`${database}-wal`).size).toBeGreaterThan(0);
+  const again = await startKeelson({ dataDir, flags });
+  expect(await (await fetch(`${again.url}/api/v1/kv/key`)).text()).toBe("value");
+  await again.stop();
+});
 
 function databaseDescriptorCount({ pid, dataDir }: Server): number {
   const { dev, ino } = statSync(join(dataDir, "state-1", "state.db"));

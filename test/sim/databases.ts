@@ -194,6 +194,7 @@ export class SimulatedDatabases {
       get holding() {
         return holding || (options.holding?.() ?? false);
       },
+      isBroken: false,
       walBytes: 0,
       checkpoint: async () => {
         const entry = this.#entries.get(path);

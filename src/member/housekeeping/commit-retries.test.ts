@@ -4,6 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { World } from "../../../test/sim/world";
 import { DeleteRangeRequestSchema, PutRequestSchema, RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
+import { CommitRetries } from "./commit-retries";
 
 const keys = 3_000;
 /** The most rows in one slice, with some allowance for rows of other tables. */
@@ -82,4 +83,18 @@ test("a crash during the retry of a failed commit loses no data", () => {
   const next = world.start();
   expect(next.state.keys.range(everything).count).toBe(0);
   expect(world.fatal).toEqual([]);
+});
+
+test("on a full disk, a commit is retried after a failed write, but not after a failed sync", () => {
+  let guard!: { isRefusal(error: unknown): boolean };
+  void new CommitRetries({
+    state: { guardCommits: (given: typeof guard) => (guard = given) },
+    ports: { clock: new World().clock },
+    diskIsFull: () => true,
+    jobs: () => ({ coveredIndex: 0 }),
+    report() {},
+    defer() {},
+  } as never);
+  expect(guard.isRefusal({ code: "SQLITE_IOERR_WRITE" })).toBe(true);
+  expect(guard.isRefusal({ code: "SQLITE_IOERR_FSYNC" })).toBe(false);
 });

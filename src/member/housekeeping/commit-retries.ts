@@ -65,6 +65,8 @@ export class CommitRetries {
    */
   #isRefusal(error: unknown): boolean {
     const code = String((error as { code?: unknown }).code);
+    // A retried sync can succeed although data was lost.
+    if (code.endsWith("_FSYNC")) return false;
     if (code !== "SQLITE_FULL" && !(code.startsWith("SQLITE_IOERR") && this.#parts.diskIsFull()))
       return false;
     this.#spaceCheckedAtMs = this.#clock.monotonicMs();

@@ -204,7 +204,8 @@ export class Housekeeping {
     try {
       await job(this.#jobs);
     } catch (error) {
-      if (!this.#stopped && !(error instanceof DatabaseJobError)) this.#parts.fatal(error);
+      if (this.#jobs.isBroken || (!this.#stopped && !(error instanceof DatabaseJobError)))
+        this.#parts.fatal(error);
       throw error;
     }
   }
@@ -325,7 +326,7 @@ function holdsLogForArchive(records: Records, logBytes: number, isDiskShort: boo
 }
 
 interface ImageParts {
-  readonly jobs: Pick<DatabaseJobs, "holdImage">;
+  readonly jobs: Pick<DatabaseJobs, "holdImage" | "isBroken">;
   readonly isStopped: () => boolean;
   readonly fatal: (error: unknown) => void;
 }
@@ -335,6 +336,7 @@ async function holdImage(parts: ImageParts, behindAllowed: boolean): Promise<Dat
   try {
     return await parts.jobs.holdImage(behindAllowed);
   } catch (error) {
+    if (parts.jobs.isBroken) parts.fatal(error);
     if (parts.isStopped()) throw refuse("stopped");
     if (error instanceof DatabaseFullError) {
       throw new StoreError(

@@ -7,10 +7,10 @@ import { startServer } from "../server";
 import { BootstrapError } from "../../bootstrap/choose-bootstrap";
 import { whyNoLibc } from "../../storage/libc";
 import { etcdLevel, keelsonVersion } from "../../base/version";
+import { exitWithoutCleanup } from "./exit";
 import { exitReasonOf, isFatal } from "./exit-reason";
 import { greeting } from "./greeting";
 import { openLogOutputs } from "./log-outputs";
-import { releaseTerminal } from "./release-terminal";
 import type { StopSignals } from "./stop-signals";
 import { supervisorOf } from "./supervisor";
 import { openAuditOutput } from "./audit-output";
@@ -50,8 +50,7 @@ export async function serve(
   const end = (code: number): never => {
     auditOutput?.finish?.();
     log.finish();
-    releaseTerminal();
-    process.exit(code);
+    exitWithoutCleanup(code);
   };
   for (const warning of warnings) log.warn(warning);
   log.info("starting keelson", {

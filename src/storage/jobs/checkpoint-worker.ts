@@ -34,6 +34,8 @@ export type CheckpointJob =
   | { readonly kind: "begin-erasure" | "end-erasure" }
   /** Erases up to `pagesMax` pages. Must directly follow a complete checkpoint, and there must be no image. */
   | { readonly kind: "erase"; readonly pagesMax: number }
+  /** Makes the erased pages durable. */
+  | { readonly kind: "sync" }
   /** Closes the Worker's files. No job may follow. */
   | { readonly kind: "close" };
 
@@ -247,7 +249,6 @@ function erase(state: Erasure, pagesMax: number): ErasureProgress {
     void readSync(source, target, 0, target.length, offset);
   const write = (offset: number, part: Uint8Array) => writeAll(source, part, offset);
   for (const page of eraseUnused({ bytes, read, write }, numbers)) state.changed.add(page);
-  fdatasyncSync(source);
   return { leftPages: Math.max(0, totalPages + 1 - state.nextPage) + state.changed.size, totalPages };
 }
 
@@ -337,6 +338,8 @@ function perform(job: CheckpointJob): unknown {
       return beginErasure();
     case "erase":
       return erase(erasure!, job.pagesMax);
+    case "sync":
+      return fdatasyncSync(source);
     case "end-erasure":
       erasure = undefined;
       return closeIdleReader();

@@ -5,6 +5,7 @@
 import type { Database } from "bun:sqlite";
 import { closeSync, statSync } from "node:fs";
 import { dirname } from "node:path";
+import { messageOf } from "../../base/errors";
 import type { LogIndex } from "../../base/ids";
 import { diskReserveBytes } from "../../base/limits";
 import type { DatabaseImage, DatabaseJobs, GraftOutcome, RowReader, SnapshotFile } from "../ports";
@@ -63,7 +64,7 @@ class WorkerJobs implements DatabaseJobs {
   #covered: LogIndex = 0;
   #holding = false;
   #closedBecause: string | undefined;
-  /** The error of a failed checkpoint, unless the cause was a full disk. Once this is set, no more checkpoints run. */
+  /** The error of a failed checkpoint or sync that must not be retried. Once this is set, no more checkpoints run. */
   #broken: unknown = undefined;
   /** The last checkpoint queued. They run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
@@ -94,6 +95,9 @@ class WorkerJobs implements DatabaseJobs {
   }
   get holding(): boolean {
     return this.#holding;
+  }
+  get isBroken(): boolean {
+    return this.#broken !== undefined;
   }
   get walBytes(): number {
     try {
@@ -294,21 +298,30 @@ class WorkerJobs implements DatabaseJobs {
 
   /** Resolves with true when the erasure is complete. */
   async #eraseStep(progress: ReportProgress): Promise<boolean> {
-    const erase = () => this.#worker.run<ErasureProgress>({ kind: "erase", pagesMax: erasedPagesMax });
     this.#check();
     // The bytes of an image must not change.
     if (this.#images.size > 0 || !(await this.#pass()).complete) return false;
-    const { leftPages, totalPages } = await erase();
+    const { leftPages, totalPages } = await this.#erase();
     progress(Math.max(0, totalPages - leftPages), totalPages);
     if (leftPages > 0 || this.state.pending) return false;
     // Recently written pages also have copies in SQLite's WAL and in the member's page cache. Those copies could write
     // the erased bytes back to the file. So the last pages are erased while writes are paused. Truncating the WAL then
     // discards both kinds of copies.
     return this.#whileHolding(async () => {
-      if (this.state.journal.commitRefused || !(await this.#restart()) || (await erase()).leftPages > 0)
+      if (this.state.journal.commitRefused || !(await this.#restart()) || (await this.#erase()).leftPages > 0)
         return false;
       return !(await this.#runCheckpoint("TRUNCATE")).busy;
     });
+  }
+
+  async #erase(): Promise<ErasureProgress> {
+    const progress = await this.#worker.run<ErasureProgress>({ kind: "erase", pagesMax: erasedPagesMax });
+    await this.#worker.run({ kind: "sync" }).catch((error: unknown) => {
+      // Not a DatabaseFullError even on a full disk, because a sync must not be retried.
+      this.#broken = new DatabaseJobError(messageOf(error));
+      throw this.#broken;
+    });
+    return progress;
   }
 
   /**
