@@ -242,6 +242,13 @@ export function checkDigest(
     const advice = existsSync(`${path}/member`) ? ", or use keelson migrate --from-data-dir" : "";
     throw new BadSnapshot(`${path} is a directory; specify the snapshot file in it${advice}`);
   }
+  // Even if SQLite's WAL is empty, the latest writes may be only in the Raft log.
+  if (stats.size % blockBytes === 0 && existsSync(`${path}-wal`)) {
+    throw new BadSnapshot(
+      `${path} may lack the latest writes, because its member is running or did not stop cleanly; ` +
+        "use keelson snapshot save instead",
+    );
+  }
   using source = new StoredFile(systemDisk(), path, keys);
   const size = source.bytes;
   const cut =

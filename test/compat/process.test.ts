@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { SmallDisk } from "../faults/disks";
 import { DatagramReceiver } from "../tools/datagrams";
-import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
+import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { untilAnswered } from "../tools/until";
 
 const running = new Set<ChildProcess>();
@@ -269,4 +269,22 @@ test("on a terminal, a ready member prints its address and who can connect", asy
     await child.exited;
     child.terminal?.close();
   }
+});
+
+test("a database file can be restored after a clean stop, but not after a crash", async () => {
+  const first = await startKeelson();
+  const { dataDir } = first;
+  const database = join(dataDir, "state-1", "state.db");
+  const command = [...keelsonCommand(), "snapshot", "restore", database, "--skip-hash-check", "-w", "json"];
+  const restore = () => Bun.spawnSync([...command, "--data-dir", join(scratchDir("restored"), "data")]);
+  await fetch(`${first.url}/api/v1/kv/key`, { method: "PUT", body: "first" });
+  await first.stop();
+  expect(Number(JSON.parse(restore().stdout.toString()).revision)).toBe(2);
+
+  const second = await startKeelson({ dataDir });
+  await fetch(`${second.url}/api/v1/kv/key`, { method: "PUT", body: "second" });
+  await second.kill();
+  const refused = restore();
+  expect(refused.stderr.toString()).toContain("may lack the latest writes");
+  expect(refused.exitCode).toBe(1);
 });

@@ -1,16 +1,23 @@
 /** Ends the server's process. */
+import { closeSync } from "node:fs";
+import { isatty } from "node:tty";
 import { libc } from "../../storage/libc";
 
 /**
- * Exits without the cleanup of `process.exit`, which does harm in two ways:
+ * Exits after a complete shutdown. Bun then checkpoints open databases, so that their files are complete without a WAL.
  *
- * - It checkpoints open databases and truncates their WALs. After a failed sync, a WAL may hold the only copy of a page.
- * - It restores the terminal settings that Bun saw at startup. For a background job those are the settings of the
- *   shell's line editor, so echo and line input would be turned off.
+ * Terminals are closed first, because Bun would restore the settings that it saw at startup. For a background job those
+ * are the settings of the shell's line editor, so echo and line input would be turned off.
  */
+export function exitCleanly(code: number): never {
+  for (const descriptor of [0, 1, 2]) if (isatty(descriptor)) closeSync(descriptor);
+  process.exit(code);
+}
+
+/** Exits without a checkpoint. After a failed sync, it could truncate a WAL that holds the only copy of a page. */
 export function exitWithoutCleanup(code: number): never {
   process.emit("exit", code);
   // Without the C library, a server refuses to start before it opens a database.
   libc()?._exit(code);
-  process.exit(code);
+  exitCleanly(code);
 }

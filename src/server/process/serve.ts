@@ -7,7 +7,7 @@ import { startServer } from "../server";
 import { BootstrapError } from "../../bootstrap/choose-bootstrap";
 import { whyNoLibc } from "../../storage/libc";
 import { etcdLevel, keelsonVersion } from "../../base/version";
-import { exitWithoutCleanup } from "./exit";
+import { exitCleanly, exitWithoutCleanup } from "./exit";
 import { exitReasonOf, isFatal } from "./exit-reason";
 import { greeting } from "./greeting";
 import { openLogOutputs } from "./log-outputs";
@@ -47,10 +47,10 @@ export async function serve(
     process.exitCode = 1;
     return;
   }
-  const end = (code: number): never => {
+  const end = (code: number, exit = exitWithoutCleanup): never => {
     auditOutput?.finish?.();
     log.finish();
-    exitWithoutCleanup(code);
+    return exit(code);
   };
   for (const warning of warnings) log.warn(warning);
   log.info("starting keelson", {
@@ -105,7 +105,7 @@ export async function serve(
         // Reports lost log lines now, so that "stopped" is the last line.
         log.finish();
         log.info("stopped");
-        end(exitCode);
+        end(exitCode, exitCleanly);
       },
       (error: unknown) => {
         log.error("shutdown failed", { error: describe(error, true) });
