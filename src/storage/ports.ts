@@ -80,7 +80,10 @@ export interface DatabaseJobs {
   readonly coveredIndex: LogIndex;
   /** True while SQLite restarts its WAL. A write to the database would then block the event loop. */
   readonly holding: boolean;
-  /** True after a failure that must not be retried. Exit without closing the database, which would run a checkpoint. */
+  /**
+   * True after a checkpoint or sync has failed and must not be retried. The caller must then exit without closing the
+   * database, because closing it runs another checkpoint.
+   */
   readonly isBroken: boolean;
   /** Size of SQLite's WAL file. */
   readonly walBytes: number;

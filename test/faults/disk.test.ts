@@ -210,7 +210,7 @@ test.skipIf(calibrating)(
 );
 
 test.skipIf(calibrating).each([
-  // SQLite calls fsync, and the erasure after enabling encryption calls fdatasync.
+  // Checkpoints call fsync. Enabling encryption erases unused pages, which calls fdatasync.
   ["a checkpoint", "fsync"],
   ["an erasure", "fdatasync"],
 ])("a failed sync for %s exits the process without another checkpoint", async (job, call) => {
@@ -228,8 +228,9 @@ test.skipIf(calibrating).each([
   const server = await startKeelson({ dataDir, flags, wrapper });
   const large = { method: "PUT", body: randomText(1_200_000) };
   await until("the member has exited", async () => {
+    // These writes trigger the checkpoint. They are expected to fail once the member exits.
     if (job === "a checkpoint") await fetch(`${server.url}/api/v1/kv/large`, large).catch(() => {});
-    // An open transaction would prevent a checkpoint at the exit.
+    // Let the member commit. An open transaction would prevent the checkpoint on exit, and hide the fault.
     await Bun.sleep(700);
     return server.exited !== undefined;
   });

@@ -1,4 +1,4 @@
-/** Ends the server's process. */
+/** Exits the server process, with or without the runtime's cleanup. */
 import { closeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { libc } from "../../storage/libc";
@@ -14,7 +14,10 @@ export function exitCleanly(code: number): never {
   process.exit(code);
 }
 
-/** Exits without a checkpoint. After a failed sync, it could truncate a WAL that holds the only copy of a page. */
+/**
+ * Exits without checkpointing open databases. After a failed sync, the WAL may hold the only copy of a page, and a
+ * checkpoint would truncate the WAL.
+ */
 export function exitWithoutCleanup(code: number): never {
   process.emit("exit", code);
   // Without the C library, a server refuses to start before it opens a database.

@@ -317,7 +317,7 @@ class WorkerJobs implements DatabaseJobs {
   async #erase(): Promise<ErasureProgress> {
     const progress = await this.#worker.run<ErasureProgress>({ kind: "erase", pagesMax: erasedPagesMax });
     await this.#worker.run({ kind: "sync" }).catch((error: unknown) => {
-      // Not a DatabaseFullError even on a full disk, because a sync must not be retried.
+      // Callers retry after a DatabaseFullError. A failed sync must not be retried, so it gets another error type.
       this.#broken = new DatabaseJobError(messageOf(error));
       throw this.#broken;
     });

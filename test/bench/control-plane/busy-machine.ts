@@ -35,7 +35,7 @@ function busy(spinning: number, objects: number, timeGoal?: number): Scenario {
         return await client.create([server], AbortSignal.timeout(1_000 * busyTimeoutSeconds), 64);
       };
       const cost = await meter.measure([server], signal, write, "response");
-      // etcd's failed requests are a result. Keelson's fail the sample, because a median would hide them.
+      // Errors from etcd are only counted. Any error from Keelson fails the sample, since the median count could be zero.
       const [firstError] = [...cost.result, ...meter.failures.splice(0)];
       if (firstError !== undefined) process.stderr.write(` (${firstError})`);
       if (firstError !== undefined && server.kind !== "etcd") meter.failures.push(firstError);
