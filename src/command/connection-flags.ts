@@ -17,7 +17,7 @@ export const endpointDefault = "127.0.0.1:2379";
 export const clientTlsFlags = {
   "cluster-secret-file": flag(
     secret("file", file),
-    "secret of a cluster that runs with --secure; logs in as root",
+    "secret of a cluster that runs with --secure; logs in as root (KEELSON_SECRET_FILE)",
   ),
   "certs-dir": flag(directory, "directory with the CA, client certificate and key (KEELSON_CERTS_DIR)"),
   cacert: flag(file, "CA certificate used to verify the server (ETCDCTL_CACERT)"),

@@ -169,6 +169,8 @@ export function readJoinTls(
     cert: values.cert || undefined,
     key: values.key || undefined,
     insecureSkipTlsVerify: values["insecure-skip-tls-verify"] || undefined,
+    // A secret that is exported for commands is not a setting of the server.
+    clusterSecretFile: "",
   };
   const urls = values.join.map(({ url }) => url);
   // --certs-dir sets --cacert, also if only peers use TLS.

@@ -1,5 +1,6 @@
 /** Parses the flag `--endpoints` of `keelson` commands. Accepts the same forms as etcdctl, plus Unix socket URLs. */
 import { socketPathOf } from "../base/net/socket-url";
+import type { Setting } from "./bad-usage";
 import { BadValue } from "./flag-types";
 import { admitted } from "./secret-settings";
 
@@ -37,22 +38,26 @@ function clientEndpoint(text: string, schemeDefault: string): string {
   return withPort ? `${url.replace(/\/$/, "")}:${portDefault}` : url;
 }
 
-/**
- * The secret file that commands take from the environment. The variable alone is not enough, because commands also run
- * in the environment of members that have a secret but no `--secure`.
- */
-export function secretFileVariable(
-  environment: Readonly<Record<string, string | undefined>>,
-): { readonly text: string; readonly shownAs: string } | undefined {
-  const shownAs = "KEELSON_CLUSTER_SECRET_FILE";
+type Variables = Readonly<Record<string, string | undefined>>;
+
+/** The secret file that commands take from the environment. Servers ignore KEELSON_SECRET_FILE, so it is safe to export. */
+export function secretFileVariable(environment: Variables): Setting | undefined {
+  return fileVariable("KEELSON_SECRET_FILE", environment) ?? memberSecretVariable(environment);
+}
+
+/** A member's secret is a credential only with `--secure`, and commands also run in the environment of other members. */
+export function memberSecretVariable(environment: Variables): Setting | undefined {
+  const isSecure = /^(?:1|t|true)$/i.test(environment["KEELSON_SECURE"] ?? "");
+  return isSecure ? fileVariable("KEELSON_CLUSTER_SECRET_FILE", environment) : undefined;
+}
+
+function fileVariable(shownAs: string, environment: Variables): Setting | undefined {
   const text = environment[shownAs];
-  return text && /^(?:1|t|true)$/i.test(environment["KEELSON_SECURE"] ?? "")
-    ? { text: admitted("file", text), shownAs }
-    : undefined;
+  return text ? { text: admitted("file", text), shownAs } : undefined;
 }
 
 /** Whether the secret is exported in an operator's shell. A member's environment also has its peers or its configuration file. */
-export function hasOnlySecret(environment: Readonly<Record<string, string | undefined>>): boolean {
+export function hasOnlySecret(environment: Variables): boolean {
   const isSet = (name: string) => environment[`KEELSON_${name}`] || environment[`ETCD_${name}`];
   return secretFileVariable(environment) !== undefined && !isSet("PEERS") && !isSet("CONFIG_FILE");
 }

@@ -50,6 +50,12 @@ export function withManagedDefaults(
   const given = new Given(settings);
   const isSecure = given.has("secure") && given.value("secure");
   if (!given.has("peers")) {
+    // Commands accept these variables too, but ignoring them could start a server without the requested protection.
+    if (isSecure && settings.byFlag.get("cluster-secret-file")?.shownAs === "KEELSON_CLUSTER_SECRET_FILE")
+      given.refuse(
+        "cluster-secret-file",
+        "requires --peers (managed mode); if it is meant for commands, unset it and KEELSON_SECURE, and export KEELSON_SECRET_FILE",
+      );
     for (const name of needPeers) if (given.has(name)) given.refuse(name, "requires --peers (managed mode)");
     if (isSecure) given.refuse("secure", "requires --peers and --cluster-secret-file");
     return { settings, managed: undefined };

@@ -30,8 +30,10 @@ export interface ReadVariables {
 export function readVariables(environment: Readonly<Record<string, string | undefined>>): ReadVariables {
   const gatherer = new Gatherer();
   const allNames = [...flagNames, ...oldNames.keys(), ...goneNames.keys(), "config-file"];
-  // Do not warn of KEELSON_ENDPOINTS: client commands use it, often in the same shell.
+  // Do not warn of the variables of client commands, which often run in the same shell. Without the endpoints,
+  // KEELSON_SECRET_FILE may be a mistake for KEELSON_CLUSTER_SECRET_FILE.
   const used = new Set(["KEELSON_ENDPOINTS"]);
+  if (environment["KEELSON_ENDPOINTS"]) used.add("KEELSON_SECRET_FILE");
   const found = new Map<string, Setting>();
   let configFile: Setting | undefined;
   for (const name of allNames) {
@@ -75,6 +77,7 @@ function hintFor(prefix: string, name: string, names: readonly string[]): string
   // Some etcd images enable authentication with this variable, so users expect it to protect their data.
   if (name === "root-password")
     return "; it does not enable authentication: to do so, define the user root in --apply-file";
+  if (name === "secret-file") return "; a server reads its secret from KEELSON_CLUSTER_SECRET_FILE";
   const nearest = nearestName(name, names);
   return nearest === undefined ? "" : `; did you mean ${variableName(prefix, nearest)}?`;
 }

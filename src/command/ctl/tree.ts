@@ -201,7 +201,7 @@ export const ctlTree: Command = {
     ),
     "cluster-secret-file": flag(
       secret("file", file),
-      "secret of a cluster that runs with --secure; logs in as root",
+      "secret of a cluster that runs with --secure; logs in as root; also KEELSON_SECRET_FILE",
     ),
     "certs-dir": flag(directory, "directory with the CA, client certificate and key; also KEELSON_CERTS_DIR"),
     cacert: flag(file, "CA certificate used to verify the server"),

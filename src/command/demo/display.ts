@@ -48,8 +48,9 @@ export class Display {
         `  Directory  ${directory} (data, logs and backups)`,
         "",
         "Try these commands in another terminal:",
-        // Always printed: the user's own variables may point to a real cluster.
-        `  export KEELSON_ENDPOINTS=${endpoints}`,
+        // Always printed: the user's own variables may point to a real cluster. Its secret would turn on TLS for
+        // endpoints without a scheme.
+        `  export KEELSON_ENDPOINTS=${cluster.members.map(({ url }) => url).join()}`,
         ...suggestions.map((line) => `  ${line}`),
         "",
         `To watch a failover, type ${paint("bold", "kill")} and press Enter; ${paint("bold", "start")} restarts the member.`,
