@@ -6,6 +6,7 @@ import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
 import { readMasterKeyFile } from "../storage/encryption/master-key";
 import { silentLogger } from "../base/log";
+import type { Environment } from "../config/parse";
 import type { ServerOptions } from "../config/server-options";
 import { applyFileWarnings } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
@@ -36,15 +37,13 @@ const processOutput: CheckOutput = {
 /** Shows the settings. Returns the exit code, which is 2 when a start with these settings would fail. */
 export function showSettings(check: Check, output: CheckOutput = processOutput): number {
   const { options, json } = check;
-  const files = checkFiles(options);
-  const warnings = [...check.warnings, ...files.warnings];
+  const { problem, warnings: aboutFiles } = startProblemsOf(options, process.env);
+  const warnings = [...check.warnings, ...aboutFiles];
   const settings = Object.entries(options.effectiveFlags).map(([name, value]) => ({
     name,
     value,
     from: options.settingOrigins[name] ?? "default",
   }));
-  // A member with data ignores the flags for a first start, so errors in them do not matter.
-  const problem = (hasData(options) ? undefined : options.bootstrapProblem) ?? files.problem;
   if (json) output.out(`${JSON.stringify({ settings, warnings, ...(problem && { problem }) })}\n`);
   else {
     const width = (texts: readonly string[]): number => Math.max(...texts.map((text) => text.length));
@@ -61,8 +60,20 @@ export function showSettings(check: Check, output: CheckOutput = processOutput):
   return 2;
 }
 
-/** Checks the files that the settings refer to. `problem` is the first one that would make a start fail. */
-function checkFiles(options: ServerOptions): { problem?: string; warnings: readonly string[] } {
+interface Problems {
+  /** The first one that would make a start fail. */
+  readonly problem?: string | undefined;
+  readonly warnings: readonly string[];
+}
+
+export function startProblemsOf(options: ServerOptions, environment: Environment): Problems {
+  const { problem, warnings } = checkFiles(options, environment);
+  // A member with data ignores the flags for a first start, so errors in them do not matter.
+  return { problem: (hasData(options) ? undefined : options.bootstrapProblem) ?? problem, warnings };
+}
+
+/** Checks the files that the settings refer to. */
+function checkFiles(options: ServerOptions, environment: Environment): Problems {
   const { adminTokenFile, logOutputs, logRotation, settingOrigins } = options;
   const shownAs = (name: FlagName): string => settingOrigins[name] ?? `--${name}`;
   // With log rotation, the server creates the missing folder itself.
@@ -82,7 +93,7 @@ function checkFiles(options: ServerOptions): { problem?: string; warnings: reado
     if (downgrade !== undefined) throw new Error(downgrade);
     const { secretFile, isSecure = false } = options.managed ?? {};
     const secrets = secretFile ? readSecretFile(secretFile, isSecure, warn).cas : undefined;
-    warnings.push(...applyFileWarnings(openApplyFile(options, process.env, { warn }) ?? {}));
+    warnings.push(...applyFileWarnings(openApplyFile(options, environment, { warn }) ?? {}));
     // A command is not run, and a KMS is not called.
     for (const source of [options.encryption.key, options.encryption.oldKey]) {
       if (source?.kind !== "file") continue;

@@ -132,7 +132,7 @@ async function ownOptions(
  * TLS settings for checking the local member. The member's own certificate serves as the client certificate. The server
  * certificate is not verified: it may not cover the local address, and nothing secret is sent.
  */
-function tlsToItself({ clientTls, managed }: ServerOptions): ClientTls {
+export function tlsToItself({ clientTls, managed }: ServerOptions): ClientTls {
   if (clientTls === undefined) return {};
   if (managed?.isSecure === true) {
     const secrets = clientTls.needsClientCertificate ? readRandomSecrets(managed.secretFile!) : undefined;
@@ -143,7 +143,7 @@ function tlsToItself({ clientTls, managed }: ServerOptions): ClientTls {
 }
 
 /** The URL at which the local member serves /health. A listener without TLS is preferred. */
-function endpointOf(options: ServerOptions): string {
+export function endpointOf(options: ServerOptions): string {
   const { listenClientEndpoints, listenClientHttpEndpoints, listenMetricsEndpoints } = options;
   const forClients = listenClientHttpEndpoints.length > 0 ? listenClientHttpEndpoints : listenClientEndpoints;
   const [first, ...others] =

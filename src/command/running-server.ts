@@ -23,21 +23,25 @@ export function findRunningServer(
 ): RunningServer | undefined {
   try {
     const children = childrenOfFirst(proc);
-    const isThisProgram = (pid: string): boolean => runs(join(proc, pid, "exe"), executable);
+    const isThisProgram = (pid: string): boolean => isSameFile(join(proc, pid, "exe"), executable);
     const found = isThisProgram("1") ? ["1"] : children.filter(isThisProgram);
-    if (found.length !== 1) return undefined;
-    const words = readList(join(proc, found[0]!, "cmdline"));
-    // When run from source, the program is Bun. Then Bun's flags and the source
-    // file come before the arguments.
-    const argv = words.slice(Math.max(words.indexOf(script ?? ""), 0) + 1);
-    const variables = readList(join(proc, found[0]!, "environ"));
-    const environment = Object.fromEntries(
-      variables.map((one) => [one.slice(0, one.indexOf("=")), one.slice(one.indexOf("=") + 1)]),
-    );
-    return { argv, environment };
+    return found.length === 1 ? readServerProcess(join(proc, found[0]!), script) : undefined;
   } catch {
     return undefined;
   }
+}
+
+/** `directory` is that of the process in /proc. */
+export function readServerProcess(directory: string, script?: string): RunningServer {
+  const words = readList(join(directory, "cmdline"));
+  // When run from source, the program is Bun. Then Bun's flags and the source
+  // file come before the arguments.
+  const argv = words.slice(Math.max(script === undefined ? 0 : words.indexOf(script), 0) + 1);
+  const variables = readList(join(directory, "environ"));
+  const environment = Object.fromEntries(
+    variables.map((one) => [one.slice(0, one.indexOf("=")), one.slice(one.indexOf("=") + 1)]),
+  );
+  return { argv, environment };
 }
 
 function childrenOfFirst(proc: string): string[] {
@@ -47,10 +51,10 @@ function childrenOfFirst(proc: string): string[] {
     .filter((pid) => /^\d+$/.test(pid) && pid !== ownPid);
 }
 
-/** Whether a process runs the same executable file, whatever its name. */
-function runs(link: string, executable: string): boolean {
+/** Whether a link in /proc leads to this file, whatever its name. */
+export function isSameFile(link: string, path: string): boolean {
   try {
-    const [one, other] = [statSync(link), statSync(executable)];
+    const [one, other] = [statSync(link), statSync(path)];
     return one.dev === other.dev && one.ino === other.ino;
   } catch {
     return false;

@@ -88,12 +88,7 @@ function parseServer(argv: readonly string[], environment: Environment): ParsedC
   if (writeOut !== undefined && wants !== "check") return refusal(`${writeOut.shownAs} requires --check`);
   // Refuse flags that ask for an unsupported feature, even if a configuration file overrides them.
   refuseMissingFeatures(fromFlags);
-  const fromVariables = readVariables(environment);
-  const configFile = [fromFlags.configFile, fromVariables.configFile].find((one) => one?.text);
-  const settings =
-    configFile === undefined
-      ? mergeFlagsOverVariables(fromFlags, fromVariables.settings())
-      : withConfigFile(configFile, fromFlags, fromVariables);
+  const { settings, configFile } = mergeSources(fromFlags, environment);
   const warnings = [...settings.warnings];
   const options = {
     ...buildOptions(settings, warnings, environment),
@@ -101,6 +96,28 @@ function parseServer(argv: readonly string[], environment: Environment): ParsedC
   };
   if (wants === "check") return { kind: "check", options, warnings, json: isJson(writeOut) };
   return { kind: "server", options, warnings };
+}
+
+/** The settings of a server's command line, which need not be complete. Throws {@link BadUsage}. */
+export function settingsOf(argv: readonly string[], environment: Environment): Settings {
+  const [first = "", ...rest] = argv;
+  if (isProgramName(first) || first === "server") return settingsOf(rest, environment);
+  const fromFlags = readArguments(argv);
+  if (fromFlags.wants !== "server") throw new BadUsage(`--${fromFlags.wants} is not a setting`);
+  return mergeSources(fromFlags, environment).settings;
+}
+
+function mergeSources(
+  fromFlags: ReturnType<typeof readArguments>,
+  environment: Environment,
+): { readonly settings: Settings; readonly configFile: Setting | undefined } {
+  const fromVariables = readVariables(environment);
+  const configFile = [fromFlags.configFile, fromVariables.configFile].find((one) => one?.text);
+  const settings =
+    configFile === undefined
+      ? mergeFlagsOverVariables(fromFlags, fromVariables.settings())
+      : withConfigFile(configFile, fromFlags, fromVariables);
+  return { settings, configFile };
 }
 
 /**

@@ -26,6 +26,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/deploy/journey/",
   "test/deploy/kubernetes/secret-rotation",
   "test/deploy/machines/",
+  "test/deploy/systemd/install",
 
   // axe, and long sessions in a browser
   "test/console/activity",

@@ -4,6 +4,7 @@
  */
 import {
   chmodSync,
+  chownSync,
   existsSync,
   lstatSync,
   mkdirSync,
@@ -37,7 +38,7 @@ interface InitRecord {
 const checksumOf = (content: string | Uint8Array): string => Bun.SHA256.hash(content, "hex");
 
 /** Whatever the umask, because a container's user must be able to enter it. */
-function makeReadableDirectory(path: string): void {
+export function makeReadableDirectory(path: string): void {
   if (existsSync(path)) return;
   makeReadableDirectory(dirname(path));
   mkdirSync(path);
@@ -45,11 +46,17 @@ function makeReadableDirectory(path: string): void {
 }
 
 /** Renames a complete file into place, so that an interrupted run leaves nothing that looks like the user's change. */
-export function writeWholeFile(path: string, text: string, mode: number): void {
+export function writeWholeFile(
+  path: string,
+  text: string | Uint8Array,
+  mode: number,
+  groupId?: number,
+): void {
   makeReadableDirectory(dirname(path));
   const temporary = `${path}.${process.pid}.tmp`;
   try {
     writeFileSync(temporary, text, { flag: "wx", mode, flush: true });
+    if (groupId !== undefined) chownSync(temporary, -1, groupId);
     chmodSync(temporary, mode);
     renameSync(temporary, path);
   } finally {

@@ -1,11 +1,14 @@
-/** The command `keelson init`: writes the deployment files. */
+/** The command `keelson init`: writes the deployment files, or installs the systemd service. */
 import { resolve } from "node:path";
 import { BadUsage } from "../../config/bad-usage";
-import { BadValue, custom } from "../../config/flag-types";
+import { BadValue, boolean, custom } from "../../config/flag-types";
+import { shownArgument } from "../../config/secret-settings";
 import { type DeploymentKind, deploymentFiles, deploymentKinds } from "../../deploy/files";
 import type { TlsSetup } from "../../deploy/tls-lines";
 import { command } from "../framework/command-line";
+import { confirmFlags } from "../framework/confirm";
 import { flag } from "../framework/flag";
+import { quote } from "../framework/go-text";
 import { printLines } from "../framework/output";
 import { writeOutFlag } from "../framework/report";
 import { DeploymentDirectory, type FileResult } from "./directory";
@@ -30,24 +33,42 @@ const origin = custom("url", (text) => {
 });
 
 export const initCommand = command({
-  usage: "<helm|compose|systemd|local|monitoring> <directory>",
+  usage: "<helm|compose|systemd|local|monitoring> [directory] [server-flags...]",
   details:
     "Writes a Helm chart, a Compose project, a systemd unit, a three-member cluster for this machine (local), or " +
     "alert rules and a dashboard. Secrets are generated for compose, systemd and local. Run the command again after " +
-    "an upgrade to update the files. Files that you have modified are kept.",
+    "an upgrade to update the files. Files that you have modified are kept. " +
+    "With --install, systemd takes no directory: the member that runs in the current directory, or a new one, becomes " +
+    'a service with the server flags after "--". Run it again to apply changed settings or a new executable.',
   examples: [
+    "% systemd --install -- --peers db-1,db-2,db-3 --cluster-secret-file cluster.secret --secure",
     "% compose keelson",
     "% local cluster",
-    "% monitoring rules --console-url https://keelson-1:2379",
+    "% monitoring rules --console-url https://db-1:2379",
   ],
   offers: [deploymentKinds, "file"],
   flags: {
     "console-url": flag(origin, "console URL for the runbook links of the alerts"),
+    install: flag(boolean, "install and start the systemd service on this machine", {
+      conflicts: ["console-url"],
+    }),
+    force: flag(boolean, "restart the member even if it is not safe to stop"),
+    ...confirmFlags,
     "write-out": writeOutFlag,
   },
-  run({ flags, arguments: [word, path] }) {
+  async run({ flags, line, arguments: [word, ...rest] }) {
     const kind = deploymentKinds.find((one) => one === word);
     if (kind === undefined) throw new BadUsage(`"${word}" is not one of ${deploymentKinds.join(", ")}`);
+    if (flags.install === true) {
+      if (kind !== "systemd" || (line.dashesAt ?? line.arguments.length) > 1)
+        throw new BadUsage('expected "keelson init systemd --install [-- SERVER FLAGS]"');
+      return (await import("./service/install")).installService(rest, flags);
+    }
+    const misplaced = ["force", "yes", "dry-run"].find((name) => line.isOn(name));
+    if (misplaced !== undefined) throw new BadUsage(`--${misplaced} requires --install`);
+    const [path, extra] = rest;
+    if (path === undefined) throw new BadUsage("missing argument <directory>");
+    if (extra !== undefined) throw new BadUsage(`unexpected argument ${quote(shownArgument(extra))}`);
     if (path === "") throw new BadUsage("the directory name is empty");
     if ((kind === "systemd" || kind === "local") && flags.consoleUrl !== undefined)
       throw new BadUsage(`--console-url: ${kind} has no alert rules; pass it to "keelson init monitoring"`);

@@ -1,4 +1,4 @@
-/** What to do after `keelson init`. The manual's "Production setup" has the same commands. */
+/** What to do after `keelson init`. */
 import { keelsonVersion } from "../../base/version";
 import type { DeploymentKind } from "../../deploy/files";
 import type { TlsSetup } from "../../deploy/tls-lines";
@@ -29,6 +29,7 @@ const steps: Readonly<Record<DeploymentKind, (directory: string, setup: TlsSetup
     "View the alerts at http://127.0.0.1:9090/alerts.",
   ],
   systemd: (_, setup) => [
+    'These files start a new cluster. To keep one that you started by hand, run "keelson init systemd --install" instead.',
     "Set the host names in keelson.env, and the backup destination in both keelson.env and apply.yaml.",
     ...(setup === "secure"
       ? []

@@ -19,7 +19,10 @@ export function deploymentOf(settings: readonly Setting[]): Deployment {
   if (/\.svc(?![\w-])/.test(valueOf("peers")))
     return valueOf("restore-from-file").endsWith("/config/restore-from") ? "helm" : "kubernetes";
   const hasVariables = settings.some(({ from }) => from?.includes("KEELSON_PEERS"));
-  return hasVariables && valueOf("apply-file") === "/etc/keelson/apply.yaml" ? "systemd" : "managed";
+  const hasInstalledFiles =
+    valueOf("apply-file") === "/etc/keelson/apply.yaml" ||
+    valueOf("cluster-secret-file") === "/etc/keelson/secrets/cluster-secret";
+  return hasVariables && hasInstalledFiles ? "systemd" : "managed";
 }
 
 export const hasPods = (deployment: Deployment): boolean =>

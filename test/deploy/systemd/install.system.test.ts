@@ -1,0 +1,133 @@
+/** `keelson init systemd --install` under the real systemd, away from the manual's path. */
+import { expect } from "bun:test";
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+import { keelsonVersion } from "../../../src/base/version";
+import { ensureReleased } from "../../tools/released";
+import { isolatedTest } from "../containers/isolation";
+import { ensureSiteTools, startSite, type SystemdMachine } from "./site";
+
+const install = "sudo keelson init systemd --install";
+const secure = "--cluster-secret-file cluster.secret --secure";
+const single = `--peers db-1 --cluster-size 1 ${secure}`;
+const ctl = "keelson ctl --cluster-secret-file cluster.secret";
+const greeting = "greeting\nhello\n";
+
+async function expectRefusal(machine: SystemdMachine, command: string, reason: string) {
+  const state = () =>
+    machine.run(`find /etc /var/lib /usr/local/bin -name data -prune -o -printf '%p %C@\\n'; ls -A
+      cat /proc/locks | cut -d: -f2- | grep FLOCK | sort || true`);
+  const before = await state();
+  const { code, error } = await machine.attempt(command);
+  expect(error).toContain(reason);
+  expect(code).not.toBe(0);
+  expect(await state()).toBe(before);
+}
+
+isolatedTest(
+  import.meta.path,
+  "a member keeps its settings, keys and passwords through an interrupted move and a reboot, and refusals change nothing",
+  async () => {
+    await using site = await startSite();
+    const machine = await site.add("db-1");
+    await expectRefusal(machine, `${install} -y`, "no member is running");
+    await machine.run(`keelson keygen cluster.secret; keelson keygen master.key; echo from-file > root.password
+      echo 'users: [{name: root, passwordFile: root.password}, {name: web, passwordEnv: WEB, roles: [root]}]' > apply.yaml
+      echo '{election-timeout: 1200, wal-dir: raft}' > keelson.yaml; mkdir /srv/backups`);
+    const password = `'a "b" $c\\d'`;
+    await machine.start(
+      `env WEB=${password} KEELSON_ENCRYPTION_KEY_FILE=master.key keelson ${single} --apply-file apply.yaml --config-file keelson.yaml`,
+    );
+    await machine.untilSucceeds(`${ctl} put greeting hello`);
+
+    const forced = `${install} -y --force`;
+    await expectRefusal(machine, `${install} -y`, "Not safe to stop db-1");
+    await expectRefusal(machine, `${install} --force`, "confirmation required");
+    await expectRefusal(machine, `${forced} -- --secure=false`, "--secure");
+    await expectRefusal(machine, `${forced} -- --wal-dir /srv/other`, "which the service would not use");
+    await expectRefusal(machine, `${forced} -- --log-outputs member.log`, "could not write to");
+    await expectRefusal(machine, `${forced} -- ${single} --data-dir /srv`, "not a Keelson data directory");
+    await expectRefusal(machine, `${forced} -- ${single} --data-dir other`, "in its working directory");
+    await machine.run(`echo 'backup: {schedule: 1h, to: [/srv/backups]}' |
+      keelson apply -f - --cluster-secret-file cluster.secret`);
+    await expectRefusal(machine, forced, "could not write to /srv/backups");
+    await machine.untilSucceeds("keelson backup status --cluster-secret-file cluster.secret");
+    await machine.run("chown -R 2379 /srv/backups");
+    const plan = await machine.run(`${forced} --dry-run; [ ! -e /etc/keelson ]`);
+    expect(plan).toContain("Move /home/admin/default.keelson to /var/lib/keelson/data");
+    expect(plan).toContain("WEB=***");
+
+    // The command is killed when it has stopped the member, and begins to copy.
+    await machine.run(`printf '#!/bin/sh\\nkill -KILL $PPID; exit 1' > /usr/local/bin/cp
+      chmod +x /usr/local/bin/cp`);
+    expect((await machine.attempt(forced)).code).toBe(137);
+    await machine.run("rm /usr/local/bin/cp");
+    expect(await machine.run(`(cd /; ${install} -y)`)).toEndWith("and is in sync.\n");
+    expect(await machine.run("ls -d default.keelson* raft* 2>/dev/null || true")).toBe("");
+    expect(
+      await machine.run("find /etc/keelson -type f -perm /007; grep ELECTION /etc/keelson/keelson.env"),
+    ).toBe("KEELSON_ELECTION_TIMEOUT=1200\n");
+    expect(JSON.parse(await machine.run(`${install} -w json -- ${single} --wal-dir raft`))).toMatchObject({
+      steps: [],
+      inSync: true,
+    });
+
+    await machine.powerOff();
+    await machine.boot();
+    await machine.untilSucceeds(`${ctl} get greeting`);
+    for (const login of ["root:from-file", `web:${password}`])
+      expect(await machine.run(`curl -fsk -u ${login} https://db-1:2379/api/v1/kv/greeting`)).toBe("hello");
+    await machine.run("keelson backup now --cluster-secret-file cluster.secret; keelson keygen other.secret");
+    await expectRefusal(
+      machine,
+      `${forced} -- --cluster-secret-file other.secret`,
+      "differs from the installed",
+    );
+    await expectRefusal(machine, `${forced} -- --data-dir /srv/new`, "which the service would not use");
+    await machine.run("echo KEELSON_LOG_LEVEL=loud >> /etc/keelson/keelson.env");
+    await expectRefusal(machine, forced, "KEELSON_LOG_LEVEL");
+    await machine.run("sed -i /loud/d /etc/keelson/keelson.env");
+    expect(await machine.run(forced)).toContain("1. Restart keelson.service");
+    expect(machine.log()).not.toMatch(/EROFS|EACCES|EPERM/);
+
+    await machine.run("keelson keygen wrong.key");
+    const failed = await machine.attempt(`${forced} -- --encryption-key-file wrong.key`);
+    expect(failed.out + failed.error).toMatch(/keelson.service exited with code|is not ready yet/);
+    await machine.run(`${forced} -- --encryption-key-file master.key`);
+    expect(await machine.run(`${ctl} get greeting`)).toBe(greeting);
+  },
+  ensureSiteTools,
+);
+
+isolatedTest(
+  import.meta.path,
+  "members of 0.4.0 with their own certificates and disks become services of this release, but not while one is down",
+  async () => {
+    await using site = await startSite();
+    const machines: SystemdMachine[] = [];
+    for (const name of ["db-1", "db-2", "db-3"]) machines.push(await site.add(name, ensureReleased("0.4.0")));
+    const [first, second, third] = machines as [SystemdMachine, SystemdMachine, SystemdMachine];
+    await first.run("keelson certs db-1 db-2 db-3; for host in db-2 db-3; do scp -r certs $host:; done");
+    const flags = `--peers db-1,db-2,db-3 --certs-dir certs --client-cert-auth=false --data-dir '/srv/fast disk'`;
+    for (const machine of machines) {
+      await machine.start(`keelson ${flags}`);
+      copyFileSync(site.executable, join(machine.home, "keelson"));
+    }
+    const client = "keelson ctl --cacert certs/ca.crt";
+    await third.untilSucceeds(`${client} put greeting hello`);
+    await third.run("kill $!; wait $! || true");
+    const upgrade = `sudo ./keelson init systemd --install -y -- ${flags}`;
+    await expectRefusal(first, upgrade, "db-3 is unreachable");
+    for (const machine of [third, first, second]) {
+      expect(await machine.run(upgrade)).toEndWith("and is in sync.\n");
+      expect(await machine.run("keelson version")).toContain(keelsonVersion);
+      expect(await machine.run(`${client} get greeting`)).toBe(greeting);
+      expect(await machine.run("find /etc/keelson -name '*ca.key'; ls /var/lib/keelson")).toBe("");
+      expect(await machine.run(upgrade)).toStartWith("keelson.service is up to date.");
+    }
+  },
+  () => {
+    ensureSiteTools();
+    ensureReleased("0.4.0");
+  },
+);
