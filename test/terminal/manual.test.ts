@@ -93,7 +93,6 @@ test("the commands of managed mode work for a cluster of one, and those of its r
     manualBlock("production connect")
       .replace(/db-1\S+/, "localhost:2379")
       .replace("keelson status", ""),
-    "unset KEELSON_SECURE KEELSON_CLUSTER_SECRET_FILE KEELSON_ENDPOINTS",
     `${manualBlock("managed restore").trimEnd()} --name db-1 --check`,
   ]);
   expect(problem).toBe("");

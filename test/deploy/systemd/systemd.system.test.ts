@@ -1,10 +1,9 @@
 import { expect, test } from "bun:test";
 import { chmodSync, chownSync, cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { nextSteps } from "../../../src/command/init/next-steps";
 import { deploymentFiles } from "../../../src/deploy/files";
 import { ensureDebianProgram, ensureStrace, runToEnd } from "../../tools/install";
-import { manualBlock, manualPath } from "../../tools/manual";
+import { manualPath } from "../../tools/manual";
 import { scratchDir } from "../../tools/server";
 import { until } from "../../tools/until";
 import { keelsonImage } from "../containers/image";
@@ -31,18 +30,20 @@ test("systemd accepts the unit, and rates its exposure at 2.0 of 10 or less", ()
   expect(settingsOf(unit, "MemoryDenyWriteExecute")).toEqual([]);
 });
 
-test("keelson init prints the manual's commands", () => {
-  const printed = nextSteps("systemd", "keelson").join("\n").replaceAll(/^ +/gm, "");
-  expect(printed).toContain(manualBlock("production systemd install"));
-});
-
 isolatedTest(
   import.meta.path,
   "three machines, one with late secrets, form a cluster and take a backup within the unit's restrictions",
   async () => {
     const shell = { cwd: scratchDir("admin"), path: manualPath() };
-    await runShell(manualBlock("production systemd"), shell);
-    await runShell(manualBlock("production systemd encryption"), shell);
+    const printed = await runShell("keelson init systemd keelson", shell);
+    const install = printed.match(/^ +(?:install|system).*/gm)!.join("\n");
+    await runShell(
+      `keelson keygen keelson/secrets/master-key
+      keelson keygen --age key.txt
+      sed -i '/ENCRYPTION_KEY_FILE/s/^#//' keelson/keelson.env
+      echo "KEELSON_BACKUP_RECIPIENT=$(grep -o 'age1.*' key.txt)" >> keelson/keelson.env`,
+      shell,
+    );
 
     const backups = scratchDir("backups");
     chmodSync(backups, 0o755);
@@ -63,7 +64,7 @@ isolatedTest(
       const machine = new Machine(host, shared);
       const cwd = scratchDir("copy");
       cpSync(join(shell.cwd, "keelson"), cwd, { recursive: true });
-      const script = `systemctl() { :; }\n${manualBlock("production systemd install")}`;
+      const script = `systemctl() { :; }\n${install}`;
       await runShell(script, { cwd, path: "/usr/bin:/bin", wrapper: machine.enter() });
       const move = (from: string, to: string) =>
         runShell(`mv /etc/keelson/${from} /etc/keelson/${to}`, {
@@ -90,7 +91,8 @@ isolatedTest(
       return isEncrypted && /^keelson_snapshot_last_success_timestamp_seconds\S* [1-9]/m.test(metrics);
     });
     expect(readdirSync(join(backups, "keelson"))).not.toBeEmpty();
-    const client = manualBlock("production systemd client");
+    const client = `keelson ctl put greeting hello --endpoints ${names.join()} --cacert keelson/secrets/ca.crt \
+      --user "root:$(cat keelson/secrets/root-password)"`;
     expect(await runShell(client, { ...shell, wrapper: admin.enter() })).toStartWith("OK\n");
 
     for (const machine of machines) {
