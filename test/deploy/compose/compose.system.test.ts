@@ -87,10 +87,13 @@ isolatedTest(
       return scrapes;
     };
     const client = manualBlock("production compose client");
-    const asRoot = (commands: string) =>
-      runShell(`${client.match(/^export .*\n/gm)!.join("")}${commands}`, shell);
+    const connection = client.slice(client.indexOf("--endpoints")).trim();
+    const asRoot = (command: string) => runShell(`${command} ${connection}`, shell);
     const greetingAt = (port: number) =>
-      asRoot(`ETCDCTL_ENDPOINTS=https://127.0.0.1:${port} keelson ctl get greeting --print-value-only`);
+      runShell(
+        `keelson ctl get greeting --print-value-only ${connection.replace(/ \S+/, ` 127.0.0.1:${port}`)}`,
+        shell,
+      );
 
     await runShell(encryptionCommands(shell.cwd), shell);
     await project.up();
@@ -99,7 +102,7 @@ isolatedTest(
       /^keelson_snapshot_last_success_timestamp_seconds\S* [1-9]/m,
       /^keelson_encryption_state\{state="encrypted"\} 1$/m,
     );
-    expect(await runShell(client, shell)).toMatch(
+    expect((await runShell(client, shell)) + (await asRoot("keelson ctl member list"))).toMatch(
       /^OK\n.*https:\/\/keelson-2:2380, https:\/\/keelson-2:2379/s,
     );
     const anonymous = await containerOf("keelson-1").exec(["keelson", "ctl", "get", "greeting"]);

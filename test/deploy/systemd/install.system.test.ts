@@ -93,7 +93,12 @@ isolatedTest(
     await machine.run("keelson keygen wrong.key");
     const failed = await machine.attempt(`${forced} -- --encryption-key-file wrong.key`);
     expect(failed.out + failed.error).toMatch(/keelson.service exited with code|is not ready yet/);
-    await machine.run(`${forced} -- --encryption-key-file master.key`);
+    await machine.run("cp master.key /run/");
+    const moveKey = `${forced} -- --encryption-key-file /run/master.key`;
+    await expectRefusal(machine, moveKey, "could not read /run/master.key");
+    expect(await machine.run(`chown keelson /run/master.key; ${moveKey} 2>&1`)).toContain(
+      "no longer uses /etc/keelson/secrets/wrong.key",
+    );
     expect(await machine.run(`${ctl} get greeting`)).toBe(greeting);
   },
   ensureSiteTools,

@@ -1,10 +1,10 @@
-/** Chooses a place under /etc/keelson for each file that a setting names, because the service cannot read homes. */
-import { existsSync, readFileSync } from "node:fs";
+/** Chooses a place under /etc/keelson for each file that a setting names, unless the service can use the original. */
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import type { ServerOptions } from "../../../config/server-options";
 import type { Variables } from "./environment-file";
 import { fileFlags, mapFiles, type SetupInputs } from "./settings";
-import { isWithin, paths, requireAccess } from "./system";
+import { hasAccess, isVisibleToService, isWithin, paths, requireAccess } from "./system";
 
 /** As in the files of `keelson init systemd DIRECTORY`. */
 const fixedNames: Variables = {
@@ -20,6 +20,15 @@ export interface Copies {
   readonly missing: ReadonlyMap<string, string>;
   /** All files that the service reads at its start. */
   readonly inputs: readonly string[];
+}
+
+function staysInPlace(path: string, variable: string): boolean {
+  if (isWithin(paths.configuration, path)) return true;
+  if (variable in fixedNames || !isVisibleToService(path)) return false;
+  // A master key is kept off the disk of the data on purpose.
+  if (variable.startsWith("KEELSON_ENCRYPTION_") && statSync(path).dev !== statSync("/etc").dev) return true;
+  // Another program may renew the file.
+  return hasAccess("read", path);
 }
 
 /** `installed` has the variables that stay as they are. Throws if the service could not read a file. */
@@ -59,7 +68,7 @@ export function planCopies(
 
   mapFiles(installed, (path, variable) => (variable in given ? path : place(path, variable, path)));
   const variables = mapFiles(given, (path, variable) => {
-    if (isWithin(paths.configuration, path)) return place(path, variable, path);
+    if (staysInPlace(path, variable)) return place(path, variable, path);
     let target = join(paths.configuration, fixedNames[variable] ?? `secrets/${basename(path)}`);
     while ((sources.get(target) ?? path) !== path) target += "-2";
     return place(path, variable, target);

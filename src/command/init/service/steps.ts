@@ -137,7 +137,7 @@ function checkUnit(unit: string): string[] {
 }
 
 /**
- * Earlier entries stay, because a stopped member cannot tell its backup destinations. All of /var/backups is listed, so
+ * Earlier entries stay, because the backup schedule is read only when a member is taken over. All of /var/backups is listed, so
  * that a directory which is created there later needs no restart.
  */
 function dropInOf({ directories, outputDirectories }: Survey): string {

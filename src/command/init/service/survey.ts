@@ -23,7 +23,7 @@ import {
   type RunningMember,
 } from "./running-member";
 import { optionsOf, setupInputsOf, variablesOf } from "./settings";
-import { paths, unitProperty } from "./system";
+import { isWithin, paths, unitProperty } from "./system";
 
 const heading = `# Each server flag has a variable: --peers is KEELSON_PEERS. To apply a change, run:
 #   sudo keelson init systemd --install
@@ -73,6 +73,9 @@ export async function surveyMachine(serverFlags: readonly string[]): Promise<Sur
   const options = optionsOf({ ...installed, ...given });
   const present = located(options, process.cwd());
   const directories = targetsOf(options, present);
+  const current = hasData(present) ? present : directories;
+  const { problem, warnings } = startProblemsOf({ ...options, ...current }, environment);
+  if (problem !== undefined) throw new BadUsage(problem);
   const setup = setupInputsOf(options, environment);
   const copies = planCopies(given, installed, options, setup);
   const moves =
@@ -98,11 +101,8 @@ export async function surveyMachine(serverFlags: readonly string[]): Promise<Sur
       `the member's data is in ${abandoned}, which the service would not use; check --data-dir and --wal-dir`,
     );
 
-  const current = hasData(present) ? present : directories;
-  const { problem, warnings } = startProblemsOf({ ...options, ...current }, environment);
-  if (problem !== undefined) throw new BadUsage(problem);
   await requireFreePorts(options, running);
-  const destinations = [...setup.backupDestinations, ...(running ? await backupDestinationsOf(running) : [])];
+  const destinations = [...setup.backupDestinations, ...(adopted ? await backupDestinationsOf(adopted) : [])];
   const variables = {
     ...copies.variables,
     ...setup.passwordVariables,
@@ -121,20 +121,18 @@ export async function surveyMachine(serverFlags: readonly string[]): Promise<Sur
     directories,
     outputDirectories: outputDirectoriesOf(options, destinations),
     copies,
-    warnings: [...warnings, ...sandboxWarnings(given, adopted ? destinations : [])],
+    warnings: [...warnings, ...warningsAbout(given, installed, copies)],
   };
 }
 
-/** What may depend on the user who started the member, and cannot be checked in advance. */
-function sandboxWarnings(given: Variables, destinations: readonly string[]): string[] {
-  const hasS3Login = Object.keys(given).some((name) =>
-    /CREDENTIALS_FILE$|INSTANCE_ROLE$|^AWS_ACCESS_KEY_ID$/.test(name),
-  );
+function warningsAbout(given: Variables, installed: Variables, { inputs }: Copies): string[] {
+  const unused = Object.keys(given)
+    .map((name) => installed[name] ?? "")
+    .filter((path) => isWithin(`${paths.configuration}/secrets`, path) && !inputs.includes(path));
   return [
-    given["KEELSON_ENCRYPTION_KEY_COMMAND"] &&
-      "the key command will run as the user keelson, without your variables and home directory",
-    !hasS3Login &&
-      destinations.some((one) => one.startsWith("s3://")) &&
-      "the service cannot read ~/.aws; if the credentials for backups are there, pass --s3-credentials-file",
-  ].flatMap((warning) => warning || []);
+    ...unused.map((path) => `the service no longer uses ${path}; delete it when you do not need it`),
+    ...(given["KEELSON_ENCRYPTION_KEY_COMMAND"]
+      ? ["the key command will run as the user keelson, without your variables and home directory"]
+      : []),
+  ];
 }

@@ -47,16 +47,22 @@ export function isVisibleToService(path: string): boolean {
 
 const accessTests = { read: "-r", "write to": "-w", enter: "-x" } as const;
 
-/** Throws unless the service would have this access. `source` is the setting that names the path. */
-export function requireAccess(source: string, access: keyof typeof accessTests, path: string): void {
-  const problem = `${source}: the service could not ${access} ${path}`;
-  if (!isVisibleToService(path))
-    throw new Error(`${problem}; use an absolute path outside home and temporary directories`);
-  const ids = serviceIds();
+type Access = keyof typeof accessTests;
+
+export function hasAccess(access: Access, path: string): boolean {
+  const { uid, gid } = serviceIds();
   const groups = hasServiceUser() ? "--init-groups" : "--clear-groups";
-  const test = [`--reuid=${ids.uid}`, `--regid=${ids.gid}`, groups, "test", accessTests[access], path];
+  const test = [`--reuid=${uid}`, `--regid=${gid}`, groups, "test", accessTests[access], path];
   const { status, error } = spawnSync("setpriv", test, { timeout: accessTimeoutMs, killSignal: "SIGKILL" });
-  if (error !== undefined) throw new Error(`${source}: cannot check ${path}: ${error.message}`);
-  if (status !== 0)
-    throw new Error(`${problem}; make sure that it exists, and that user ID ${ids.uid} has access to it`);
+  if (error !== undefined) throw new Error(`cannot check the permissions of ${path}: ${error.message}`);
+  return status === 0 && isVisibleToService(path);
+}
+
+/** Throws unless the service would have this access. `source` is the setting that names the path. */
+export function requireAccess(source: string, access: Access, path: string): void {
+  if (hasAccess(access, path)) return;
+  const fix = isVisibleToService(path)
+    ? `make sure that it exists, and that user ID ${serviceIds().uid} has access to it`
+    : "use an absolute path outside home and temporary directories";
+  throw new Error(`${source}: the service could not ${access} ${path}; ${fix}`);
 }
