@@ -37,3 +37,8 @@ export async function render(values: object): Promise<KubeObject[]> {
     return (document.toJS() as KubeObject | null) ?? [];
   });
 }
+
+/** The warnings in the notes that an installation prints. */
+export async function warningsOf(values: object): Promise<string[]> {
+  return (await helm(["install", "db", chartDir, "--dry-run=client"], values)).match(/^WARNING: .*/gm) ?? [];
+}

@@ -1,10 +1,13 @@
-/** Every value of the chart is used or rejected. */
+/** Every value of the chart is used, rejected or named in a warning. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import schema from "../../../src/deploy/helm/values.schema.json";
-import { chartDir, helm, render } from "./helm";
+import { runToEnd } from "../../tools/install";
+import { ensureReleased } from "../../tools/released";
+import { scratchDir } from "../../tools/server";
+import { chartDir, helm, render, warningsOf } from "./helm";
 
 interface Node {
   readonly $ref?: string;
@@ -26,6 +29,7 @@ const fixed = {
 /** For the values whose type says too little. */
 const samples: Values = {
   enabled: false,
+  "global.imagePullSecrets": ["x"],
   "podSecurityContext.enabled": false,
   "securityContext.enabled": false,
   "image.digest": `sha256:${"0".repeat(64)}`,
@@ -90,6 +94,12 @@ function* changes(
   }
 }
 
+const releasedCharts = (["0.3.0", "0.4.0"] as const).map((release) => {
+  const chart = join(scratchDir("chart"), "keelson");
+  runToEnd([ensureReleased(release), "init", "helm", chart]);
+  return chart;
+});
+
 const rendered = new Map<string, Promise<string>>();
 
 function manifests(values: Values): Promise<string> {
@@ -99,17 +109,60 @@ function manifests(values: Values): Promise<string> {
 }
 
 test.each([...changes(schema, [], fixed, merged(defaults, fixed))])(
-  "%s is used or rejected",
+  "%s is used, rejected or named in a warning",
   async (name, base, change) => {
     // This one only matters together with a destination, where it is on by default.
     const others = name === "backup.preventEmptyStart" ? merged(base, { backup: { to: ["s3://x"] } }) : base;
     const outcome = await manifests(merged(others, change)).catch(String);
-    expect(outcome === (await manifests(others))).toBe(false);
+    if (outcome === (await manifests(others)))
+      expect((await warningsOf(merged(others, change))).join()).toContain(name.split(".").at(-1)!);
     // A rejection counts only if it is one of the chart's own explanations.
-    if (outcome.startsWith("Error"))
-      expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
+    if (!outcome.startsWith("Error")) return;
+    expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
+    for (const chart of releasedCharts)
+      await expect(helm(["template", "db", chart], merged(others, change))).rejects.toThrow();
   },
 );
+
+const variable = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
+
+test.each([
+  [{ enabled: false }, "enabled is false"],
+  [{ auth: { users: [{ name: "a", existingSecretKey: "b" }] } }, 'existingSecretKey of user "a"'],
+  [{ tls: { existingSecret: "a", extraDnsNames: ["b"] } }, "do not apply to tls.existingSecret"],
+  [
+    { tls: { existingSecret: "a", peerExistingSecret: "b", certManager: { enabled: true } } },
+    "no certificate to issue",
+  ],
+  [{ service: { httpPort: 80 } }, "service.httpPort"],
+  [{ serviceAccount: { create: false, annotations: { a: "b" } } }, "serviceAccount.annotations"],
+  [{ backup: { schedule: "2h" } }, "backup.schedule"],
+  [{ podLabels: { "app.kubernetes.io/name": "ignored" } }, "use another label"],
+  [{ logLevel: "warn", ...variable("ETCD_LOG_LEVEL", "debug") }, "the chart passes --log-level"],
+  [{ tls: { clientCertAuth: true }, ...variable("ETCD_CLIENT_CERT_AUTH", "true") }, "ETCD_CLIENT_CERT_AUTH"],
+  [variable("ETCD_LISTEN_METRICS_URLS", "http://0.0.0.0:9090"), "ETCD_LISTEN_METRICS_URLS"],
+  [{ resources: { cpu: "ignored" } }, "resources.cpu"],
+  [{ scaleHook: { resources: { cpu: "ignored" } } }, "scaleHook.resources.cpu"],
+  [{ podSecurityContext: { enabled: "ignored" } }, "podSecurityContext.enabled"],
+  [{ global: { imagePullSecrets: "ignored" } }, "global.imagePullSecrets"],
+  [{ global: { storageClass: { name: "ignored" } } }, "global.storageClass"],
+])("%j, which 0.3.0 accepted, is a warning", async (values, text) => {
+  await helm(["template", "db", releasedCharts[0]!], values);
+  expect((await warningsOf(values)).join()).toContain(text);
+  expect(await manifests(values)).not.toContain("ignored");
+});
+
+test.each([
+  variable("ETCD_LISTEN_METRICS_URLS", "https://0.0.0.0:2381"),
+  variable("KEELSON_LISTEN_METRICS_URLS", "http://127.0.0.1:2381"),
+  { tls: { clientCertAuth: true }, ...variable("KEELSON_HTTP_CLIENT_CERT_AUTH", "true") },
+])("%j is rejected, because the port would lack the requested protection", async (values) => {
+  await expect(manifests(values)).rejects.toThrow("would not protect the port");
+});
+
+test("the default values get only the warning about backups", async () => {
+  expect(await warningsOf({})).toEqual([expect.stringContaining("backups are not configured")]);
+});
 
 const specOf = async (values: object, kind = "StatefulSet") =>
   ((await render(merged(fixed, values))).find((one) => one.kind === kind) as { spec?: unknown }).spec;

@@ -69,3 +69,12 @@
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* Takes (list $ VARIABLE). The flag of the chart that overrides this variable, if any. */}}
+{{- define "keelson.overridingFlag" -}}
+{{- $flag := regexReplaceAll "^(?:ETCD|KEELSON)_" (last . | toString) "--" | lower | replace "_" "-" -}}
+{{- /* Commands in `kubectl exec` read KEELSON_CERTS_DIR too. */ -}}
+{{- if and (hasPrefix "--" $flag) (ne $flag "--certs-dir") (contains (print $flag "=") (include "keelson.flags" (first .))) -}}
+{{ $flag }}
+{{- end -}}
+{{- end }}

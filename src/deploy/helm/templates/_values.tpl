@@ -3,14 +3,27 @@ Evaluates the templates in all values but passwords, once. Every file begins wit
 */}}
 {{- define "keelson.expandValues" -}}
 {{- if not (hasKey .Values "_global") -}}
-  {{- /* The other global values belong to other charts. */ -}}
-  {{- $_ := set .Values "_global" (pick (.Values.global | default dict) "imageRegistry" "imagePullSecrets" "storageClass" "defaultStorageClass") -}}
+  {{- $_ := set .Values "_global" dict -}}
+  {{- range $name, $kind := include "keelson.globalKinds" . | fromYaml -}}
+    {{- $value := get ($.Values.global | default dict) $name -}}
+    {{- if kindIs $kind $value }}{{ $_ := set $.Values._global $name $value }}{{ end -}}
+  {{- end -}}
   {{- range $name, $value := omit .Values "global" -}}
     {{- if contains "{{" (toJson $value) -}}
       {{- $_ := set $.Values $name (include "keelson.expanded" (list $ $value) | printf "[%s]" | fromJsonArray | first) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- end }}
+
+{{/* Global values with another name or type belong to other charts. */}}
+{{- define "keelson.globalKinds" -}}
+{ imageRegistry: string, imagePullSecrets: slice, storageClass: string, defaultStorageClass: string }
+{{- end }}
+
+{{/* Takes a container's resources, and drops the fields that Kubernetes would reject. */}}
+{{- define "keelson.resources" -}}
+{{ pick (. | default dict) "requests" "limits" "claims" | toYaml }}
 {{- end }}
 
 {{/* Takes (list $ VALUE), and prints JSON. A template that uses nothing of Helm's is for another program, such as Vault. */}}
@@ -65,10 +78,10 @@ Evaluates the templates in all values but passwords, once. Every file begins wit
 {{/* Takes a security context, which "enabled: false" empties. */}}
 {{- define "keelson.securityContext" -}}
 {{- $context := . | default dict -}}
-{{ dig "enabled" true $context | ternary (omit $context "enabled") dict | toYaml }}
+{{ dig "enabled" true $context | toJson | ne "false" | ternary (omit $context "enabled") dict | toYaml }}
 {{- end }}
 
 {{/* The mode of mounted Secrets. They belong to root and the fsGroup, so it is 0440, or 0444 without a security context. */}}
 {{- define "keelson.secretMode" -}}
-{{ dig "enabled" true (.Values.podSecurityContext | default dict) | ternary 288 292 }}
+{{ dig "enabled" true (.Values.podSecurityContext | default dict) | toJson | ne "false" | ternary 288 292 }}
 {{- end }}

@@ -13,37 +13,14 @@
 {{- if and (not $v.auth.enabled) $v.auth.issuers }}
 {{- fail "auth.issuers requires auth.enabled=true" }}
 {{- end }}
-{{- if not (dig "enabled" true (pick $v "enabled")) }}
-{{- fail "enabled is false, but the chart is being installed; name this value as the condition of the dependency in the parent chart" }}
-{{- end }}
-{{- if and $v.tls.existingSecret (or $v.tls.extraDnsNames $v.tls.extraIpAddresses $v.tls.certManager.issuerRef) }}
-{{- fail "tls.extraDnsNames, tls.extraIpAddresses and tls.certManager.issuerRef do not apply to tls.existingSecret; remove them" }}
-{{- end }}
-{{- if and $v.tls.existingSecret $v.tls.peerExistingSecret $v.tls.certManager.enabled }}
-{{- fail "tls.certManager has no certificate to issue; remove it, or one of the existing Secrets" }}
-{{- end }}
-{{- if and (ne (int $v.service.httpPort) 2382) (not $v.tls.clientCertAuth) }}
-{{- fail "service.httpPort requires tls.clientCertAuth=true; otherwise the console and REST use service.port" }}
-{{- end }}
-{{- if and $v.serviceAccount.annotations (not $v.serviceAccount.create) }}
-{{- fail "serviceAccount.annotations requires serviceAccount.create=true; annotate the existing account instead" }}
-{{- end }}
-{{- range $name, $default := dict "schedule" "1h" "keep" "last=3,hourly=24,daily=7,weekly=4" "logInterval" "1m" "maxAge" "auto" }}
-{{- if and (not $v.backup.to) (ne (get $v.backup $name | default $default) $default) }}
-{{- fail (printf "backup.%s requires a destination in backup.to" $name) }}
-{{- end }}
-{{- end }}
-{{- range $name, $_ := include "keelson.memberLabels" . | fromYaml }}
-{{- if or (hasKey ($v.podLabels | default dict) $name) (hasKey ($v.scaleHook.podLabels | default dict) $name) }}
-{{- fail (printf "podLabels: the chart selects its pods by %s; use another label" $name) }}
-{{- end }}
-{{- end }}
-{{- $flags := include "keelson.flags" . }}
+{{- /* Other overridden variables are only warnings. Ignoring these would leave a port less protected than requested. */}}
+{{- $flags := include "keelson.flags" . | fromYamlArray }}
 {{- range $v.extraEnv }}
-{{- $flag := regexReplaceAll "^(?:ETCD|KEELSON)_" (toString .name) "--" | lower | replace "_" "-" }}
-{{- /* Commands in `kubectl exec` read KEELSON_CERTS_DIR too. */}}
-{{- if and (hasPrefix "--" $flag) (ne $flag "--certs-dir") (contains (print $flag "=") $flags) }}
-{{- fail (printf "extraEnv: %s has no effect, because the chart passes %s; remove it, and use the chart's value or extraArgs" .name $flag) }}
+{{- $flag := include "keelson.overridingFlag" (list $ .name) }}
+{{- $isMet := or (has (print $flag "=" .value) $flags) (contains $flag (join " " $v.extraArgs)) }}
+{{- $asksNothing := and (not .valueFrom) (regexMatch `^(?i:|0|f|false|http://0\.0\.0\.0:\d+)$` (toString (.value | default ""))) }}
+{{- if and (regexMatch "^--listen-|-cert-auth$" $flag) (not $isMet) (not $asksNothing) }}
+{{- fail (printf "extraEnv: %s would not protect the port, because the chart passes %s; remove it, and use the chart's value or extraArgs" .name $flag) }}
 {{- end }}
 {{- end }}
 {{- $roles := list "root" }}
@@ -65,9 +42,6 @@
 {{- fail (printf "auth.users: the password of user %q would share the key %s with another; rename one of the users" .name $key) }}
 {{- end }}
 {{- if not .noPassword }}{{ $keys = append $keys $key }}{{ end }}
-{{- if and .existingSecretKey (not .existingSecret) (not (and (eq .name "root") (eq .existingSecretKey "root-password"))) }}
-{{- fail (printf "auth: existingSecretKey of user %q requires existingSecret" .name) }}
-{{- end }}
 {{- if gt (list .password .existingSecret .noPassword | compact | len) 1 }}
 {{- fail (printf "auth: user %q has several password sources; set only one of a password, existingSecret and noPassword" .name) }}
 {{- end }}

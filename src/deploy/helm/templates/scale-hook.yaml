@@ -53,7 +53,7 @@ spec:
               valueFrom:
                 configMapKeyRef: { name: {{ $name }}, key: cluster-size }
           resources:
-            {{- toYaml .Values.scaleHook.resources | nindent 12 }}
+            {{- include "keelson.resources" .Values.scaleHook.resources | nindent 12 }}
           volumeMounts:
             - { name: secrets, mountPath: /etc/keelson, readOnly: true }
       volumes:

@@ -69,7 +69,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL], add: [CHOWN, DAC_OVERRIDE] }
           resources:
-            {{- toYaml $v.resources | nindent 12 }}
+            {{- include "keelson.resources" $v.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keelson }
             {{- if $v.backup.existingClaim }}
@@ -134,7 +134,7 @@ spec:
             {{- get $v $probe | toYaml | nindent 12 }}
           {{- end }}
           resources:
-            {{- toYaml $v.resources | nindent 12 }}
+            {{- include "keelson.resources" $v.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keelson }
             - { name: tmp, mountPath: /tmp }
