@@ -177,8 +177,8 @@ export function readJoinTls(
   const asksForTls =
     flags.cert ?? flags.key ?? flags.insecureSkipTlsVerify ?? (!values["certs-dir"] && flags.cacert);
   if (asksForTls && urls.length > 0 && !urls.some(isSecure))
-    throw new BadUsage(
-      "--cacert, --cert, --key and --insecure-skip-tls-verify require an https URL in --join",
+    warnings.push(
+      "--cacert, --cert, --key and --insecure-skip-tls-verify have no effect: --join has no https URL, so it connects without TLS",
     );
   return new ClientTlsSettings(flags, environment).for(urls, (line) => warnings.push(line));
 }

@@ -969,7 +969,7 @@ const flags = {
   ),
   "restore-to-revision": backups(text, "", "with --restore-from: restore to this revision"),
   "restore-identity-file": backups(
-    secret("key-file", text),
+    secret("file", text),
     "",
     "file containing the age private keys for encrypted backups; read only for --restore-from and trial restores",
   ),

@@ -1,4 +1,4 @@
-/** A setting that only Keelson has is used or refused, whichever source it comes from. */
+/** A setting that only Keelson has is used or reported, whichever source it comes from. */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -69,14 +69,15 @@ const samples: Readonly<Record<string, readonly [value: string, required?: Given
 const flagsOf = (given: Given): string[] => Object.entries(given).map(([name, text]) => `--${name}=${text}`);
 const fileOf = (given: Given): string => `--config-file=${written("config.json", JSON.stringify(given))}`;
 
-/** The options without those that only repeat the input, or "refused". */
+/** The options without those that only repeat the input, or "reported" if a setting is refused or has no effect. */
 function outcome(argv: readonly string[], environment: Given = {}): unknown {
   const parsed = parseCommandLine(argv, environment);
-  if (parsed.kind !== "server" || parsed.options.bootstrapProblem !== undefined) return "refused";
+  if (parsed.kind !== "server" || parsed.options.bootstrapProblem !== undefined) return "reported";
+  if (parsed.warnings.some((warning) => /ha(?:s|ve) no effect/.test(warning))) return "reported";
   return { ...parsed.options, configFile: undefined, effectiveFlags: undefined, settingOrigins: undefined };
 }
 
-test.each(flagNames.filter(isOwnFlag))("%s is used or refused, from every source", (name) => {
+test.each(flagNames.filter(isOwnFlag))("%s is used or reported, from every source", (name) => {
   const [value, required = {}] = samples[name] ?? ["/b"];
   const own = { [name]: value };
   const variable = `KEELSON_${name.toUpperCase().replaceAll("-", "_")}`;

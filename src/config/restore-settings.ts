@@ -1,4 +1,5 @@
 /** Reads `--restore-from` and the flags that belong to it. */
+import { containsIdentity } from "../base/crypto/age/keys";
 import { BackupError } from "../destination/backup-error";
 import { fromWorkingDirectory, parseDestination, parseFileName } from "../destination/destination";
 import type { RestoreSource } from "../destination/options";
@@ -23,6 +24,11 @@ export function readRestoreSettings(
     parsed("prevent-empty-start", text, destinationOf, refuse),
   );
   const restoreIdentityFile = values["restore-identity-file"] || undefined;
+  if (containsIdentity(restoreIdentityFile ?? ""))
+    refuse(
+      "restore-identity-file",
+      "expected a file, not a private key: other users can read process arguments",
+    );
   return { restoreFrom, restoreFromFile, restoreIdentityFile, preventEmptyStart };
 }
 
