@@ -17,7 +17,7 @@ const rotateCommand = command({
   summary: "replace the data keys, and wait until the old ones are gone",
   details:
     "Each member re-encrypts its data while it serves requests. If that pauses, keelson status shows why.",
-  examples: ["%", "% --member m2"],
+  examples: ["%", "% --member db-2"],
   flags: {
     member: flag(nonEmpty("member"), "name or ID of one member (default: all encrypted members)", {
       offer: "member",

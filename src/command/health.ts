@@ -22,7 +22,7 @@ import { findRunningServer, type RunningServer } from "./running-server";
 const timeoutMs = 3000;
 
 const healthFlags = {
-  endpoints: flag(textAs("list"), "comma-separated endpoints to check, such as 10.0.0.1:2379"),
+  endpoints: flag(textAs("list"), "comma-separated endpoints to check, such as db-1:2379"),
   ...clientTlsFlags,
   "write-out": writeOutFlag,
 };
@@ -43,7 +43,7 @@ export function healthCommand(findServer: FindServer = findRunningServer): Comma
       "Without a URL, checks the member on this machine. The address and certificates are taken from the member's flags, " +
       "environment variables and configuration file. Outside a member's container, KEELSON_ENDPOINTS and ETCDCTL_ENDPOINTS take precedence. " +
       "The exit code is 0 if all endpoints are healthy, 1 if any is unhealthy, and 2 for invalid usage.",
-    examples: ["%", "% --endpoints 10.0.0.1,10.0.0.2 -w json"],
+    examples: ["%", "% --endpoints db-1,db-2 -w json"],
     flags: healthFlags,
     async run(call) {
       const { endpoints, tls } = await membersToAsk(call, findServer);

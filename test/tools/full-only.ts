@@ -14,6 +14,7 @@ export const fullOnlyPaths: readonly string[] = [
   // Upgrades from older releases
   "test/compat/managed-upgrade",
   "test/compat/mixed-writers",
+  "test/compat/released-settings",
   "test/compat/secure-move",
 
   // Deployments
@@ -52,4 +53,5 @@ export const fullOnlyPaths: readonly string[] = [
   "test/faults/trial-restore",
   "test/terminal/demo",
   "test/terminal/etcdctl",
+  "test/terminal/variables",
 ];

@@ -34,7 +34,7 @@ export const applyCommand = command({
   protectedPrefixes: [web/]
   quotas: [{prefix: web/, bytes: 500MB}]
   backup: {schedule: 1h, to: [s3://bucket/prefix]}`,
-  examples: ["% -f setup.yaml --dry-run", "% -f setup.yaml", "% -f setup.yaml --prune -w json"],
+  examples: ["% -f apply.yaml --dry-run", "% -f apply.yaml", "% -f apply.yaml --prune -w json"],
   flags: {
     file: flag(file, "YAML file to apply, or - for standard input", { short: "f", isRequired: true }),
     "dry-run": flag(boolean, "print the changes without applying them"),

@@ -57,20 +57,20 @@ export const certsCommand = command({
     "The format of --initial-cluster is also accepted. The first run also creates two CAs and a client certificate. " +
     "Later runs create only the missing certificates.",
   notes: `Files:
-  certs/ca.key          signs server and client certificates; keep it offline
-  certs/peer-ca.key     signs peer certificates; keep it offline
-  certs/ca.crt          --cacert of etcdctl
-  certs/client.crt      --cert of etcdctl, with client.key as --key
-  certs/alice.p12       for browsers; its password is in alice.p12.password
-  certs/m1/ca.crt       --trusted-ca-file of the member m1
-  certs/m1/server.crt   --cert-file, with server.key as --key-file
-  certs/m1/peer-ca.crt  --peer-trusted-ca-file
-  certs/m1/peer.crt     --peer-cert-file, with peer.key as --peer-key-file`,
+  certs/ca.key            signs server and client certificates; keep it offline
+  certs/peer-ca.key       signs peer certificates; keep it offline
+  certs/ca.crt            --cacert of etcdctl
+  certs/client.crt        --cert of etcdctl, with client.key as --key
+  certs/alice.p12         for browsers; its password is in alice.p12.password
+  certs/db-1/ca.crt       --trusted-ca-file of the member db-1
+  certs/db-1/server.crt   --cert-file, with server.key as --key-file
+  certs/db-1/peer-ca.crt  --peer-trusted-ca-file
+  certs/db-1/peer.crt     --peer-cert-file, with peer.key as --peer-key-file`,
   examples: [
-    "% m1=10.0.0.1 m2=10.0.0.2,m2.example m3=10.0.0.3",
-    "% m4=10.0.0.4     # add a member",
+    "% db-1=10.0.0.1 db-2=10.0.0.2,db-2.example db-3=10.0.0.3",
+    "% db-4=10.0.0.4   # add a member",
     "% --client alice  # add a client",
-    "% --renew m1      # renew for a year, with the same key",
+    "% --renew db-1    # renew for a year, with the same key",
     "% --renew         # renew all members and clients",
     `% --renew ${caName}      # renew both CAs; certificates remain valid`,
   ],
@@ -89,7 +89,7 @@ function create(members: readonly MemberHosts[], { dir, client, days }: Flags): 
     throw new BadValue(`"${caName}" is reserved for the CA; choose another member name`);
   }
   if (members.length === 0 && client === undefined) {
-    throw new BadValue("specify the members and their addresses, such as m1=10.0.0.1; see --help");
+    throw new BadValue("specify the members and their addresses, such as db-1=10.0.0.1; see --help");
   }
   const folder = new CertificateFolder(dir);
   const clients = client ?? (folder.hasCa ? [] : [clientDefault]);

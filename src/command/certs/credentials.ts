@@ -1,12 +1,13 @@
 /** The command `keelson credentials`: gives clients without the secret access to a cluster that runs with `--secure`. */
 import { randomBytes } from "node:crypto";
 import { existsSync, renameSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { issueClientCertificate, statedGenerationOf } from "../../base/crypto/client-certificate";
 import { type CaSecrets, isDerivedCa } from "../../base/crypto/secret-ca";
 import { shellQuoted } from "../../base/text/shell-words";
 import { certificatesPem, readCas, readCertificates } from "../../client/x509/pem";
 import { BadUsage } from "../../config/bad-usage";
+import { secretFileVariable } from "../../config/client-endpoints";
 import { boolean } from "../../config/flag-types";
 import { inDays } from "../../config/flag-units";
 import { command } from "../framework/command-line";
@@ -103,7 +104,10 @@ export const credentialsCommand = command({
     const setsPassword = flags.resetPassword === true || userOf("root")?.passwordUnset === true;
     if (setsPassword) await resetPassword(remote, passwordFile);
     const written = { endpoints, caFile, ...(setsPassword && { passwordFile }), clients };
-    printLines(flags.writeOut === "json" ? [JSON.stringify(written)] : linesOf(written).map(safe));
+    const secretFile = resolve(flags.clusterSecretFile ?? secretFileVariable(process.env)!.text);
+    printLines(
+      flags.writeOut === "json" ? [JSON.stringify(written)] : linesOf(written, secretFile).map(safe),
+    );
   },
 });
 
@@ -170,7 +174,7 @@ async function resetPassword(remote: Remote, path: string): Promise<void> {
   renameSync(pending, path);
 }
 
-function linesOf({ endpoints, caFile, passwordFile, clients }: Written): string[] {
+function linesOf({ endpoints, caFile, passwordFile, clients }: Written, secretFile: string): string[] {
   const [ca, all, first] = [caFile, endpoints.join(), endpoints[0]!].map(shellQuoted);
   const user = passwordFile === undefined ? "root" : `"root:$(cat ${shellQuoted(passwordFile)})"`;
   const { certFile = "NAME.crt", keyFile = "NAME.key" } = clients[0] ?? {};
@@ -181,6 +185,9 @@ function linesOf({ endpoints, caFile, passwordFile, clients }: Written): string[
       ({ name, certFile: file, until }) => `Client ${name}: ${file}, valid until ${until.slice(0, 10)}`,
     ),
     "",
+    "keelson:",
+    `  export KEELSON_ENDPOINTS=${all}`,
+    `  export KEELSON_SECRET_FILE=${shellQuoted(secretFile)}`,
     "curl:",
     `  curl --cacert ${ca} -u ${user} ${first}/api/v1/members`,
     "etcdctl:",

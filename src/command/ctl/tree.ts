@@ -55,7 +55,11 @@ const leaseCommands: Commands = {
   },
 };
 
-const aMember = { usage: "<name|id>", offers: ["member"], examples: ["% m3", "% 8e9e05c52164694d"] } as const;
+const aMember = {
+  usage: "<name|id>",
+  offers: ["member"],
+  examples: ["% db-3", "% 8e9e05c52164694d"],
+} as const;
 const previewFlags = {
   "dry-run": flag(boolean, "only show the effect on quorum; exit with 1 if the change would be rejected"),
 };
@@ -64,7 +68,7 @@ const memberCommands: Commands = {
   add: {
     summary: "add a member to the cluster",
     usage: "<name>",
-    examples: ["% m4 --learner --peer-urls http://10.0.0.4:2380"],
+    examples: ["% db-4 --learner --peer-urls https://db-4:2380"],
     flags: {
       "peer-urls": peerUrls,
       learner: flag(boolean, "add the member as a non-voting learner"),
@@ -81,14 +85,14 @@ const memberCommands: Commands = {
   update: {
     summary: "change the peer URLs of a member",
     ...aMember,
-    examples: ["% m3 --peer-urls http://10.0.0.5:2380"],
+    examples: ["% db-3 --peer-urls https://db-5:2380"],
     flags: { "peer-urls": peerUrls, ...previewFlags },
     run: members("update"),
   },
   remove: {
     summary: "remove a member permanently",
     ...aMember,
-    examples: ["% m3 --dry-run", ...aMember.examples],
+    examples: ["% db-3 --dry-run", ...aMember.examples],
     flags: previewFlags,
     run: members("remove"),
   },
@@ -180,12 +184,7 @@ export const ctlTree: Command = {
   summary: "read and write keys, and manage a Keelson or etcd cluster",
   details:
     "Each flag below can also be set as an environment variable, such as ETCDCTL_DIAL_TIMEOUT for --dial-timeout. Commands can be abbreviated.",
-  examples: [
-    "% put greeting hello",
-    "% get greeting",
-    "% --endpoints 10.0.0.1,10.0.0.2 member list",
-    "% help get",
-  ],
+  examples: ["% put greeting hello", "% get greeting", "% --endpoints db-1,db-2 member list", "% help get"],
   flags: {
     endpoints: flag(list, "comma-separated endpoints to connect to; also KEELSON_ENDPOINTS", {
       repeats: true,
@@ -368,7 +367,7 @@ export const ctlTree: Command = {
     "make-mirror": {
       summary: "continuously mirror keys to another cluster",
       usage: "<destination>",
-      examples: ["% --prefix app/ 10.0.1.1:2379"],
+      examples: ["% --prefix app/ standby-1:2379"],
       flags: {
         prefix: flag(text, "mirror only the keys with this prefix", { offer: "key" }),
         "dest-prefix": flag(text, "prefix that replaces --prefix in the destination"),

@@ -36,7 +36,11 @@ export async function runProgram(
   try {
     const line = new CommandLine(root, exactWords(words)).finished(environment);
     const { run } = line.command;
-    if (run !== undefined && !line.isOn("help")) return (await run({ line, environment, isLink, say })) ?? 0;
+    if (run !== undefined && !line.isOn("help")) {
+      if (line.flags.has("endpoints"))
+        await (await import("../variable-conflicts")).checkVariables(name, line, environment);
+      return (await run({ line, environment, isLink, say })) ?? 0;
+    }
     return (await answerWithHelp(name, root, line, isLink)) ? 0 : conventions.usageExitCode;
   } catch (error) {
     if (error instanceof OutputFailed && error.code === "EPIPE") return 0;

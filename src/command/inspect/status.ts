@@ -44,11 +44,11 @@ export const statusCommand = command({
     "With --safe-to-stop: 0 safe, 1 not safe, 2 unknown.",
   examples: [
     "%",
-    "% --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root",
+    "% --endpoints db-1,db-2,db-3 --cluster-secret-file cluster.secret",
     "% -w json",
     "% --events",
-    "% --member m2",
-    "% --safe-to-stop m2",
+    "% --member db-2",
+    "% --safe-to-stop db-2",
   ],
   flags: {
     ...remoteFlags,

@@ -69,7 +69,7 @@ const saveCommand = command({
   details: "The first endpoint that responds is used.",
   usage: "<file>",
   offers: ["file"],
-  examples: ["% snapshot.db --endpoints 10.0.0.1:2379"],
+  examples: ["% snapshot.db --endpoints db-1:2379"],
   flags: saveFlags,
   async run({ arguments: [file], flags, say }) {
     const { member, keep = false } = flags;

@@ -33,7 +33,7 @@ function pathOf(name: string): string {
 
 export const takeCommand = command({
   summary: "take a snapshot and store it in a member's data directory",
-  examples: ["%", "% --member m2"],
+  examples: ["%", "% --member db-2"],
   flags: {
     member: flag(
       nonEmpty("member"),

@@ -77,7 +77,7 @@ export const doctorCommand = command({
     "Exit code: 0 no problems, 1 warnings or no redundancy, 2 failures or no response, 128 invalid usage.",
   examples: [
     "%",
-    "% --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root",
+    "% --endpoints db-1,db-2,db-3 --cluster-secret-file cluster.secret",
     "% /var/lib/keelson",
     "% --config-file /etc/keelson.yaml",
   ],

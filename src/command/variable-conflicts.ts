@@ -1,0 +1,127 @@
+/** Warns if environment variables name different clusters or users, and prompts before such a command changes anything. */
+import { resolve, sep } from "node:path";
+import { isSecure } from "../client/server-address";
+import type { Setting } from "../config/bad-usage";
+import { memberSecretVariable, parseClientEndpoints } from "../config/client-endpoints";
+import { BadValue } from "../config/flag-types";
+import type { Environment } from "../config/parse";
+import { withoutPasswords } from "../config/passwords";
+import { endpointDefault, variableOf } from "./connection-flags";
+import type { CommandLine } from "./framework/command-line";
+import { complain } from "./framework/output";
+
+/** The last words of commands that change nothing. All others prompt, so a new command is safe by default. */
+const readingVerbs: ReadonlySet<string> = new Set(
+  (
+    "audit can-i diff doctor download export get hashkv health history list ls save show space status timetolive " +
+    "top validate verify wait watch"
+  ).split(" "),
+);
+/** With one of these flags, a command is already confirmed, or changes nothing. */
+const skipsPrompt = ["yes", "dry-run", "list", "listen", "offline", "print-value"];
+
+/** `name` is what precedes the command line, such as "keelson ctl". Throws a `Failure` if the user declines. */
+export async function checkVariables(
+  name: string,
+  line: CommandLine,
+  environment: Environment,
+): Promise<void> {
+  const { conflicts, prompts } = await findConflicts(name, line, environment);
+  for (const conflict of conflicts) complain(`Warning: ${conflict}`);
+  if (!prompts) return;
+  const { confirmIfAttended } = await import("./framework/confirm");
+  await confirmIfAttended(`Run "${[name, ...line.path].join(" ")}" anyway?`);
+}
+
+export async function findConflicts(
+  name: string,
+  line: CommandLine,
+  environment: Environment,
+): Promise<{ readonly conflicts: readonly string[]; readonly prompts: boolean }> {
+  const verb = line.path.at(-1) ?? name.split(" ").at(-1)!;
+  if (verb === "version" || verb === "completion") return { conflicts: [], prompts: false };
+  const conflicts = [endpointConflict(verb, line, environment), await loginConflict(line, environment)]
+    .filter((conflict) => conflict !== undefined)
+    .map(withoutPasswords);
+  const isSkipped = skipsPrompt.some((flag) => line.flags.get(flag)?.type.standsAlone && line.isOn(flag));
+  return { conflicts, prompts: conflicts.length > 0 && !readingVerbs.has(verb) && !isSkipped };
+}
+
+function endpointConflict(verb: string, line: CommandLine, environment: Environment): string | undefined {
+  const hasUrl = line.syntax === "go" && line.arguments.length > 0;
+  if (hasUrl || ["endpoints", "endpoint", "discovery-srv"].some((flag) => line.given(flag))) return undefined;
+  const used = variableOf("endpoints", environment);
+  if (used === undefined) return undefined;
+  const shown = `${used.shownAs} (${used.text})`;
+  if (verb === "bench") {
+    if (addressesOf(used.text).includes(endpointDefault)) return undefined;
+    return `bench ignores ${shown} and uses ${endpointDefault}; pass --endpoints`;
+  }
+  const { ETCDCTL_DISCOVERY_SRV: domain, ETCDCTL_ENDPOINTS: other } = environment;
+  if (domain && line.flags.has("discovery-srv"))
+    return `ETCDCTL_DISCOVERY_SRV (${domain}) overrides ${shown}; unset one`;
+  if (!other || addressesOf(other).join() === addressesOf(used.text).join()) return undefined;
+  return `${shown} overrides ETCDCTL_ENDPOINTS (${other}); unset one`;
+}
+
+/** The servers of a list, regardless of their order and spelling. */
+function addressesOf(list: string): string[] {
+  try {
+    const addresses = parseClientEndpoints(list).map((url) =>
+      url.replace(/^https?:\/\/|\/$/gi, "").replace(/^localhost:/, "127.0.0.1:"),
+    );
+    return [...new Set(addresses)].sort();
+  } catch (error) {
+    if (error instanceof BadValue) return [list];
+    throw error;
+  }
+}
+
+/** Names no values, because they may be secrets. If a flag decides who logs in, there is no conflict. */
+async function loginConflict(line: CommandLine, environment: Environment): Promise<string | undefined> {
+  const setting = (name: string): Setting | undefined => {
+    const text = line.given(name);
+    if (text !== undefined) return text === "" ? undefined : { text, shownAs: `--${name}` };
+    const isRead = line.flags.has(name) && (name !== "token-file" || line.syntax === "etcdctl");
+    return isRead ? variableOf(name, environment) : undefined;
+  };
+  const endpoints = setting("endpoints")?.text ?? endpointDefault;
+  const usesTls = endpoints.split(",").some((one) => !one.includes("://") || isSecure(one.trim()));
+  const [token, user] = ["token-file", "user"].map(setting);
+  const [certificate, secret, directory] = usesTls
+    ? ["cert", "cluster-secret-file", "certs-dir"].map(setting)
+    : [];
+  const used = token ?? user ?? certificate ?? secret;
+  if (used === undefined || used.shownAs.startsWith("--")) return undefined;
+  const overrides = (other: Setting | undefined) =>
+    other && `${used.shownAs} overrides ${other.shownAs} as the login; remove one`;
+
+  if (used === token) {
+    // Which one is used depends on the kind of token and on the API.
+    const other = user ?? secret;
+    return other && `${used.shownAs} and ${other.shownAs} both specify a login; remove one`;
+  }
+  // A server may require a certificate as well as a password, so only the secret competes with a user.
+  if (used === user) return used.text.split(":")[0] === "root" ? undefined : overrides(secret);
+  if (used === certificate) {
+    if (secret !== undefined) return (await isOfRoot(used.text)) ? undefined : overrides(secret);
+    return directory && resolve(used.text).startsWith(resolve(directory.text) + sep)
+      ? undefined
+      : overrides(directory);
+  }
+  const ofMember = memberSecretVariable(environment);
+  if (ofMember !== undefined && resolve(ofMember.text) !== resolve(used.text)) return overrides(ofMember);
+  // A member that runs with --secure and its own certificates has both variables.
+  const isOfMember = ofMember && environment["KEELSON_PEERS"] && line.given("certs-dir") === undefined;
+  return isOfMember ? undefined : overrides(directory);
+}
+
+async function isOfRoot(certificateFile: string): Promise<boolean> {
+  const { readCertificates } = await import("../client/x509/pem");
+  try {
+    return readCertificates(certificateFile)[0]?.commonName === "root";
+  } catch {
+    // The command reports an unusable file.
+    return false;
+  }
+}
