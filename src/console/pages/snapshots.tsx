@@ -92,6 +92,8 @@ const snapshots: Page = {
             The snapshot is stored in the member's data directory, so it does not survive a failure of that
             disk. Download it, or schedule backups.
           </p>
+          {/* The rows' buttons submit this form, because live content cannot contain a session's token. */}
+          <Form request={request} action="/restore/open" id="restore-snapshot" class="bare" />
           <Live id="snapshots" as="div" class="section">
             <Table
               caption="Snapshots of all members, newest first"
@@ -115,10 +117,15 @@ const snapshots: Page = {
                   headContent: <span class="unseen">Actions</span>,
                   cell: (one) => (
                     <span class="row-actions">
-                      <a href={`${hrefOf(one)}/content`} download>
+                      <Button form="restore-snapshot" name="snapshot" value={one.name}>
+                        Restore
+                      </Button>
+                      <LinkButton href={`${hrefOf(one)}/content`} kind="quiet" download>
                         Download
-                      </a>
-                      <a href={`${hrefOf(one)}/delete`}>Delete</a>
+                      </LinkButton>
+                      <LinkButton href={`${hrefOf(one)}/delete`} kind="quiet">
+                        Delete
+                      </LinkButton>
                     </span>
                   ),
                 },

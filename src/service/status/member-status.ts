@@ -2,6 +2,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
 import { ConditionShape } from "../../base/domain/condition";
+import { storedRestores } from "../../state/restore/restores";
 import { hex16, type MemberId } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
@@ -285,6 +286,10 @@ export class OwnStatus {
         isAuthEnabled: state.auth.enabled,
         reached: new Set(Object.keys(this.#roundTrips())),
         compactedRevision: state.compactedRevision,
+        restoredRevision: Math.max(
+          0,
+          ...storedRestores(state.namedRecords).map(({ restore }) => restore.done?.revision ?? 0),
+        ),
         snapshotsInstalled: this.#member.storage.transfers.receiver.succeeded,
         snapshotsTaken: this.#measures.snapshotsTaken(),
         quotaCompactions: this.#member.healer.done.compactions,

@@ -16,6 +16,7 @@ const base = {
   snapshotsInstalled: 0,
   snapshotsTaken: 0,
   quotaCompactions: 0,
+  restoredRevision: 0,
   stallMs: 0,
 };
 

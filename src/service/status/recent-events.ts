@@ -31,6 +31,8 @@ export interface Observed {
   /** The ids of the members that can be reached. */
   readonly reached: ReadonlySet<string>;
   readonly compactedRevision: number;
+  /** The revision at which the store continued after it was last replaced. 0 if no such restore is recorded. */
+  readonly restoredRevision: number;
   readonly snapshotsInstalled: number;
   readonly snapshotsTaken: number;
   /** Number of compactions that this member triggered to stay below its quota. */
@@ -146,7 +148,10 @@ export class RecentEvents {
     }
     if (now.quotaCompactions > before.quotaCompactions)
       tell("warn", `${nameOf(this.#self)} compacted old history to stay within its quota`);
-    if (now.compactedRevision > before.compactedRevision) {
+    const isReplaced = now.restoredRevision > before.restoredRevision;
+    if (isReplaced) tell("warn", `Store replaced by a restore at revision ${now.restoredRevision}`);
+    // A restore compacts the history too.
+    if (!isReplaced && now.compactedRevision > before.compactedRevision) {
       tell("muted", `Compacted to revision ${now.compactedRevision}`);
     }
     if (now.snapshotsInstalled > before.snapshotsInstalled) {

@@ -67,6 +67,7 @@ test("changes become events, and each is reported once per cluster", () => {
     snapshotsTaken: 0,
     isAuthEnabled: false,
     quotaCompactions: 0,
+    restoredRevision: 0,
     stallMs: 0,
   };
   const seen = ["1", "2"].map((self) => {

@@ -42,39 +42,21 @@ export const browsePage: Page = {
     const here = parameter("prefix", prefix);
     if (preview.facts === undefined)
       return { status: 303, headers: { ...pageHeaders, location: previewHref(preview, "/progress", here) } };
-    const view = { differing: query.has("differing"), flat: query.has("flat") };
+    const view = { unchanged: query.has("unchanged"), flat: query.has("flat") };
     const wanted = {
       prefix: toBinaryString(prefix),
       delimiter: view.flat ? "" : "/",
       from: toBinaryString(queryBytes(query, "from") ?? emptyBytes),
-      onlyDiffering: view.differing,
+      onlyDiffering: !view.unchanged,
       rowsMax,
     };
     const { revision, counts, rows, next } = await services.previews.level(preview.id, wanted);
     const isTop = prefix.length === scopeOf(preview).length;
     const isHistory = preview.origin.kind === "history";
     const mayReplace = isTop && !isHistory;
-    const reason = counts.changed + counts.deleted + counts.added === 0 ? "No keys differ" : undefined;
     return {
       title: isTop ? titleOf(preview) : plainLine(prefix, 120),
       trail: isTop ? [] : trailOf(preview, parentOf(prefix)),
-      actions: (
-        <>
-          <LinkButton
-            href={previewHref(preview, "/copy", here)}
-            icon="copy"
-            kind={mayReplace ? "secondary" : "primary"}
-            reason={reason}
-          >
-            {prefix.length === 0 ? "Restore all keys" : "Restore this prefix"}
-          </LinkButton>
-          {mayReplace && (
-            <LinkButton href={previewHref(preview, "/replace")} icon="archive-restore" kind="primary">
-              Replace the whole store
-            </LinkButton>
-          )}
-        </>
-      ),
       body: (
         <div class="restore">
           <RestoreSteps current="preview" />
@@ -89,7 +71,7 @@ export const browsePage: Page = {
             {isHistory && " No backup is required."}
           </p>
           <CountFacts of={counts} />
-          <Section title="Keys">
+          <Section title={view.unchanged ? "Keys" : "Differences"} id="differences">
             <QueryForm action={`/restore/${preview.id}`} class="inline filters" role="search">
               {"prefix64" in here ? (
                 <input type="hidden" name="prefix64" value={base64Url(prefix)} />
@@ -104,8 +86,8 @@ export const browsePage: Page = {
                   />
                 </Field>
               )}
-              <Checkbox name="differing" checked={view.differing}>
-                Differences only
+              <Checkbox name="unchanged" checked={view.unchanged}>
+                Include unchanged
               </Checkbox>
               <Checkbox name="flat" checked={view.flat}>
                 All levels
@@ -128,6 +110,7 @@ export const browsePage: Page = {
               </p>
             )}
           </Section>
+          <RestoreMethods preview={preview} prefix={prefix} counts={counts} mayReplace={mayReplace} />
           {mayReplace && (
             <Section title="Contents">
               <Holdings request={request} facts={preview.facts} counts={counts} />
@@ -139,7 +122,7 @@ export const browsePage: Page = {
                 keysCommand(request, preview, "prefix", prefix, "--dry-run"),
                 curl(
                   request.origin,
-                  `/previews/${preview.id}/keys?${bytesParameter("prefix", prefix)}&delimiter=${wanted.delimiter}&differing=${view.differing}`,
+                  `/previews/${preview.id}/keys?${bytesParameter("prefix", prefix)}&delimiter=${wanted.delimiter}&differing=${wanted.onlyDiffering}`,
                 ),
               )}
             />
@@ -150,6 +133,49 @@ export const browsePage: Page = {
   },
 };
 
+/** Restoring keys is the default, because it leaves the rest of the store and its clients alone. */
+function RestoreMethods({
+  preview,
+  prefix,
+  counts,
+  mayReplace,
+}: {
+  readonly preview: Preview;
+  readonly prefix: Uint8Array;
+  readonly counts: Counts;
+  readonly mayReplace: boolean;
+}): Html {
+  return (
+    <Section title="Restore">
+      <div class="restore-methods">
+        <LinkButton
+          href={previewHref(preview, "/copy", parameter("prefix", prefix))}
+          icon="copy"
+          kind="primary"
+          reason={counts.changed + counts.deleted + counts.added === 0 ? "No keys differ" : undefined}
+        >
+          {prefix.length === 0 ? "Restore all keys" : "Restore this prefix"}
+        </LinkButton>
+        <p>
+          {mayReplace && <strong>Safer: </strong>}
+          Writes the old values back as ordinary changes, so history, watches and leases are kept.
+        </p>
+        {mayReplace && (
+          <>
+            <LinkButton href={previewHref(preview, "/replace")} icon="archive-restore">
+              Replace the whole store
+            </LinkButton>
+            <p>
+              Replaces all keys and leases in one step, which removes newer keys, discards the history and
+              cancels all watches.
+            </p>
+          </>
+        )}
+      </div>
+    </Section>
+  );
+}
+
 export function LevelTable({
   preview,
   rows,
@@ -157,7 +183,7 @@ export function LevelTable({
 }: {
   readonly preview: Preview;
   readonly rows: readonly LevelRow[];
-  readonly view: { readonly differing: boolean };
+  readonly view: { readonly unchanged: boolean };
 }): Html {
   const hrefOf = ({ kind, name }: LevelRow): string =>
     kind === "key"
@@ -186,9 +212,9 @@ export function LevelTable({
         column("Changed", "changed"),
         column("Deleted", "deleted"),
         column("Added", "added"),
-        column("Unchanged", "same"),
+        ...(view.unchanged ? [column("Unchanged", "same")] : []),
       ]}
-      empty={<Empty title={view.differing ? "No differences" : "No keys with this prefix"} />}
+      empty={<Empty title={view.unchanged ? "No keys with this prefix" : "No differences"} />}
     />
   );
 }

@@ -185,7 +185,7 @@ export const copyPage: Page = {
           </p>
           <CountFacts of={counts} />
           <Section title={next === undefined ? "Differences" : `First ${shownKeysMax} differences`}>
-            <LevelTable preview={preview} rows={rows} view={{ differing: true }} />
+            <LevelTable preview={preview} rows={rows} view={{ unchanged: false }} />
           </Section>
           <Form request={request} action={`/restore/${preview.id}/copy`} class="decide">
             <input type="hidden" name="prefix64" value={base64Url(prefix)} />
@@ -215,7 +215,7 @@ export const copyPage: Page = {
             <Commands of={copyCommands(request, { ...chosen, deleteAdded })} />
             {counts.added > 0 && (
               <Commands
-                title={deleteAdded ? "To keep the added keys" : "To also delete the added keys"}
+                title={`CLI equivalent, ${deleteAdded ? "keeping" : "deleting"} the added keys`}
                 of={copyCommands(request, { ...chosen, deleteAdded: !deleteAdded })}
               />
             )}
