@@ -82,7 +82,9 @@ function updateReceived() {
     root.classList.remove("is-stale");
     find("#stale").hidden = true;
   }
-  if (live.releaseSlot) setConnection("live", live.stream.dataset.label);
+  // Without a quorum, updates still arrive, but their data may be stale.
+  const label = find(".strip-verdict .bad") ? "Connected" : live.stream.dataset.label;
+  if (live.releaseSlot) setConnection("live", label);
   else setConnection("polling", "Every 2 s");
 }
 

@@ -27,7 +27,7 @@ import { Renderer } from "./renderer";
 import { findPage } from "./routes";
 import { cookiesOf, originOf, Sessions } from "./session";
 import { SignIn } from "./sign-in";
-import { themeCookie } from "./theme";
+import { themeCookie, themeOf } from "./theme";
 import { inZone, zoneCookie, zoneOfCookie } from "./time-zone";
 import { type ConsoleOptions, consolePath, redirect, stripAgeMsMax, type Visit } from "./visit";
 
@@ -153,7 +153,7 @@ export class Console implements PathHandler {
       ...arrival,
       target,
       path,
-      theme: theme === "light" || theme === "dark" ? theme : "system",
+      theme: themeOf(theme),
       requestId: `${this.#options.bootId}-ui${(++this.#requests).toString(36)}`,
       isBackground: path === livePath || node.header("hx-request") !== undefined,
       call: new PlainCall(nobody, undefined, node),

@@ -40,9 +40,16 @@ export function loginPage(
             <p>The session cookie remains valid on other members until the cluster accepts writes again.</p>
           </NoticeBox>
         )}
-        <p class="muted">
-          Cluster <ClusterName of={view} />, member {self?.name}
-        </p>
+        {/* During an outage, a visitor learns only what /readyz says. */}
+        {view.leader === undefined ? (
+          <NoticeBox tone="bad" title="This member cannot reach a leader">
+            <p>Sign in to see what is known and what to do.</p>
+          </NoticeBox>
+        ) : (
+          <p class="muted">
+            Cluster <ClusterName of={view} />, member {self?.name}
+          </p>
+        )}
         {providerProblem !== undefined && (
           <NoticeBox tone="bad" title="Not signed in">
             <p>{plainText(providerProblem.message)}</p>

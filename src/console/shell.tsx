@@ -12,7 +12,7 @@ import { ExactTime } from "./components/values";
 import { Html } from "./html";
 import { Rail, Tabs, tabsOf } from "./menu";
 import type { Notice } from "./notices";
-import type { PageContent, PageRequest, Section } from "./page";
+import type { PageContent, PageRequest, Section, Theme } from "./page";
 import { address } from "./query";
 import { sectionHref, sections } from "./navigation";
 import { nameOf } from "./words";
@@ -54,6 +54,22 @@ const htmxConfig = JSON.stringify({
   defaultTimeout: 20_000,
 });
 
+/** What the head of every document has, with or without scripts. */
+export function HeadTags({ title, theme }: { readonly title: string; readonly theme: Theme }): Html {
+  return (
+    <>
+      <meta charset="utf-8" />
+      <meta name="viewport" content="width=device-width, initial-scale=1" />
+      <meta name="color-scheme" content={theme === "system" ? "light dark" : theme} />
+      <title>{title}</title>
+      <link rel="icon" href={`${assetPaths.mark}`} type="image/svg+xml" />
+      <link rel="preload" href={assetPaths.font} as="font" type="font/woff2" crossorigin="anonymous" />
+      <link rel="preload" href={assetPaths.monoFont} as="font" type="font/woff2" crossorigin="anonymous" />
+      <link rel="stylesheet" href={assetPaths.style} />
+    </>
+  );
+}
+
 /** The whole HTML document. */
 export function document(input: ShellInput): Html {
   const { request, content, section, live, notice, view, bootId } = input;
@@ -64,14 +80,7 @@ export function document(input: ShellInput): Html {
   const markup = (
     <html lang="en" data-theme={request.theme} data-zone={request.zone} data-boot={bootId}>
       <head>
-        <meta charset="utf-8" />
-        <meta name="viewport" content="width=device-width, initial-scale=1" />
-        <meta name="color-scheme" content={request.theme === "system" ? "light dark" : request.theme} />
-        <title>{titleOf(content, view)}</title>
-        <link rel="icon" href={`${assetPaths.mark}`} type="image/svg+xml" />
-        <link rel="preload" href={assetPaths.font} as="font" type="font/woff2" crossorigin="anonymous" />
-        <link rel="preload" href={assetPaths.monoFont} as="font" type="font/woff2" crossorigin="anonymous" />
-        <link rel="stylesheet" href={assetPaths.style} />
+        <HeadTags title={titleOf(content, view)} theme={request.theme} />
         <meta name="htmx-config" content={htmxConfig} />
         <script src={assetPaths.htmx} defer></script>
         <script src={assetPaths.script} type="module"></script>

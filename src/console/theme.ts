@@ -2,11 +2,15 @@
  * The colour theme: light, dark, or that of the system. The choice is stored in a cookie and set with a form
  * that works without scripts.
  */
-import type { Action } from "./page";
+import type { Action, Theme } from "./page";
 import { Problem } from "../api/http/problem";
 
 export const themeCookie = "keelson-theme";
 const yearSeconds = 365 * 24 * 3_600;
+
+export function themeOf(cookie: string | undefined): Theme {
+  return cookie === "light" || cookie === "dark" ? cookie : "system";
+}
 
 /** A cookie that stores a display preference for a year. Without a value, it removes the preference. */
 export function preferenceCookie(name: string, value: string | undefined): string {

@@ -54,6 +54,14 @@ const defaultsInWords: Readonly<Record<string, string>> = {
   "quota-backend-bytes": `${quotaBytesDefault}`,
 };
 
+export function settingsOf({ effectiveFlags, settingOrigins }: ServerOptions): Measures["settings"] {
+  return Object.entries(effectiveFlags).map(([name, value]) => ({
+    name,
+    value: settingOrigins[name] === undefined ? (defaultsInWords[name] ?? value) : value,
+    from: settingOrigins[name],
+  }));
+}
+
 /** The figures that the console shows. `requests` is the histogram of unary call durations in seconds. */
 export function consoleMeasures(
   options: ServerOptions,
@@ -63,11 +71,7 @@ export function consoleMeasures(
   roundTripMs: Measures["roundTripMs"],
   tls: { expiries(): Readonly<Machine["certificates"]>; sharedCa: Measures["sharedCa"] },
 ): Measures {
-  const settings = Object.entries(options.effectiveFlags).map(([name, value]) => ({
-    name,
-    value: options.settingOrigins[name] === undefined ? (defaultsInWords[name] ?? value) : value,
-    from: options.settingOrigins[name],
-  }));
+  const settings = settingsOf(options);
   const keyRisks = keyFileRisks(options);
   return {
     settings,

@@ -85,7 +85,7 @@ export async function withHost<Result>(
     const host = { log, disk, lock, tls, ports };
     if (opened !== undefined) return await run({ ...host, keyRing: opened });
     // Liveness probes must succeed while the member waits for the master key, because a restart would not help.
-    const waitingApis = new WaitingApis(ports);
+    const waitingApis = new WaitingApis(ports, options);
     const showWait = (message: string): void => {
       waitingApis.waiting = { check: "master_key", reason: "master-key", message };
       ends.waitingForKey?.(message);

@@ -1,13 +1,93 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
+import { Visitor } from "../../test/console/visitor";
 import { until } from "../../test/tools/until";
 import { bindMethods } from "../api/methods";
 import { callOnce } from "../client/test-support";
+import type { ServerOptions } from "../config/server-options";
+import { lostQuorum } from "../member/managed/managed-cluster";
 import { RangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { GrpcServer } from "../transport/grpc/server";
 import { bindPorts } from "../transport/listener";
 import type { ServerPorts } from "./ports";
-import { WaitingApis } from "./waiting-apis";
+import { WaitingApis, type WaitingState } from "./waiting-apis";
+
+function optionsOf(effectiveFlags: Record<string, string>): ServerOptions {
+  const options: Partial<ServerOptions> = { effectiveFlags, settingOrigins: { peers: "KEELSON_PEERS" } };
+  return options as ServerOptions;
+}
+
+const deployed = {
+  flags: { peers: "db-1,db-2,db-3" },
+  systemd: {
+    peers: "db-1,db-2,db-3",
+    "data-dir": "/var/lib/keelson/data",
+    "apply-file": "/etc/keelson/apply.yaml",
+  },
+  helm: { peers: "db.prod.svc", "restore-from-file": "/etc/keelson/config/restore-from" },
+};
+const totalLoss = {
+  reason: "restore",
+  message:
+    "/mnt/<b> contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start",
+};
+
+async function seenWhile(waiting: WaitingState, flags: Record<string, string>) {
+  const client = await bindPorts({ urls: ["http://127.0.0.1:0"] });
+  try {
+    const apis = new WaitingApis({ client } as ServerPorts, optionsOf(flags));
+    apis.open();
+    apis.waiting = waiting;
+    const visitor = new Visitor(client.urls[0]!);
+    const page = await visitor.get("/ui/keys");
+    const style = await visitor.get(/stylesheet" href="([^"]+)/.exec(page.html)![1]!);
+    expect([page.status, style.status]).toEqual([503, 200]);
+    expect(await (await fetch(`${visitor.base}/ui/`)).text()).toStartWith(
+      "keelson: this member is not serving",
+    );
+    const [safe, destructive] = page.text.split("Last resort");
+    return { html: page.html, safe, destructive, readyz: (await visitor.get("/readyz")).html };
+  } finally {
+    await client.close();
+  }
+}
+
+test.each([
+  ["flags", "--restore-from='/mnt/<b>'", "--prevent-empty-start", /KEELSON_|Helm/],
+  [
+    "systemd",
+    "KEELSON_RESTORE_FROM=/mnt/<b> in /etc/keelson/keelson.env",
+    "KEELSON_PREVENT_EMPTY_START",
+    /--restore|--prevent|Helm/,
+  ],
+  ["helm", "restoreFrom to /mnt/<b>", "backup.preventEmptyStart", /--restore|--prevent|KEELSON_/],
+] as const)(
+  "after a total loss, the console gives its advice in terms of %s",
+  async (kind, restore, empty, foreign) => {
+    const { html, safe, destructive, readyz } = await seenWhile(totalLoss, deployed[kind]);
+    expect(safe).toContain(restore);
+    expect(safe).not.toContain(empty);
+    expect(destructive).toContain(empty);
+    expect(readyz).toContain(empty);
+    expect(html + readyz).not.toMatch(foreign);
+    expect(html).not.toMatch(/<b>|Live/);
+  },
+);
+
+test("an empty member without a quorum sets the forced recovery apart", async () => {
+  const { safe, destructive } = await seenWhile(lostQuorum, deployed.systemd);
+  expect(safe).toContain("this member cannot reach a leader");
+  expect(safe).not.toMatch(/force|empty/i);
+  expect(destructive).toContain("KEELSON_FORCE_NEW_CLUSTER_ON");
+});
+
+test("waiting members with the same /readyz show the same page", async () => {
+  const other = { peers: "other.svc", name: "other-0", "data-dir": "/other" };
+  expect(await seenWhile(totalLoss, other)).toEqual(await seenWhile(totalLoss, deployed.flags));
+  const silent = { reason: "unreachable", message: "no response from db-2" };
+  for (const flags of Object.values(deployed))
+    expect(await seenWhile(silent, flags)).toEqual(await seenWhile(silent, other));
+});
 
 test("a gRPC client waits for a member that starts, but is told why a member cannot start", async () => {
   const client = await bindPorts({ urls: ["http://127.0.0.1:0"] });
@@ -17,7 +97,7 @@ test("a gRPC client waits for a member that starts, but is told why a member can
   const url = client.urls[0]!;
   const range = () => callOnce(url, "range", { key: Buffer.from("a") }, 60_000).catch(String);
   try {
-    const apis = new WaitingApis({ client } as ServerPorts);
+    const apis = new WaitingApis({ client } as ServerPorts, optionsOf({}));
     apis.open();
     const early = range();
     await until(

@@ -5,10 +5,14 @@
 import { randomUUID } from "node:crypto";
 import type { Duplex } from "node:stream";
 import { GrpcCode, StoreError } from "../base/errors";
+import type { ServerOptions } from "../config/server-options";
+import { waitingAnswer } from "../console/waiting-page";
 import { Catalogue } from "../metrics/catalogue";
 import { exportSamples } from "../metrics/component-metrics";
+import { settingsOf } from "../metrics/measures";
 import { collectProcess } from "../metrics/process";
 import { OutputBudget } from "../proto/http2/output";
+import { type Deployment, deploymentOf, inTermsOf } from "../service/status/advice";
 import { encodeGrpcMessage } from "../transport/grpc/metadata";
 import { problemDocument, problemHeaders, problemOf } from "../api/http/problem";
 import { Http2Session } from "../transport/http2/session";
@@ -19,6 +23,7 @@ import {
   type PageRequest,
 } from "../transport/peer/single-request";
 import type { ServerPorts } from "./ports";
+import { backupsNamedIn } from "./restore-from/empty-start";
 
 export interface WaitingState {
   /** The name of the failed check in `/readyz`. Default: "membership". */
@@ -37,11 +42,13 @@ export class WaitingApis {
   /** Undefined while the member starts. */
   waiting: WaitingState | undefined;
   readonly #ports: ServerPorts;
+  readonly #deployment: Deployment;
   readonly #sessions = new Set<Http2Session>();
   readonly #budget = new OutputBudget(unsentBytesMax);
   readonly #metrics = new Catalogue();
 
-  constructor(ports: ServerPorts) {
+  constructor(ports: ServerPorts, options: ServerOptions) {
+    this.#deployment = deploymentOf(settingsOf(options));
     this.#ports = ports;
     const metrics = this.#metrics;
     collectProcess(metrics);
@@ -72,8 +79,26 @@ export class WaitingApis {
     for (const session of this.#sessions) end(session);
   }
 
+  #state(): WaitingState {
+    const state = this.waiting ?? starting;
+    return { ...state, message: inTermsOf(this.#deployment, state.message) };
+  }
+
+  async #consolePage(request: PageRequest): Promise<PageAnswer | undefined> {
+    const destination = backupsNamedIn(this.waiting?.message ?? "");
+    const totalLoss = destination === undefined ? undefined : { destination, deployment: this.#deployment };
+    const answer = await waitingAnswer(request, { ...this.#state(), totalLoss });
+    if (answer === undefined) return undefined;
+    const { status, headers = {}, body } = answer;
+    return {
+      status,
+      headers: Object.entries(headers),
+      body: body instanceof Uint8Array ? body : Buffer.from(String(body)),
+    };
+  }
+
   #unavailable(): StoreError {
-    const { message } = this.waiting ?? starting;
+    const { message } = this.#state();
     return new StoreError(GrpcCode.unavailable, `keelson: this member is not serving: ${message}`);
   }
 
@@ -100,8 +125,9 @@ export class WaitingApis {
     });
   }
 
-  async #answer({ method, path }: PageRequest, hasMetrics: boolean): Promise<PageAnswer> {
-    const { check = "membership", reason, message } = this.waiting ?? starting;
+  async #answer(request: PageRequest, hasMetrics: boolean): Promise<PageAnswer> {
+    const { method, path } = request;
+    const { check = "membership", reason, message } = this.#state();
     const error = this.#unavailable();
     if (/^\/livez(?:\/|$)/.test(path)) return page(200, "ok\n");
     if (/^\/readyz(?:\/|$)/.test(path)) return page(503, `[-]${check} failed: ${reason}: ${message}\n`);
@@ -111,7 +137,8 @@ export class WaitingApis {
       return page(200, await this.#metrics.text(), this.#metrics.contentType);
     if (/^\/v3(?:beta)?\//.test(path))
       return page(503, JSON.stringify({ code: error.code, message: error.message }), "application/json");
-    if (!path.startsWith("/api/")) return page(503, `${error.message}\n`);
+    if (!path.startsWith("/api/"))
+      return (await this.#consolePage(request)) ?? page(503, `${error.message}\n`);
     const problem = problemOf(error);
     const body = JSON.stringify(
       problemDocument(problem, randomUUID(), method !== "GET" && method !== "HEAD"),

@@ -313,7 +313,7 @@ test("with members down: exit codes 1 and 2, and doctor reads their directories 
   expect([down.code, examined.code, examined.of["quorum"]]).toEqual([
     2,
     2,
-    "fail: m2 and m3 are unreachable, leaving 1 of 3 voting members; the cluster has no quorum.",
+    "fail: m2 and m3 are unreachable, leaving 1 of 3 voting members; that is not a quorum.",
   ]);
   expect(down.out).toMatch(/^No quorum: Writes fail\.[^]*Start m2 and m3[^]*--force-new-cluster/);
   await first!.kill();

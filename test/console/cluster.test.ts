@@ -35,6 +35,16 @@ test("remote changes appear without a reload, and the page reconnects to a resta
   await says(page, ".verdict-sentence", `${third!.name} is unreachable; one more failure will stop writes.`);
   await second!.kill();
   await says(page, ".verdict", /No quorum|Isolated/);
+  await says(page, ".next-step", `Start ${second!.name} and ${third!.name}`);
+  await says(page, "#live-verdict", "This member cannot reach a leader");
+  await says(page, "#connection-text", "Connected");
+  const colorOf = (selector: string) =>
+    page.evaluate(`getComputedStyle(document.querySelector("${selector}")).color`);
+  expect(await colorOf("#connection .icon")).toBe(await colorOf(".muted"));
+  expect(await page.innerText("main")).not.toContain("--force-new-cluster");
+  expect(await page.content()).not.toMatch(/(?:has|there is) no leader/i);
+  await page.click(".last-resort summary");
+  await says(page, ".last-resort li", "--force-new-cluster");
   await first!.kill();
   await says(page, "#stale", "Stale since");
   expect(await page.locator("html").getAttribute("class")).toContain("is-stale");

@@ -87,7 +87,7 @@ test("without a leader, reads show the age of the data, and writes explain why t
   const isStale = async (): Promise<boolean> => {
     await Bun.sleep(100);
     page = await visitor.get("/ui/keys?prefix=any/");
-    return page.text.includes("No leader: data may be stale");
+    return page.text.includes("No leader is reachable: data may be stale");
   };
   await until("the page says that there is no leader", isStale);
   expect(page.text).toContain("m1");
@@ -100,7 +100,7 @@ test("without a leader, reads show the age of the data, and writes explain why t
     expect([path, status]).toEqual([path, 200]);
   }
   for (const path of ["/ui/watch", "/ui/leases", "/ui/locks", "/ui/keys/compare", "/ui/keys?find=m1"]) {
-    expect((await visitor.finished(path)).text).toContain("No leader: data may be stale");
+    expect((await visitor.finished(path)).text).toContain("No leader is reachable: data may be stale");
   }
   const tried = await visitor.submit((await visitor.get("/ui/txn")).form("/ui/txn"), {
     "success-0-key": "kept",

@@ -268,3 +268,18 @@ test("root can sign in while there is no quorum", async () => {
   const { text } = await (await signedIn(url, "root")).get("/ui/audit");
   expect(text).toContain("are missing: no response");
 });
+
+test("without a quorum, a visitor without credentials learns only that no leader is reachable", async () => {
+  const visitor = new Visitor(url);
+  await until("the leader is lost", async () => (await visitor.get("/ui/")).text.includes("cannot reach"));
+  expect((await visitor.get("/readyz")).status).toBe(503);
+  for (const path of ["/ui/", "/ui/members", "/ui/doctor"]) {
+    const { html } = await visitor.get(path);
+    expect(html.replace(/(?:<[^>]*>)+/g, "|")).toBe(
+      "|Sign in · Keelson|Skip to content|Keelson|Stale since |. The server is not responding. Updates resume " +
+        "automatically when it is reachable.|Reload|Sign in|This member cannot reach a leader|Sign in to see what " +
+        "is known and what to do.|User|Leave empty to sign in with the admin token.|Password|Sign in|",
+    );
+  }
+  expect((await visitor.get("/ui/live?page=/ui/&once")).status).toBe(401);
+});

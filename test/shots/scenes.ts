@@ -13,6 +13,7 @@ import { restore } from "./restore";
 import { busy } from "./busy";
 import type { Camera } from "./camera";
 import { managed } from "./managed";
+import { outage } from "./outage";
 import { quotas } from "./quotas";
 import { space } from "./space";
 import { data } from "./data-scene";
@@ -486,14 +487,20 @@ async function hurt(camera: Camera): Promise<void> {
       "hurt-alone-import": "/ui/keys/import",
     });
     await page.goto(`${origin}/ui/`);
-    await page.locator("#connection-text").filter({ hasText: "Live" }).waitFor();
+    await page
+      .locator("#connection-text")
+      .filter({ hasText: /Live|Connected/ })
+      .waitFor();
     first!.server!.signal("SIGSTOP");
     await page.locator("#stale").waitFor();
     await camera.take("hurt-stale-overview", page);
     first!.server!.signal("SIGCONT");
     second!.server!.signal("SIGCONT");
     await page.goto(`${origin}/ui/keys`);
-    await page.locator("#connection-text").filter({ hasText: "Live" }).waitFor();
+    await page
+      .locator("#connection-text")
+      .filter({ hasText: /Live|Connected/ })
+      .waitFor();
     first!.server!.signal("SIGSTOP");
     await page.locator("#stale").waitFor();
     await camera.take("hurt-stale-keys", page);
@@ -614,6 +621,7 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   space,
   quotas,
   managed,
+  outage,
   backups,
   restore,
   help,

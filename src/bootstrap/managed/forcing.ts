@@ -51,7 +51,7 @@ export const spentFlag = (name: string): Waiting => ({
   reason: "no-quorum",
   member: name,
   message:
-    "the cluster has no leader; start the members that are down. --force-new-cluster-on has already taken " +
+    "this member cannot reach a leader; start the members that are down. --force-new-cluster-on has already taken " +
     `effect on ${name}; to force another recovery, start ${name} once without the flag, and then with it`,
 });
 

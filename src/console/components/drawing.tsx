@@ -222,7 +222,7 @@ function tripOf(hub: MemberView | undefined, member: MemberView): number | undef
 function described(view: ClusterView, hub: MemberView | undefined): string {
   const head =
     view.leader === undefined
-      ? "There is no leader."
+      ? "This member cannot reach a leader."
       : `Leader: ${hub === undefined ? "unknown" : nameOf(hub)}.`;
   const rest = view.members
     .filter((member) => member !== hub)

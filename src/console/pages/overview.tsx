@@ -22,6 +22,7 @@ import { Conditions } from "./conditions";
 import { FullIn } from "./space/forecast";
 import { AddTwo, FirstSteps, isLocalMember } from "./first-steps";
 import { curl, keelson } from "./keys/commands";
+import { LostQuorum } from "./lost-quorum";
 import { ctlCommand, memberCommand } from "./member-commands";
 import { GrowButton, lagColumn, memberCell, MembersTable, unknown } from "./members";
 import { LimitSuspect } from "./quotas/links";
@@ -50,6 +51,9 @@ export const overview: Page = {
             </Live>
             <Vitals all={series} nowMs={request.nowMs} />
           </div>
+          <Live id="remedies" as="div" still class="remedies">
+            <LostQuorum view={view} />
+          </Live>
           <Live id="alarms" as="div">
             <Alarms view={view} request={request} />
           </Live>
@@ -93,6 +97,8 @@ const ways = {
 function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
   const { verdict, leader, term } = view;
   const tone = verdictTone(verdict);
+  const { safe = [], forced } = verdict.remedies ?? {};
+  const reasons = verdict.reasons.filter((text) => text !== forced && !safe.includes(text));
   const sinceMs = view.members.find(({ id }) => id === leader)?.status?.leaderSinceMs;
   return (
     <>
@@ -100,19 +106,14 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
       <p class="verdict-sentence">
         <Prose text={verdict.sentence} />
       </p>
-      {verdict.reasons.length > 0 && (
+      {reasons.length > 0 && (
         <ul class="reasons">
-          {verdict.reasons.map((reason) => (
+          {reasons.map((reason) => (
             <li>
               <Prose text={reason} />
             </li>
           ))}
         </ul>
-      )}
-      {verdict.kind === "no-quorum" && (
-        <p>
-          <a href="/ui/help/restore#recover-from-quorum-loss">Recover from quorum loss</a>
-        </p>
       )}
       {(verdict.cause === "clients-rejected" || verdict.cause === "requests-failing") && (
         <p>
@@ -127,7 +128,7 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
       {verdict.slowness && <LimitSuspect of={verdict.slowness} />}
       <p class="muted">
         {leader === undefined ? (
-          `No leader (term ${term})`
+          `This member cannot reach a leader (term ${term})`
         ) : (
           <>
             Leader: {nameOfId(view, leader)} (term {term})

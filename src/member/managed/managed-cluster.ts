@@ -66,7 +66,7 @@ const replayedMax = 50;
 export const lostQuorum: Waiting = {
   reason: "no-quorum",
   message:
-    "the cluster has no leader; start the members that are down. If most members have lost their data, " +
+    "this member cannot reach a leader; start the members that are down. If most members have lost their data, " +
     "the cluster is not repaired automatically: set --force-new-cluster-on to one intact member, or " +
     "empty all data directories and use --restore-from",
 };

@@ -68,7 +68,7 @@ export async function runManagedServer(
   const run = async (host: ServerHost): Promise<void> => {
     const problem = peerAuthenticationProblem(options, host.tls.sharedCa() !== undefined);
     if (problem !== undefined) throw new BootstrapError(problem);
-    const waitingApis = host.waitingApis ?? new WaitingApis(host.ports);
+    const waitingApis = host.waitingApis ?? new WaitingApis(host.ports, options);
     waitingApis.open();
     await handleOtherData(options, host, events);
     if (managed.isSecure) rememberSecure(options, host);

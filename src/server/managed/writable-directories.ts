@@ -45,7 +45,7 @@ export async function awaitWritableDirectories(
       log.warn("cannot answer probes while waiting for the data directory", { error: messageOf(error) });
     },
   );
-  const apis = ports ? new WaitingApis(ports) : undefined;
+  const apis = ports ? new WaitingApis(ports, options) : undefined;
   apis?.open();
   try {
     for (let logged = ""; message !== undefined; message = problemOf(options)) {

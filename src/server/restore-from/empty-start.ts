@@ -11,6 +11,14 @@ const recheckMs = 5_000;
 /** The systemd unit of release 0.3.0 names this directory, but does not create it. */
 const unitDestination = "/var/backups/keelson";
 
+const containsBackups =
+  " contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start";
+
+/** The destination, if `message` says that the members wait because it contains backups. */
+export function backupsNamedIn(message: string): string | undefined {
+  return message.endsWith(containsBackups) ? message.slice(0, -containsBackups.length) : undefined;
+}
+
 type Options = Pick<ServerOptions, "preventEmptyStart" | "s3" | "dataDirectory">;
 
 /** Returns the function for `NodeIo.checkEmptyStart`. */
@@ -34,10 +42,7 @@ export function emptyStartCheck(
         );
       }
       if (!(await store.list("")).some((file) => parseFileName(file) !== undefined)) return undefined;
-      return (
-        `${destination} contains backups, so an empty cluster is not created; restore them with ` +
-        "--restore-from, or remove --prevent-empty-start"
-      );
+      return destination + containsBackups;
     } catch (error) {
       return `--prevent-empty-start: cannot check whether ${destination} contains backups: ${messageOf(error)}`;
     }

@@ -2,6 +2,7 @@
  * The recommended way to do each job, in the terms of how the cluster was started. The verdict, `keelson doctor` and
  * the console all take their advice from here, so that they name the same mechanism.
  */
+import { shellQuoted } from "../../base/text/shell-words";
 import type { Setting } from "./settings";
 
 /**
@@ -30,14 +31,61 @@ export const hasPods = (deployment: Deployment): boolean =>
 
 const helmValues = {
   "auto-compaction-retention": "autoCompaction.retention",
+  "prevent-empty-start": "backup.preventEmptyStart",
   "quota-backend-bytes": "quotaBackendBytes",
   "restore-from": "restoreFrom",
+  "restore-identity-file": "restoreIdentitySecret",
 } as const;
+
+const variableOf = (flag: string): string => `KEELSON_${flag.toUpperCase().replaceAll("-", "_")}`;
 
 /** What the operator changes to set a flag. */
 export function settingName(deployment: Deployment, flag: keyof typeof helmValues): string {
-  if (deployment === "systemd") return `KEELSON_${flag.toUpperCase().replaceAll("-", "_")}`;
+  if (deployment === "systemd") return variableOf(flag);
   return deployment === "helm" ? `the Helm value ${helmValues[flag]}` : `--${flag}`;
+}
+
+/** Matches a quoted command, or else a flag that a waiting member may ask for, with the space before a placeholder. */
+const recoveryFlag =
+  /`[^`]*`|(?<![^\s(])--(restore-[a-z-]+|prevent-empty-start|force-new-cluster-on|peers|cluster-size)( (?=[A-Z\d]+\b))?/g;
+
+/** Replaces the flags in the message of a waiting member, which does not know how it is deployed. */
+export function inTermsOf(deployment: Deployment, message: string): string {
+  return message.replace(recoveryFlag, (whole, flag?: string, space?: string) => {
+    if (flag === undefined) return whole;
+    if (deployment === "systemd") return variableOf(flag) + (space === undefined ? "" : "=");
+    return flag in helmValues
+      ? settingName(deployment, flag as keyof typeof helmValues) + (space ?? "")
+      : whole;
+  });
+}
+
+/** How to set a flag on all members while the cluster is down. Without a value, how to remove it. */
+export function settingSteps(
+  deployment: Deployment,
+  flag: "restore-from" | "prevent-empty-start" | "force-new-cluster-on",
+  value?: string,
+): string[] {
+  if (deployment === "systemd") {
+    const change =
+      value === undefined ? `remove ${variableOf(flag)} from` : `set \`${variableOf(flag)}=${value}\` in`;
+    return [
+      `On every machine, ${change} \`/etc/keelson/keelson.env\`.`,
+      // A member is not ready before the others have restarted too.
+      "Run `sudo systemctl restart --no-block keelson` on each.",
+    ];
+  }
+  if (deployment !== "helm")
+    return [
+      `Restart all members ${value === undefined ? `without --${flag}` : `with \`--${flag}=${shellQuoted(value)}\``}.`,
+    ];
+  return [
+    flag === "force-new-cluster-on"
+      ? `Add \`--${flag}=${value}\` to the Helm value \`extraArgs\`.`
+      : `Set the Helm value \`${helmValues[flag]}\` to \`${value ?? false}\`.`,
+    // A StatefulSet may not replace pods while they are not ready.
+    "Run `helm upgrade`, and delete the pods so that they restart. Keep their volumes.",
+  ];
 }
 
 /** For a deployment with pods. */

@@ -15,9 +15,10 @@ export async function clusterReport(
   ]);
   const examination = { isBackupChecked, machines };
   const { verdict, conditions, ...facts } = await status.askedView(call, undefined, examination);
+  const { remedies: _remedies, ...reported } = verdict;
   return {
     ...reportedFacts(facts, Date.now(), examination),
-    verdict: { ...verdict, reasons: [...verdict.reasons] },
+    verdict: { ...reported, reasons: [...verdict.reasons] },
     conditions: [...conditions],
   };
 }

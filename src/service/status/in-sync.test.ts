@@ -15,7 +15,7 @@ test("voters are in sync, also across an election, but not without a quorum", ()
   cluster.crash(cluster.node(cluster.leader().id));
   expect(outcome(cluster, follower!)).toBe("ok");
   cluster.crash(cluster.node(other!.id));
-  expect(outcome(cluster, follower!)).toBe("there is no leader");
+  expect(outcome(cluster, follower!)).toBe("this member cannot reach a leader");
 });
 
 test("a restarted member is in sync only when it has applied and synced what it missed", () => {

@@ -32,6 +32,6 @@ export async function confirmInSync(member: Host, timeoutMs: number): Promise<vo
 }
 
 function lagOf(member: Host): string {
-  if (member.view.leader === noMember) return "there is no leader";
+  if (member.view.leader === noMember) return "this member cannot reach a leader";
   return `not caught up with the leader: applied index ${member.state.appliedIndex}, synced index ${member.raft.briefStatus().persisted}`;
 }

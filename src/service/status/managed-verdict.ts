@@ -2,7 +2,7 @@
 import { plural } from "../../base/text/format";
 import { type ManagedState, waitText } from "../managed/state";
 import { type Deployment, hasPods, recoveryAdvice, startAdvice } from "./advice";
-import { type JudgedMember, named } from "./verdict-types";
+import { type JudgedMember, named, type Remedies } from "./verdict-types";
 
 interface Concern {
   readonly kind: "degraded" | "at-risk";
@@ -37,21 +37,21 @@ export function lostQuorumAdvice(
   deployment: Deployment,
   down: readonly JudgedMember[],
   survivor: string,
-): string[] {
+): Remedies {
   // Forcing this member would revive a cluster that has been replaced, or has no effect because the flag is still set.
   const other = managed.waiting.find(
     ({ reason, message }) => reason === "other-cluster" || message.includes("has already taken effect"),
   );
-  if (other !== undefined) return [waitText(other)];
+  if (other !== undefined) return { safe: [waitText(other)] };
   // The demo sets its members' flags itself.
-  if (deployment === "demo") return [];
+  if (deployment === "demo") return { safe: [] };
   const lowered =
     `If the replica count was reduced without ${scaler(deployment)}, no data is lost. Set the count back to ` +
     `${managed.members.length}, and then scale down with ${scaler(deployment)}.`;
-  return [
-    ...(replicasLeft(managed, deployment, down) === undefined ? [] : [lowered]),
-    `Quorum loss is never repaired automatically. ${recoveryAdvice(deployment, survivor)}`,
-  ];
+  return {
+    safe: replicasLeft(managed, deployment, down) === undefined ? [] : [lowered],
+    forced: `Quorum loss is never repaired automatically. ${recoveryAdvice(deployment, survivor)}`,
+  };
 }
 
 /** For members that are down while the cluster has a quorum. */

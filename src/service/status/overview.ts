@@ -99,7 +99,7 @@ export function previewOf(
       else if (!reachable.has(change.id))
         problems.push("The member is unreachable, so it cannot become the leader.");
       if (leader === noMember)
-        problems.push("Leadership cannot be transferred because the cluster has no leader.");
+        problems.push("Leadership cannot be transferred because this member cannot reach a leader.");
     } else if (change.kind === "remove") {
       names = names.filter((other) => other !== name);
       answeringAfter = answeringAfter.filter((other) => other !== name);
@@ -113,7 +113,7 @@ export function previewOf(
   const after = quorumView(names, answeringAfter);
   const resizes = change.kind !== "update" && change.kind !== "lead";
   if (!resizes && after.spare < 0)
-    problems.push("The cluster has no quorum, so its membership cannot be changed.");
+    problems.push("This member cannot reach a quorum, so it cannot change the membership.");
   if (!resizes) return { before, after, needed: after.spare <= 0 ? after.reachable : [], problems };
   if (names.length === 0) problems.push("No voting members would remain.");
   else if (after.spare < 0)

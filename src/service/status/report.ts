@@ -23,7 +23,7 @@ export interface ClusterReport {
   readonly featureLevel?: number;
   readonly compactedRevision: string | null;
   readonly compactedAt: string | null;
-  readonly verdict: Omit<Verdict, "label" | "reasons"> & { label?: string; reasons: string[] };
+  readonly verdict: Omit<Verdict, "label" | "reasons" | "remedies"> & { label?: string; reasons: string[] };
   readonly conditions?: ClusterCondition[];
   readonly members: MemberReport[];
   readonly alarms: ClusterView["alarms"][number][];

@@ -40,6 +40,13 @@ export interface Obstacle {
   readonly reasons: readonly string[];
 }
 
+/** The remedies for a lost quorum. */
+export interface Remedies {
+  readonly safe: readonly string[];
+  /** A forced recovery, which can lose acknowledged writes. Absent if it would be wrong or have no effect. */
+  readonly forced?: string;
+}
+
 /** What the verdict needs to know about one member. A value is undefined if the member has not reported it. */
 export interface JudgedMember {
   readonly id: string;

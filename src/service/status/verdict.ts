@@ -33,6 +33,7 @@ import {
   named,
   type Obstacle,
   outOfService,
+  type Remedies,
   unreachable,
   type VerdictCause,
 } from "./verdict-types";
@@ -79,6 +80,8 @@ export interface Verdict {
   readonly slowness?: Slowness;
   /** Why clients cannot work, if the kind does not say it. */
   readonly cause?: VerdictCause;
+  /** Set if too few members can vote. `reasons` has the same texts; the console shows them separately. */
+  readonly remedies?: Remedies;
 }
 
 interface Judged {
@@ -262,20 +265,25 @@ function judgeStarted({
   const reasons = [...absences];
   if (spare < 0) {
     const down = voters.filter((voter) => !isFresh(voter));
-    const recovery =
+    const recovery: Remedies =
       enabled === undefined
-        ? [recoveryAdvice(deployment, own.name)]
+        ? { safe: [], forced: recoveryAdvice(deployment, own.name) }
         : lostQuorumAdvice(enabled, deployment, down, own.name);
     const start = `${startAdvice(deployment, named(down))}, or fix the network if they are running; writes then resume.`;
-    return verdict(
+    const remedies: Remedies = hasForeignPeers
+      ? { safe: [] }
+      : { ...recovery, safe: [...(down.length === 0 ? [] : [start]), ...recovery.safe] };
+    const lost = verdict(
       "no-quorum",
       `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can ${fenced.length === 0 ? "be reached" : "vote"}; quorum is ${quorum}.`,
       [
         ...(fenced.length === 0 ? [] : absences),
-        ...(hasForeignPeers ? [] : [...(down.length === 0 ? [] : [start]), ...recovery]),
+        ...remedies.safe,
+        ...(remedies.forced === undefined ? [] : [remedies.forced]),
         "Data may be stale: if only the network is down, the other members may still accept writes.",
       ],
     );
+    return { ...lost, remedies };
   }
   // The members reach each other but none of them knows a leader, so an election is in progress.
   if (own.leader === undefined && !answering.some(({ leader }) => leader !== undefined)) {

@@ -17,7 +17,7 @@ const writesOff = "Past revisions are read-only. Return to the latest revision t
 /** Why the page does not allow writes. Undefined when it does. */
 export function refusalOf(revision: number | undefined, fresh: boolean): string | undefined {
   if (revision !== undefined) return writesOff;
-  return fresh ? undefined : "Writes are unavailable because there is no leader.";
+  return fresh ? undefined : "Writes are unavailable because this member cannot reach a leader.";
 }
 
 const steps = [
@@ -86,7 +86,7 @@ export function PastBanner({
 export function StaleNotice({ request }: { readonly request: PageRequest }): Html {
   const timeMs = request.services.history.timeOf(BigInt(request.services.store.revision));
   return (
-    <NoticeBox tone="warn" title="No leader: data may be stale" role="status">
+    <NoticeBox tone="warn" title="No leader is reachable: data may be stale" role="status">
       <p>
         This page shows the local data of this member{timeMs !== undefined && ", last updated "}
         {timeMs !== undefined && <Time atMs={timeMs} nowMs={request.nowMs} />}. Other members may have newer

@@ -247,7 +247,11 @@ function Confirm({ request, plan }: { readonly request: PageRequest; readonly pl
       <ProtectedFields request={request} prefixes={plan.guards} />
       <CountField request={request} count={count} />
       <div class="actions">
-        <Button kind="danger" icon="trash-2" reason={fresh ? undefined : "The cluster has no leader."}>
+        <Button
+          kind="danger"
+          icon="trash-2"
+          reason={fresh ? undefined : "This member cannot reach a leader."}
+        >
           {`Delete ${plural(count, "key")}`}
         </Button>
         <LinkButton href={backHref(targets)} kind="quiet">

@@ -303,7 +303,7 @@ async function revokeContent(request: PageRequest, hasGrown = false): Promise<Pa
           <Form request={request} action={`/leases/${hex16(id)}/revoke`} class="decide">
             <input type="hidden" name="count" value={lease.keyCount} />
             <div class="actions">
-              <Button kind="danger" reason={fresh ? undefined : "The cluster has no leader."}>
+              <Button kind="danger" reason={fresh ? undefined : "This member cannot reach a leader."}>
                 Revoke lease
               </Button>
               <LinkButton href={leaseHref(id)} kind="quiet">

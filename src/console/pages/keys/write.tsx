@@ -174,7 +174,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
                 {" "}
                 <Button
                   kind={deleted > 0 ? "danger" : "primary"}
-                  reason={about.fresh ? undefined : "The cluster has no leader."}
+                  reason={about.fresh ? undefined : "This member cannot reach a leader."}
                 >
                   {button}
                 </Button>

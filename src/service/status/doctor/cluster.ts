@@ -37,14 +37,14 @@ function quorum(
   if (spare < 0)
     return fail(
       "quorum",
-      `${text}; the cluster has no quorum.`,
+      `${text}; that is not a quorum.`,
       ownFix || `Restart the unreachable members. ${recoveryAdvice("static", "")}`,
     );
   // A fenced member knows no leader, even if the others have one.
   if (leader === null && (fenced.length === 0 || verdict.kind === "no-quorum"))
     return fail(
       "quorum",
-      "There is no leader.",
+      "This member cannot reach a leader.",
       "If no leader is elected, check the peer ports and the members' logs.",
     );
   if (verdict.singleMember === true) return singleMember;

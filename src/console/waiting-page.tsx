@@ -1,0 +1,150 @@
+/** @jsxImportSource #console */
+/**
+ * The console of a process that runs no member, for example after a total loss. It has no users, so nobody can sign in.
+ * The page is therefore made only from what `/readyz` says, and from fixed advice.
+ */
+import type { Answer } from "../api/http/answer";
+import { type Deployment, settingName, settingSteps } from "../service/status/advice";
+import { assetAnswer } from "./assets";
+import { LinkButton } from "./components/button";
+import { Prose } from "./components/prose";
+import { Instructions, LastResort, NextStep } from "./components/recovery";
+import { pageHeaders } from "./headers";
+import type { Html } from "./html";
+import { cookiesOf } from "./session";
+import { HeadTags, Strip } from "./shell";
+import { themeCookie, themeOf } from "./theme";
+
+interface Wait {
+  readonly reason: string;
+  readonly message: string;
+  /** Set after a total loss. `message` names the same destination, and the settings of the same deployment. */
+  readonly totalLoss: { readonly destination: string; readonly deployment: Deployment } | undefined;
+}
+
+interface WaitingRequest {
+  readonly method: string;
+  readonly path: string;
+  header(name: string): string | undefined;
+}
+
+interface Explanation {
+  readonly title: string;
+  readonly known: string;
+  readonly next: Html;
+  readonly lastResort: Html | undefined;
+}
+
+const refreshSeconds = 5;
+
+/** Undefined unless a browser asks for a page of the console, or for one of its files. */
+export async function waitingAnswer(request: WaitingRequest, wait: Wait): Promise<Answer | undefined> {
+  const { method, path } = request;
+  const asset = await assetAnswer(path, request.header("accept-encoding"));
+  if (asset !== undefined) return asset;
+  const wantsPage =
+    /\btext\/html\b/i.test(request.header("accept") ?? "") && request.header("hx-request") === undefined;
+  if (!wantsPage || !/^\/(?:ui(?:\/|$)|$)/.test(path)) return undefined;
+  const theme = themeOf(cookiesOf(request.header("cookie")).get(themeCookie));
+  const { title, known, next, lastResort } = wait.totalLoss
+    ? afterTotalLoss(wait.totalLoss)
+    : whileWaiting(wait);
+  const markup = (
+    <html lang="en" data-theme={theme}>
+      <head>
+        <HeadTags title={`${title} · Keelson`} theme={theme} />
+      </head>
+      <body>
+        <Strip view={undefined} nowMs={0} />
+        <main class="waiting-page">
+          <div class="hero-verdict">
+            <h1 class="verdict-word">{title}</h1>
+            <p class="verdict-sentence">This member is not serving clients.</p>
+            <p>
+              <Prose text={known} />
+            </p>
+          </div>
+          <div class="remedies">
+            <NextStep>
+              {next}
+              <LinkButton href="/ui/" icon="refresh-cw">
+                Check again
+              </LinkButton>
+            </NextStep>
+            {lastResort}
+          </div>
+        </main>
+      </body>
+    </html>
+  );
+  // A reload would collapse the steps while they are being read.
+  const refreshes = method === "GET" && lastResort === undefined;
+  return {
+    status: 503,
+    headers: { ...pageHeaders, ...(refreshes && { refresh: String(refreshSeconds) }) },
+    body: `<!doctype html>${markup.text}`,
+  };
+}
+
+function afterTotalLoss({ destination, deployment }: NonNullable<Wait["totalLoss"]>): Explanation {
+  return {
+    title: "Waiting for a restore",
+    known: `The members have no data. \`${destination}\` contains backups, so an empty cluster is not created.`,
+    next: (
+      <>
+        <p>
+          If the data still exists, for example on disks that are not mounted, restart the members with it.
+          Otherwise, restore the latest backup:
+        </p>
+        <Instructions of={settingSteps(deployment, "restore-from", destination)} />
+        <p class="muted">
+          <Prose
+            text={`Encrypted backups also require ${settingName(deployment, "restore-identity-file")}. Writes that were not backed up are not restored.`}
+          />
+        </p>
+      </>
+    ),
+    lastResort: (
+      <LastResort title="start empty" risk="Clients will find a cluster without any of their keys or leases.">
+        <Instructions of={settingSteps(deployment, "prevent-empty-start")} />
+      </LastResort>
+    ),
+  };
+}
+
+/** Messages are plain text, and may come from other releases. This finds where one turns to a remedy that gives up data. */
+const destructiveRemedy =
+  /[.;] (?=if [^.;,]*\blost\b|to start without|stop the members of one side)|, or (?=empty )/i;
+
+const startOthers =
+  "Start the members that are down. If they are running, check their logs and the network between the members.";
+const keepRunning = "Leave all members running. The console opens when this member is ready.";
+const fixCause =
+  "Keep the data directory, and fix any problem that is named above. The member's log has the details.";
+
+const explanations: Readonly<Record<string, readonly [title: string, next: string]>> = {
+  starting: ["Starting", keepRunning],
+  forming: ["Forming the cluster", keepRunning],
+  "catching-up": ["Catching up", keepRunning],
+  "no-quorum": ["Waiting for a quorum", startOthers],
+  unreachable: ["Waiting for other members", startOthers],
+  restore: ["Waiting for a restore", fixCause],
+  removed: ["Removed from the cluster", "Use the console of another member."],
+};
+
+function whileWaiting({ reason, message }: Wait): Explanation {
+  const [title, next] = explanations[reason] ?? ["Not ready", fixCause];
+  const turn = destructiveRemedy.exec(message) ?? undefined;
+  const remedy = turn && message.slice(turn.index + turn[0].length);
+  return {
+    title,
+    known: `Status: ${message.slice(0, turn?.index)}.`,
+    next: <p>{next}</p>,
+    lastResort:
+      remedy === undefined ? undefined : (
+        <LastResort title="give up data" risk="Acknowledged writes can be lost.">
+          <Instructions of={[`${remedy[0]!.toUpperCase()}${remedy.slice(1)}.`]} />
+        </LastResort>
+      ),
+  };
+}
