@@ -291,6 +291,10 @@ find(".menu-button")?.addEventListener("click", (event) => {
   if (open) find("a", rail).focus();
 });
 
+document.addEventListener("click", ({ target }) => {
+  for (const dropdown of all(".dropdown[open]")) if (!dropdown.contains(target)) dropdown.open = false;
+});
+
 /* Keyboard shortcuts */
 
 /** The main pages that the user may open. */
@@ -331,6 +335,8 @@ document.addEventListener("keydown", (event) => {
     keepChosen.disconnect();
     find("tr.chosen")?.classList.remove("chosen");
     find("#rail.open")?.classList.remove("open");
+    find(".dropdown[open] > summary")?.focus();
+    find(".dropdown[open]")?.removeAttribute("open");
     return;
   }
   if (typing || event.ctrlKey || event.metaKey || event.altKey || find("dialog[open]")) return;

@@ -155,3 +155,22 @@ test("keyboard shortcuts navigate, and are disabled while typing", async () => {
   expect(page.url()).toEndWith("/ui/members/add");
   await page.context().close();
 });
+
+test("on a phone, the keys follow a few controls, and CLI equivalents start collapsed", async () => {
+  const { clientUrl } = await cluster.leader();
+  await fetch(`${clientUrl}/api/v1/kv/first`, { method: "PUT", body: "1" });
+  const page = await browser.page(origins(), { width: 390 });
+  for (const path of ["snapshots", "locks", "users", "keys"]) {
+    await visit(page, `${clientUrl}/ui/${path}`);
+    expect([path, await page.locator(".command:visible").count()]).toEqual([path, 0]);
+    await says(page, "summary", "CLI equivalent");
+  }
+  expect((await page.locator("#list-rows tbody").boundingBox())!.y).toBeLessThan(350);
+  const controls = ":is(.page-head, .key-search, .list-head) :is(a, button, input, select, summary):visible";
+  expect(await page.locator(controls).count()).toBeLessThanOrEqual(9);
+  await page.click("#list-actions summary");
+  await says(page, ".dropdown a", "Import");
+  await page.keyboard.press("Escape");
+  expect(await page.locator(".dropdown a:visible").count()).toBe(0);
+  await page.context().close();
+});

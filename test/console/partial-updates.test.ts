@@ -103,6 +103,7 @@ test.each(failures)(
     await open("/users/add");
     const posted: string[] = [];
     page.on("request", (request) => request.method() === "POST" && posted.push(request.postData()!));
+    await page.getByText("CLI equivalent").click();
     await page.fill("#password", "secret");
     await page.fill("#name", "alice");
     await says(page, ".command code", "alice");

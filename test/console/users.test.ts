@@ -178,7 +178,8 @@ test.each([true, false])(
     const typeAndRun = async (type: () => Promise<unknown>, hasText: string | RegExp): Promise<void> => {
       const before = await state();
       await type();
-      if (!scripts) await send(page, "Update command");
+      if (scripts) await page.locator("[data-command-of] details:not([open]) summary").click();
+      else await send(page, "Update command");
       await page.locator(".command code", { hasText }).waitFor();
       expect(await state()).toEqual(before);
       await run(hasText);

@@ -87,17 +87,32 @@ export function Empty({ title, children }: { readonly title: string; readonly ch
 export function Disclosure({
   summary,
   open,
+  class: more,
   children,
 }: {
   readonly summary: Child;
   readonly open?: boolean;
+  readonly class?: string;
   readonly children?: Child;
 }): Html {
   return (
-    <details class="disclosure" open={open}>
+    <details class={more === undefined ? "disclosure" : `disclosure ${more}`} open={open}>
       <summary>
         <Icon name="chevron-right" />
         {summary}
+      </summary>
+      <div>{children}</div>
+    </details>
+  );
+}
+
+/** A button that opens a list of quiet buttons. It works without scripts. */
+export function Dropdown({ label, children }: { readonly label: string; readonly children?: Child }): Html {
+  return (
+    <details class="dropdown">
+      <summary class="button quiet">
+        {label}
+        <Icon name="chevron-down" />
       </summary>
       <div>{children}</div>
     </details>

@@ -33,9 +33,10 @@ export function FormCommand({
       hx-target="find .commands"
       hx-swap="innerHTML ignoreTitle:true"
     >
-      <Commands of={of} />
+      <Commands of={of} id={`${form}-commands`} />
       <p class="without-script">
-        <Button form={form} formaction={url}>
+        {/* The browser expands the commands if the URL points to them. */}
+        <Button form={form} formaction={`${url}#${form}-commands`}>
           Update command
         </Button>
       </p>

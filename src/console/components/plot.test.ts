@@ -1,19 +1,20 @@
 import { expect, test } from "bun:test";
 import sheet from "../../../web/plots.css" with { type: "text" };
+import { marks as markBits } from "../../service/status/series";
 import { lastSpan, rangeNames, spanIn } from "../plot-span";
 import { Query } from "../query";
-import { Plot, ticksOf } from "./plot";
+import { Plot, Sparkline, ticksOf } from "./plot";
 
 const nowMs = 1_800_000_000_000;
 
-function drawn(spikeAt: number, whole = false): string {
+function drawn(spikeAt: number, whole = false, marks: number[] = []): string {
   const values = Array.from({ length: 60 }, (_, at) => (at === spikeAt ? 19_000 : 200));
   return Plot({
     id: "a",
     title: "Raft",
     about: "",
     unit: "rate",
-    marks: [],
+    marks,
     span: lastSpan("5m", nowMs),
     whole,
     lines: [{ name: "m1", colour: 1, values }],
@@ -23,6 +24,18 @@ function drawn(spikeAt: number, whole = false): string {
 test("a single spike is clipped and marked, unless it is the newest point or the full range is requested", () => {
   expect(drawn(10)).toMatch(/clipped \(peak: 19 k\/s.*<span>200 \/s<.*plot-outlier/);
   for (const text of [drawn(59), drawn(10, true)]) expect(text).not.toContain("plot-outlier");
+});
+
+test("frequent events are thinned out and drawn below the plot, and the readout has all of them", () => {
+  const text = drawn(0, false, Array<number>(60).fill(markBits.snapshot));
+  expect(text.match(/y="100%" data-mark=/g)).toHaveLength(60);
+  expect(text.match(/class="plot-mark"[^>]*translate\(0 10\)/g)).toHaveLength(20);
+});
+
+test("a sparkline joins sparse samples, and draws nothing without any", () => {
+  const values = Array<number | null>(12).fill(null);
+  expect(Sparkline({ values }).text).not.toContain('d="M');
+  expect(Sparkline({ values: values.with(2, 1).with(7, 2) }).text).toContain('d="M0 60.0L2 60.0L7 0.0H11"');
 });
 
 test("the number of plotted points stays within bounds for any URL", () => {

@@ -36,10 +36,12 @@ export const formats = {
 
 /** Markers for events on the time axis. They differ in shape, because colors already identify the lines. */
 const markShapes = [
-  { bit: markBits.election, text: "election", path: "M0 -6v12" },
+  { bit: markBits.election, text: "election", path: "M0 -5v10" },
   { bit: markBits.snapshot, text: "snapshot", path: "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0 -6 0" },
   { bit: markBits.membership, text: "membership change", path: "M0 -4l4 4l-4 4l-4 -4z" },
 ] as const;
+/** As a share of the plot's width. */
+const markDistanceMin = 0.04;
 const outlierShape = "M0 -7l4 6h-8z";
 
 /** One line of a plot: the values of a member, oldest first. Null where a value is missing. */
@@ -119,7 +121,7 @@ function TimeAxis({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: nu
         {ticksOf(fromMs, toMs).map(({ at, timeMs, text }) => (
           <svg x={percent(at)}>
             <path d="M0 0v4" />
-            <foreignObject x="-32" y="10" width="64" height="16">
+            <foreignObject x="-32" y="18" width="64" height="16">
               <time datetime={new Date(timeMs).toISOString()}>{text}</time>
             </foreignObject>
           </svg>
@@ -128,6 +130,26 @@ function TimeAxis({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: nu
       <time datetime={new Date(toMs).toISOString()}>UTC</time>
     </div>
   );
+}
+
+/**
+ * Events get a lane below the plot. One that would overlap the previous marker of its kind is not drawn, but the
+ * readout still names it.
+ */
+function Marks({ of, last }: { readonly of: Line["values"]; readonly last: number }): Html {
+  const markers = markShapes.map(({ bit, text, path }) => {
+    let drawnAt = -Infinity;
+    return of.map((bits, at) => {
+      if (((bits ?? 0) & bit) === 0) return undefined;
+      if ((at - drawnAt) / last >= markDistanceMin) drawnAt = at;
+      return (
+        <svg x={percent(at / last)} y="100%" data-mark={text} data-at={at}>
+          {drawnAt === at && <path class="plot-mark" d={path} transform="translate(0 10)" />}
+        </svg>
+      );
+    });
+  });
+  return <>{markers}</>;
 }
 
 export function Plot(input: PlotInput): Html {
@@ -187,17 +209,7 @@ export function Plot(input: PlotInput): Html {
             ))}
           </svg>
           <svg class="signs" aria-hidden="true">
-            {marks.flatMap((bits, at) =>
-              !bits
-                ? []
-                : markShapes
-                    .filter(({ bit }) => bits & bit)
-                    .map(({ text, path }) => (
-                      <svg x={percent(at / last)} y="100%" data-mark={text} data-at={at}>
-                        <path class="plot-mark" d={path} />
-                      </svg>
-                    )),
-            )}
+            <Marks of={marks} last={last} />
             {peak > end &&
               lines.map(({ colour, values }) =>
                 values.map(
@@ -263,6 +275,9 @@ export function Sparkline({ values: all }: Pick<Line, "values">): Html {
   );
   const { peak } = peaksOf([{ values }]);
   const y = (value: number): number => height - (value / (peak || 1)) * height;
+  // An idle cluster has few latency samples. A fainter line joins them, and continues to both edges.
+  const known = values.flatMap((value, at) => (value === null ? [] : [{ at, top: y(value).toFixed(1) }]));
+  const hasGaps = known.length > 0 && known.length < values.length;
   return (
     <svg
       class="sparkline"
@@ -270,8 +285,13 @@ export function Sparkline({ values: all }: Pick<Line, "values">): Html {
       preserveAspectRatio="none"
       aria-hidden="true"
     >
+      {hasGaps && (
+        <path
+          class="gaps"
+          d={`M0 ${known[0]!.top}${known.map(({ at, top }) => `L${at} ${top}`).join("")}H${values.length - 1}`}
+        />
+      )}
       <path d={pathOf(values, y)} />
-      <path class="dots" d={lonePoints(values, y)} />
     </svg>
   );
 }

@@ -4,6 +4,7 @@ import { shellQuoted } from "../../base/text/shell-words";
 import type { Child, Html } from "../html";
 import { type Measured, piecesOf, shortened, spanOf, written } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
+import { Disclosure } from "./boxes";
 import { Button } from "./button";
 
 /** A number with its unit. The unit is greyed out. */
@@ -163,18 +164,23 @@ export interface Command {
   readonly text: string;
 }
 
-/** Commands that do the same as the page, ready to copy. */
+const equivalent = "CLI equivalent";
+
+/** Commands, ready to copy. Those titled "CLI equivalent…" only repeat the page, so they start collapsed. */
 export function Commands({
-  title = "CLI equivalent",
+  title = equivalent,
+  id,
   of,
 }: {
   readonly title?: string;
+  readonly id?: string;
   readonly of: readonly Command[];
 }): Html {
   if (of.length === 0) return <></>;
-  return (
-    <div class="commands">
-      {title !== "" && <p class="label">{title}</p>}
+  const isCollapsed = title.startsWith(equivalent);
+  const list = (
+    <div class="commands" id={id}>
+      {title !== "" && !isCollapsed && <p class="label">{title}</p>}
       {of.map(({ tool, text }) => (
         <div class="command">
           <span class="tool">{tool}</span>
@@ -185,6 +191,13 @@ export function Commands({
         </div>
       ))}
     </div>
+  );
+  return isCollapsed ? (
+    <Disclosure summary={title} class="equivalent">
+      {list}
+    </Disclosure>
+  ) : (
+    list
   );
 }
 

@@ -53,7 +53,7 @@ export function AddTwo({
       title="Add two members"
       lead="A three-member cluster tolerates the failure of any one member. Run these commands on two other machines, replacing ADDRESS. Each member joins as a learner and is promoted automatically once it has caught up."
     >
-      <JoinCommands view={view} request={request} names={["n2", "n3"]} />
+      <JoinCommands view={view} request={request} names={["db-2", "db-3"]} />
     </Section>
   );
 }

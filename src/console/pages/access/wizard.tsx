@@ -122,7 +122,7 @@ function RootFields({ request, problems }: Slips & { readonly request: PageReque
         password. Alternatively, if you have a client certificate for root and the members run with{" "}
         <code class="nowrap">--client-cert-auth</code>, run:
       </p>
-      <Commands title="" of={asCommands(ctl(request, "auth enable"))} />
+      <Commands of={asCommands(ctl(request, "auth enable"))} />
     </NoticeBox>
   );
 }

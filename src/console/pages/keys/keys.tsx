@@ -6,7 +6,7 @@ import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/byte
 import type { Position, Progress, SortField } from "../../../service/browse/key-scanner";
 import { patternsOf } from "../../../service/browse/key-search";
 import { Problem } from "../../../api/http/problem";
-import { Disclosure, Empty } from "../../components/boxes";
+import { Disclosure, Dropdown, Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, QueryForm, Select } from "../../components/form";
 import { Bytes, type Command, Commands } from "../../components/values";
@@ -88,12 +88,20 @@ export const keys: Page = {
     const found = await (scans ? scanned : listed)(request, listUrl);
     const list = { ...found, lines: await withValues(request, found.lines, found.at) };
     const shown = { request, listUrl, list, off: refusalOf(revision, fresh) };
-    const same = listCommands(request, listUrl);
     return {
       title: "Keys",
       wide: true,
       liveFrom: revision === undefined ? stampHref(listUrl.prefix) : undefined,
-      actions: <Actions listUrl={listUrl} off={shown.off} />,
+      actions: (
+        <LinkButton
+          href={address("/ui/key/new", parameter("prefix", listUrl.prefix))}
+          kind="primary"
+          icon="plus"
+          reason={shown.off}
+        >
+          New key
+        </LinkButton>
+      ),
       body: (
         <div>
           {revision !== undefined && (
@@ -115,11 +123,7 @@ export const keys: Page = {
           <div id="list-rows" data-part>
             {list.lines.length === 0 ? <Nothing {...shown} /> : <Rows {...shown} />}
           </div>
-          {same.length > 0 && (
-            <Disclosure summary="CLI equivalent">
-              <Commands title="" of={same} />
-            </Disclosure>
-          )}
+          <Commands of={listCommands(request, listUrl)} />
         </div>
       ),
     };
@@ -202,33 +206,6 @@ async function scanned(request: PageRequest, listUrl: KeyListUrl): Promise<List>
   return { at, lines, next: found.next, count: found.hits, scan: found };
 }
 
-function Actions({ listUrl, off }: { readonly listUrl: KeyListUrl; readonly off: string | undefined }): Html {
-  return (
-    <>
-      <LinkButton
-        href={address("/ui/keys/compare", { ...parameter("prefix", listUrl.prefix), from: listUrl.revision })}
-        icon="git-compare"
-      >
-        Compare
-      </LinkButton>
-      <LinkButton href="/ui/txn" icon="split">
-        Transaction
-      </LinkButton>
-      <LinkButton href="/ui/keys/import" icon="upload" reason={off}>
-        Import
-      </LinkButton>
-      <LinkButton
-        href={address("/ui/key/new", parameter("prefix", listUrl.prefix))}
-        kind="primary"
-        icon="plus"
-        reason={off}
-      >
-        New key
-      </LinkButton>
-    </>
-  );
-}
-
 const levelOptions = [
   { value: "/", text: "/ slash" },
   { value: ".", text: ". dot" },
@@ -255,39 +232,48 @@ function Filter({
 }: Pick<Shown, "request" | "listUrl"> & { readonly problem?: Problem }): Html {
   const delimiter = Buffer.from(listUrl.delimiter).toString();
   const known = levelOptions.some(({ value }) => value === delimiter);
+  // An option that changes which keys are listed must not be hidden.
+  const hasOptions =
+    problem !== undefined ||
+    delimiter !== "/" ||
+    listUrl.revision !== undefined ||
+    request.query.has("values") ||
+    request.query.has("case");
   return (
-    <QueryForm action="/keys" class="inline filter key-filter" role="search">
+    <QueryForm action="/keys" class="inline filter key-filter key-search" role="search">
       <PrefixField prefix={listUrl.prefix} />
       <SearchField search={listUrl.search} />
-      <Field label="Separator" for="delimiter">
-        <Select
-          id="delimiter"
-          name="delimiter"
-          value={delimiter}
-          options={known ? levelOptions : [{ value: delimiter, text: delimiter }, ...levelOptions]}
+      <Button icon="search" label="Search" />
+      <Disclosure summary="Options" open={hasOptions}>
+        <Field label="Separator" for="delimiter">
+          <Select
+            id="delimiter"
+            name="delimiter"
+            value={delimiter}
+            options={known ? levelOptions : [{ value: delimiter, text: delimiter }, ...levelOptions]}
+          />
+        </Field>
+        <Field label="Sort by" for="sort">
+          <Select
+            id="sort"
+            name="sort"
+            value={listUrl.sort}
+            options={sortOptions.filter(
+              ({ value }) => value === "" || value in sortFields || value === listUrl.sort,
+            )}
+          />
+        </Field>
+        <WhenField
+          request={request}
+          name="at"
+          label="As of"
+          value={String(listUrl.revision ?? whenOf(request))}
+          read={problem}
         />
-      </Field>
-      <Field label="Sort by" for="sort">
-        <Select
-          id="sort"
-          name="sort"
-          value={listUrl.sort}
-          options={sortOptions.filter(
-            ({ value }) => value === "" || value in sortFields || value === listUrl.sort,
-          )}
-        />
-      </Field>
-      <WhenField
-        request={request}
-        name="at"
-        label="As of"
-        value={String(listUrl.revision ?? whenOf(request))}
-        read={problem}
-      />
-      <Button icon="search">Search</Button>
-      <div class="filter-choices">
-        <SearchChoices request={request} />
-      </div>
+        <div class="filter-choices">
+          <SearchChoices request={request} />
+        </div>
+      </Disclosure>
     </QueryForm>
   );
 }
@@ -360,34 +346,47 @@ function Head({ request, listUrl, list, off }: Shown): Html {
       </p>
       <div class="actions" id="list-actions" data-part>
         <LinkButton
-          href={address("/ui/watch", { ...parameter("prefix", prefix), ...searchParameters(search) })}
+          href={address("/ui/keys/compare", { ...parameter("prefix", prefix), from: revision })}
           kind="quiet"
-          icon="eye"
+          icon="git-compare"
         >
-          Watch
+          Compare
         </LinkButton>
         {count !== 0 && (
-          <>
-            <LinkButton
-              href={withParameters(action("export"), { rev: revision })}
-              kind="quiet"
-              icon="download"
-            >
-              Export{what}
-            </LinkButton>
-            <LinkButton href={action("copy")} kind="quiet" icon="copy" reason={off}>
-              Copy{what}
-            </LinkButton>
-            {!whole && (
-              <LinkButton href={action("rename")} kind="quiet" icon="pencil" reason={off}>
-                Rename{what}
-              </LinkButton>
-            )}
-            <LinkButton href={action("delete")} kind="quiet" icon="trash-2" reason={off}>
-              Delete{what || (whole ? " all" : " prefix")}
-            </LinkButton>
-          </>
+          <LinkButton href={withParameters(action("export"), { rev: revision })} kind="quiet" icon="download">
+            Export{what}
+          </LinkButton>
         )}
+        <Dropdown label="More">
+          <LinkButton
+            href={address("/ui/watch", { ...parameter("prefix", prefix), ...searchParameters(search) })}
+            kind="quiet"
+            icon="eye"
+          >
+            Watch
+          </LinkButton>
+          <LinkButton href="/ui/txn" kind="quiet" icon="split">
+            Transaction
+          </LinkButton>
+          <LinkButton href="/ui/keys/import" kind="quiet" icon="upload" reason={off}>
+            Import
+          </LinkButton>
+          {count !== 0 && (
+            <>
+              <LinkButton href={action("copy")} kind="quiet" icon="copy" reason={off}>
+                Copy{what}
+              </LinkButton>
+              {!whole && (
+                <LinkButton href={action("rename")} kind="quiet" icon="pencil" reason={off}>
+                  Rename{what}
+                </LinkButton>
+              )}
+              <LinkButton href={action("delete")} kind="quiet" icon="trash-2" reason={off}>
+                Delete{what || (whole ? " all" : " prefix")}
+              </LinkButton>
+            </>
+          )}
+        </Dropdown>
       </div>
     </div>
   );

@@ -53,12 +53,13 @@ export const locksPage = leasePage("/locks", "locks", async (request, { staleNot
           )}
         </Live>
         <div class="section">
-          <Commands of={commands(restCtl(request, "lock --list"), curl(origin, "/locks"))} />
-        </div>
-        <div class="section">
           <Commands
-            title="Acquire a lock or campaign in an election"
-            of={commands(ctl(request, "lock deploy"), ctl(request, "elect scheduler host-1"))}
+            of={commands(
+              restCtl(request, "lock --list"),
+              curl(origin, "/locks"),
+              ctl(request, "lock deploy"),
+              ctl(request, "elect scheduler worker-1"),
+            )}
           />
         </div>
       </>
