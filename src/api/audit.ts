@@ -5,6 +5,8 @@ import type { Call } from "./call";
 export interface AuditEvent {
   /** What was asked for, such as "Auth/UserAdd" or "DELETE /api/v1/members/1f". */
   readonly action: string;
+  /** For an HTTP request, the action in words, such as "Remove a member: 1f". */
+  readonly title?: string;
   /** The target of the action. Never contains a password, a token or a value. */
   readonly detail?: string | undefined;
   /** What was thrown. Absent if the action succeeded. */

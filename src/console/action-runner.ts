@@ -4,6 +4,7 @@ import { refuse } from "../base/errors";
 import type { Answer } from "../api/http/answer";
 import { requestEvent } from "../transport/http/access/audit-event";
 import { Problem } from "../api/http/problem";
+import { auditedRoute } from "./audit-titles";
 import { Form } from "./form";
 import type { Forwarder } from "./forwarder";
 import { loginPath } from "./login";
@@ -111,7 +112,10 @@ export class ActionRunner {
     const session = signIn === undefined ? visit.session : await this.sessions.ofUser(request.origin, signIn);
     const cookie = signIn === undefined ? outcome.cookies?.[0] : session.cookie;
     if (action.personal !== true)
-      options.services.audit.record(visit.call, { ...requestEvent(visit.node), detail: notice?.text });
+      options.services.audit.record(visit.call, {
+        ...requestEvent(visit.node, auditedRoute("POST", visit.path)),
+        detail: notice?.text,
+      });
     // `clicks` records the session's changes as a shell script. Actions that return neither a notice nor a command,
     // such as opening a preview, are not recorded.
     if (action.personal !== true && (notice ?? command) !== undefined) {

@@ -13,7 +13,8 @@ const charactersMax = 256 * 1024;
 
 const head = `#!/usr/bin/env bash
 # Changes made in the Keelson console. Review this script before running it.
-# For authentication, set ETCDCTL_USER and ETCDCTL_PASSWORD. For TLS, set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
+# In secure mode, export KEELSON_SECRET_FILE. Otherwise, and for curl, the script takes its login from ETCDCTL_USER and
+# ETCDCTL_PASSWORD, and its TLS files from ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
 set -euo pipefail`;
 
 /** A curl wrapper that honours the ETCDCTL_* variables and fails on HTTP errors. */

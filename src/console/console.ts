@@ -16,6 +16,7 @@ import { Problem, problemOf } from "../api/http/problem";
 import { rawTarget } from "../api/http/raw-target";
 import { ActionRunner } from "./action-runner";
 import { assetAnswer, assetsPath } from "./assets";
+import { auditedRoute } from "./audit-titles";
 import { sessionApiAnswer, sessionApiPath } from "./explorer/session-api";
 import { type Arrival, Forwarder } from "./forwarder";
 import { livePath } from "./live";
@@ -188,7 +189,10 @@ export class Console implements PathHandler {
     } catch (error) {
       const problem = this.#problemOf(error, visit);
       if (node.method === "POST" || deniesAccess(problem))
-        this.#options.services.audit.record(visit.call, requestEvent(node, problem));
+        this.#options.services.audit.record(
+          visit.call,
+          requestEvent(node, auditedRoute(node.method, path), problem),
+        );
       if (visit.isAuthenticated) await this.#options.services.status.refresh(stripAgeMsMax);
       return this.#renderer.error(visit, problem);
     }
@@ -211,7 +215,8 @@ export class Console implements PathHandler {
     const content = await page.render(request);
     // A slow page must not leave the status bar without a recent status.
     await status.refresh(stripAgeMsMax);
-    if (page.audited === true) audit.record(visit.call, requestEvent(visit.node));
+    if (page.audited === true)
+      audit.record(visit.call, requestEvent(visit.node, auditedRoute("GET", visit.path)));
     return this.#renderer.page(visit, request, page, content);
   }
 

@@ -152,20 +152,22 @@ export function document(input: ShellInput): Html {
 
 /** Names the variables and flags that supply credentials, because displayed commands contain none. */
 function CredentialsHint({ request }: { readonly request: PageRequest }): Html {
-  const variables = [
-    request.needsUser && ["ETCDCTL_USER", "NAME:PASSWORD"],
-    request.origin.startsWith("https:") && ["KEELSON_CERTS_DIR", "DIRECTORY"],
-  ].filter((variable) => variable !== false);
-  if (variables.length === 0) return <></>;
-  const curlFlags = [
-    request.needsUser && "-u NAME",
-    request.origin.startsWith("https:") && "--cacert CA_FILE",
-  ].filter((flag) => flag !== false);
+  const hasTls = request.origin.startsWith("https:");
+  if (!request.needsUser && !hasTls) return <></>;
+  const flags = (user: string): string =>
+    [request.needsUser && `${user} NAME`, hasTls && "--cacert CA_FILE"].filter(Boolean).join(" ");
+  // The secret logs in as root, so other users are not told to use it.
+  const usesSecret = request.services.auth.isRequired && request.may.root;
   return (
     <p class="credentials-hint">
-      To run <code>keelson</code> commands against this cluster, export{" "}
-      {variables.map((variable, at) => [at > 0 && " and ", <code>{variable.join("=")}</code>])}. For{" "}
-      <code>curl</code>, add <code>{curlFlags.join(" ")}</code>.
+      To run <code>keelson</code> commands against this cluster,{" "}
+      {usesSecret ? (
+        <code>export KEELSON_SECRET_FILE="$PWD/cluster.secret"</code>
+      ) : (
+        ["add ", <code>{flags("--user")}</code>]
+      )}
+      . For <code>curl</code>, add <code>{flags("-u")}</code>. See{" "}
+      <a href="/ui/help/production#connect-to-the-cluster">Connect to the cluster</a>.
     </p>
   );
 }

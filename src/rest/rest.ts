@@ -247,8 +247,10 @@ export class RestApi {
     };
   }
 
-  #report({ plain, caller, body, operation }: Exchange, problem?: Problem): void {
-    const event = requestEvent(plain, problem);
+  #report({ plain, caller, body, operation, rawPath }: Exchange, problem?: Problem): void {
+    const asked = operation ?? this.#router.operationOf(plain.method, rawPath);
+    const route = asked && { path: basePath + asked.path, title: asked.summary };
+    const event = requestEvent(plain, route, problem);
     // Audit only the body fields in `auditedFields`, which cannot hold a secret.
     const fields = [...(operation?.auditedFields ?? auditedFields)];
     // The list of fields does not apply to a body that is a bare string or an array, which may be a misplaced password.

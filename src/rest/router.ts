@@ -65,8 +65,10 @@ function routesOf({ path, tail }: Operation): string[] {
 export class Router {
   readonly #app = new Elysia({ strictPath: true });
   readonly #document = new OpenApiDocument(this.#app);
+  readonly #operations: readonly Operation[];
 
   constructor(operations: readonly Operation[], steps: RequestSteps) {
+    this.#operations = operations;
     this.#app
       .onError(({ request, set, error }) => {
         const cause =
@@ -98,6 +100,19 @@ export class Router {
       }
     }
     for (const [route, taken] of methods) this.#refuseOtherMethods(route, taken);
+  }
+
+  /** Names a request that was rejected before routing, for the audit log. */
+  operationOf(method: string, rawPath: string): Operation | undefined {
+    const given = rawPath.slice(basePath.length).split("/");
+    const matches = this.#operations.filter((operation) => {
+      if (operation.method !== method) return false;
+      const wanted = operation.path.split("/");
+      const fits =
+        operation.tail === undefined ? given.length === wanted.length : given.length >= wanted.length;
+      return fits && wanted.every((part, at) => part.startsWith("{") || part === given[at]);
+    });
+    return matches.find(({ path }) => !path.includes("{")) ?? matches[0];
   }
 
   #refuseOtherMethods(route: string, taken: readonly string[]): void {

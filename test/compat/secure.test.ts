@@ -120,6 +120,14 @@ test("of all RPCs, REST operations and console pages, only probes and the login 
   ]);
 });
 
+test("the console does not offer to disable authentication, and names the secret for commands", async () => {
+  const htmlOf = async (path: string) => (await ask(m1, path, {}, cluster.rootTls)).text();
+  for (const path of ["/ui/users", "/ui/palette?find=disable+authentication"])
+    expect(await htmlOf(path)).not.toContain("/ui/users/disable");
+  expect(await htmlOf("/ui/users/disable")).toContain("cannot be disabled");
+  expect(await htmlOf("/ui/users")).toContain("KEELSON_SECRET_FILE");
+});
+
 test("root can log in only with a certificate until its password is set", async () => {
   expect(await statusOf(asRoot(""))).toBe(401);
   expect(await statusOf(asRoot("root"))).toBe(401);

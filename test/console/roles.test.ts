@@ -15,6 +15,7 @@ import { enableUsers, loggedIn, passwordOf } from "../tools/users";
 import { TestBrowser } from "./browser";
 import { reload, visit } from "./navigation";
 import { follow, send, signedIn, signIn } from "./signing-in";
+import { Visitor } from "./visitor";
 import { startSteadyCluster } from "./steady-cluster";
 
 const adminToken = "a-token-of-more-than-sixteen-characters";
@@ -214,9 +215,12 @@ test("the audit log records user, address, action and result for every API, also
     ({ text } = await other.get("/ui/audit?kind=change"));
     return !text.includes("are missing: no response");
   });
-  expect(text).toMatch(
-    /admin token POST \/ui\/roles Role <b> added .* name="reader" permType=READ key="apps\/"/,
-  );
+  expect(text).toMatch(/admin token Add a role Role <b> added .* name="reader" permType=READ key="apps\/"/);
+  await fetch(`${url}/api/v1/kv/a/b`, { method: "DELETE" });
+  const { text: all } = await other.get("/ui/audit");
+  expect(all).toContain("Delete a key: a/b");
+  expect(all.match(/[A-Z]+ \/(?:ui|api)\/\S*/g)).toBeNull();
+  expect((await other.get("/ui/audit?find=add+a+role")).text).toContain("Role <b> added");
 });
 
 test("a dead member is replaced on one page, by its command with root's password, and open lists follow", async () => {

@@ -21,6 +21,7 @@ export async function restore(camera: Camera): Promise<void> {
     const preview = await api.open();
     const opened = preview.replace("/previews", "/ui/restore");
     await camera.visit(page, server.url, {
+      "restore-snapshots": "/ui/snapshots",
       "restore-compare": opened,
       "restore-key": `${opened}/key?k=shop/config`,
       "restore-copy": `${opened}/copy?prefix=shop/`,

@@ -14,7 +14,7 @@ export interface Place {
    * who may submit all of these actions.
    */
   readonly routes: readonly string[];
-  readonly applies?: (view: ClusterView, request: Pick<PageRequest, "needsUser">) => boolean;
+  readonly applies?: (view: ClusterView, request: Pick<PageRequest, "needsUser" | "services">) => boolean;
 }
 
 function place(kind: Place["kind"]) {
@@ -160,7 +160,7 @@ const administration: readonly Place[] = [
     action("Enable authentication", "/ui/users/enable", "auth, turn on, login"),
   ),
   only(
-    (_view, { needsUser }) => needsUser,
+    (_view, { needsUser, services }) => needsUser && !services.auth.isRequired,
     action("Disable authentication", "/ui/users/disable", "auth, turn off"),
   ),
   main("roles", "permissions, authorization, RBAC, ACL, policies", "/role"),

@@ -93,6 +93,7 @@ export class AuditLog implements Audit {
       ...(caller.subject !== undefined && { subject: short(caller.subject) }),
       remote,
       action: short(event.action),
+      ...(event.title !== undefined && { title: short(event.title) }),
       detail: short(event.detail ?? ""),
       result: error === undefined ? "ok" : isDefinite ? "refused" : "unknown",
       ...(error !== undefined && { error: short(messageOf(error)) }),
@@ -115,7 +116,7 @@ export class AuditLog implements Audit {
       return this.#write(entry);
     }
     // Any number of subjects can share a user, so the summary names none.
-    const { subject: _subject, ...ofUser } = entry;
+    const { subject: _subject, title: _title, ...ofUser } = entry;
     this.#counterOf({
       ...ofUser,
       ...(!isUser && { as: "anonymous", user: "" }),

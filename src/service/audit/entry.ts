@@ -17,6 +17,11 @@ export const auditEntryShape = () =>
     subject: Type.Optional(Type.String({ description: "Who acted as the user, after single sign-on." })),
     remote: Type.String({ description: "The address of the client, or of its proxy." }),
     action: Type.String({ description: "The operation, such as Auth/UserAdd." }),
+    title: Type.Optional(
+      Type.String({
+        description: "For REST and the console, the operation in words. May change between releases.",
+      }),
+    ),
     detail: Type.String({ description: "The arguments of the operation." }),
     result: Type.Union(
       auditResults.map((result) => Type.Literal(result)),

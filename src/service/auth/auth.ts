@@ -92,6 +92,11 @@ export class AuthService {
     return create(AuthEnableResponseSchema, await this.#change({ case: "enable", value }, call));
   }
 
+  /** True under `--secure`, where authentication cannot be disabled. */
+  get isRequired(): boolean {
+    return this.#access.isRequired;
+  }
+
   async authDisable(value: AuthDisableRequest, call: Call): Promise<AuthDisableResponse> {
     if (this.#access.isRequired) {
       checkRoot(this.#member, call);

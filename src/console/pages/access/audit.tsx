@@ -46,9 +46,10 @@ const columnsAt = (nowMs: number): readonly Column<AuditEntry>[] => [
   {
     head: "Action",
     bare: true,
-    cell: ({ action, detail, error, count }) => (
+    cell: ({ action, title, detail, error, count }) => (
       <div class="audit-what">
-        <code>{plainText(action)}</code> {plainText(detail)}{" "}
+        <strong title={title && plainText(action)}>{plainText(title ?? action)}</strong>{" "}
+        <span class="muted">{plainText(detail)}</span>{" "}
         {count !== undefined && <Tag>{`repeated ${plural(count, "time")}`}</Tag>}
         {error !== undefined && <div class="muted">{plainText(error)}</div>}
       </div>

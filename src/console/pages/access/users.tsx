@@ -123,7 +123,9 @@ function listContent(request: PageRequest): PageContent {
                 : "All clients have full access. You can create users and roles before you enable authentication."}
             </p>
           </div>
-          {needsUser ? (
+          {request.services.auth.isRequired ? (
+            <p class="muted">Always on in secure mode</p>
+          ) : needsUser ? (
             <LinkButton href="/ui/users/disable">Disable authentication</LinkButton>
           ) : (
             <LinkButton href="/ui/users/enable" kind="primary">
@@ -219,7 +221,7 @@ function UserPermissions({
 
 function userContent(request: PageRequest, user: UserView, { form, problems } = noSlips): PageContent {
   const { name, roles } = user;
-  const fixed = name === "root" && request.needsUser ? "Disable authentication first" : undefined;
+  const fixed = name === "root" && request.needsUser ? "Authentication requires the root user" : undefined;
   const options = rolesOf(request)
     .filter((role) => !roles.includes(role.name))
     .map((role) => ({ value: role.name, text: plainText(role.name) }));

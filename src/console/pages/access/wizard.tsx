@@ -122,7 +122,7 @@ function RootFields({ request, problems }: Slips & { readonly request: PageReque
         password. Alternatively, if you have a client certificate for root and the members run with{" "}
         <code class="nowrap">--client-cert-auth</code>, run:
       </p>
-      <Commands of={asCommands(ctl(request, "auth enable"))} />
+      <Commands title="" of={asCommands(ctl(request, "auth enable"))} />
     </NoticeBox>
   );
 }
@@ -159,6 +159,8 @@ function disableContent(request: PageRequest, problem?: string): PageContent {
   const title = "Disable authentication";
   if (!request.needsUser)
     return { title, trail, body: <Empty title="Authentication is already disabled." /> };
+  if (request.services.auth.isRequired)
+    return { title, trail, body: <Empty title="Authentication cannot be disabled in secure mode." /> };
   return {
     title,
     trail,

@@ -23,6 +23,9 @@ const AuditPage = named("AuditPage", {
       ),
       remote: text("The client address."),
       action: Type.String(),
+      title: Type.Optional(
+        text("For REST and the console, the action in words. May change between releases."),
+      ),
       detail: text("The target of the action. Never contains passwords, tokens or values."),
       result: {
         ...oneOf(auditResults),
