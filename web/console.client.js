@@ -170,6 +170,15 @@ onRequestOf("#updates-stream", "htmx:before:swap", ({ tasks }) => {
   }
 });
 
+// An update must not collapse what the user has expanded.
+onRequestOf("#updates-stream, #updates-poll", "htmx:before:swap", ({ tasks }) => {
+  for (const details of all("[data-live] details[open]")) {
+    const cell = details.closest("[data-live]");
+    const task = tasks.find(({ target }) => target === cell);
+    if (task) all("details", task.fragment)[all("details", cell).indexOf(details)]?.setAttribute("open", "");
+  }
+});
+
 /** A boot id begins with the member's id. Behind a load balancer, updates may come from another member than the page. */
 function isRestart(before, now) {
   return now !== before && now.split("-")[0] === before.split("-")[0];

@@ -44,6 +44,11 @@ test("remote changes appear without a reload, and the page reconnects to a resta
   expect(await page.innerText("main")).not.toContain("--force-new-cluster");
   expect(await page.content()).not.toMatch(/(?:has|there is) no leader/i);
   await page.click(".last-resort summary");
+  // A poll sends every cell again, as does a return from another tab.
+  await page.evaluate(`new Promise((resolve) => {
+    document.querySelector("#updates-poll").addEventListener("htmx:finally:request", () => resolve());
+    htmx.trigger("#updates-poll", "now");
+  })`);
   await says(page, ".last-resort li", "--force-new-cluster");
   await first!.kill();
   await says(page, "#stale", "Stale since");
