@@ -162,6 +162,9 @@ async function three(camera: Camera): Promise<void> {
         "three-not-found": "/ui/members/0000000000000001",
         "three-no-page": "/ui/nothing-here",
       });
+      await page.goto(`${origin}/ui/keys?prefix=config/`);
+      await page.click("#list-actions summary");
+      await camera.take("three-keys-more", page);
       await serveKit(page);
       await camera.visit(page, origin, { "three-kit": kitPath });
       await page.unrouteAll();

@@ -56,7 +56,11 @@ export class DemoCluster {
   #isRemoved = false;
 
   /** Creates the directory, and starts nothing. */
-  constructor(clientPorts: readonly number[], environment: Environment) {
+  constructor(
+    clientPorts: readonly number[],
+    environment: Environment,
+    names: readonly [string, string, string] = memberNames,
+  ) {
     const wanted = memberNames.map((_, at) => clientPorts[at] ?? 0);
     const ports = availablePorts([...wanted, ...memberNames.map(() => 0)]);
     this.unavailablePorts = wanted.filter((port, at) => port !== 0 && port !== ports[at]);
@@ -76,7 +80,7 @@ export class DemoCluster {
       "--backup-log-interval=5s",
       `--backup-to=${this.backupDirectory}`,
     ];
-    this.members = memberNames.map((name, at) => {
+    this.members = names.map((name, at) => {
       const flags = [...shared, `--listen-peer-urls=${peerUrls[at]}`];
       return new DemoMember(name, { port: ports[at]!, directory, flags }, environment, this.#listener);
     });
