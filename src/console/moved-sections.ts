@@ -147,6 +147,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#conditional-writes": "compare-and-set conditions",
     "#history": "history-and-the-past",
     "#watches": "watch",
+    "#jobs": "other-operations",
     "#errors-and-retries": "errors-and-repeated-writes",
     "#take-renew-and-release-a-lock": "leases-and-locks",
     "#add-and-remove-a-member": "the-cluster cluster-administration",
@@ -176,6 +177,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#slow-requests": "why-is-it-slow causes-of-high-latency request-stages",
     "#writes-fail-or-stall": "writes-are-rejected-or-stalled",
     "#permission-is-denied": "authentication-fails-or-permission-is-denied",
+
     "#damaged-database": "background-verification-scrub",
     "space#nospace": "database-space-exceeded",
     "restore#restore-to-a-point-in-time": "keys-were-deleted-or-overwritten-by-mistake",

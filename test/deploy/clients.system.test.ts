@@ -78,7 +78,7 @@ async function startCluster() {
   const names = ["db-1", "db-2", "db-3"];
   for (const name of names)
     await startMember(name, `keelson --peers ${names.join()} --cluster-secret-file cluster.secret --secure`);
-  const connect = "export KEELSON_ENDPOINTS=db-1:2379";
+  const connect = "export KEELSON_ENDPOINTS=db-1:2379 KEELSON_SECRET_FILE=cluster.secret";
   const printed = await start(`${connect}\n${manualBlock("client user")}printf %s "$APP_PASSWORD"`).output();
   env["APP_PASSWORD"] = printed.split("\n").at(-1)!;
 

@@ -29,7 +29,7 @@ Applied 6 changes.
 function newSetup(): string {
   const directory = scratchDir("apply");
   const withRoot = "authentication: true\nusers:\n  - { name: root, passwordFile: root.password }\n";
-  writeFileSync(join(directory, "setup.yaml"), manualBlock("apply file").replace("users:\n", withRoot));
+  writeFileSync(join(directory, "apply.yaml"), manualBlock("apply file").replace("users:\n", withRoot));
   writeFileSync(join(directory, "root.password"), "s3cret-one\r\n");
   return directory;
 }
@@ -65,15 +65,15 @@ test("the command secures a server, can be repeated, and changes its own passwor
       .map((line) => line.split(" ").slice(2));
     expect((await apply(dryRun!)).out).toEndWith("Dry run: 6 changes not applied.\n");
     expect(await apply(real!)).toEqual({ code: 0, out: applyOutput, error: "" });
-    expect(await apply(["-f", "setup.yaml"])).toMatchObject({ code: 0, out: "No changes.\n" });
+    expect(await apply(["-f", "apply.yaml"])).toMatchObject({ code: 0, out: "No changes.\n" });
     expect([await put(url), await put(url, "web:s3cret-web")]).toEqual([401, 201]);
 
     writeFileSync(join(directory, "root.password"), "s3cret-two");
-    expect(await apply(["-f", "setup.yaml"])).toMatchObject({
+    expect(await apply(["-f", "apply.yaml"])).toMatchObject({
       code: 1,
       error: expect.stringContaining("Pass --user"),
     });
-    const asRoot = ["-f", "setup.yaml", "--user=root:s3cret-one", "-w", "json"];
+    const asRoot = ["-f", "apply.yaml", "--user=root:s3cret-one", "-w", "json"];
     const password = { action: "update", kind: "user", name: "root", details: [{ field: "password" }] };
     expect(JSON.parse((await apply(asRoot)).out)).toEqual({
       dryRun: false,
@@ -112,7 +112,7 @@ test("the command secures a server, can be repeated, and changes its own passwor
 test("a new cluster answers no client before its file is applied, and restarts without a leader", async () => {
   const directory = newSetup();
   const flags = [
-    `--apply-file=${join(directory, "setup.yaml")}`,
+    `--apply-file=${join(directory, "apply.yaml")}`,
     "--bcrypt-cost=4",
     "--wait-cluster-ready-timeout=100ms",
   ];
@@ -162,12 +162,12 @@ test("a new cluster answers no client before its file is applied, and restarts w
 
 test("an invalid file stops the start before any data is written", async () => {
   const directory = newSetup();
-  writeFileSync(join(directory, "setup.yaml"), "users:\n  - {name: a, passwordFile: gone}");
+  writeFileSync(join(directory, "apply.yaml"), "users:\n  - {name: a, passwordFile: gone}");
   for (const check of [[], ["--check"]]) {
-    const { code, error } = await keelson(directory, ["--apply-file=setup.yaml", ...check]);
+    const { code, error } = await keelson(directory, ["--apply-file=apply.yaml", ...check]);
     expect([code, error]).toEqual([
       2,
-      expect.stringContaining("--apply-file: setup.yaml:2: users[0].passwordFile"),
+      expect.stringContaining("--apply-file: apply.yaml:2: users[0].passwordFile"),
     ]);
   }
   expect(existsSync(join(directory, "default.keelson", "log"))).toBe(false);
@@ -175,7 +175,7 @@ test("an invalid file stops the start before any data is written", async () => {
 
 test("a password that was replaced under 0.4.0 stays replaced after the upgrade and an edit", async () => {
   const directory = newSetup();
-  const path = join(directory, "setup.yaml");
+  const path = join(directory, "apply.yaml");
   const options = {
     dataDir: join(directory, "data"),
     flags: [`--apply-file=${path}`, "--bcrypt-cost=4"],
@@ -207,7 +207,7 @@ test("a password that was replaced under 0.4.0 stays replaced after the upgrade 
 /** Starts a member with an issuer whose rule grants root, and restarts it after `edit` has changed the file. */
 async function restartedAfter(edit: (issuers: string) => string, hasFlag = true) {
   const directory = newSetup();
-  const path = join(directory, "setup.yaml");
+  const path = join(directory, "apply.yaml");
   const base = readFileSync(path, "utf8");
   const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
   const issuers = `\nissuers: [{name: corp, url: "${url}", audience: a, rules: [{group: admins, user: root}]}]`;
@@ -252,7 +252,7 @@ test("a file that cannot be applied is reported everywhere, but fails no probe",
   );
   expect(await (await page("/api/v1/overview")).text()).not.toContain("wbe");
   for (const probe of ["/livez", "/readyz", "/health"]) expect((await page(probe)).status).toBe(200);
-  const { error } = await keelson(member.directory, ["--apply-file=setup.yaml", "--check"]);
+  const { error } = await keelson(member.directory, ["--apply-file=apply.yaml", "--check"]);
   expect(error).toContain('user "wbe" is not in "users"');
 });
 
@@ -285,6 +285,6 @@ test.each([
 test("without the flag, what the file granted is listed until keelson apply lists it", async () => {
   await using member = await restartedAfter((issuers) => issuers, false);
   expect(await member.asRoot(["doctor"])).toMatch(/--apply-file is not set, .* in effect: issuer "corp"/);
-  await member.asRoot(["apply", "-f", "setup.yaml"]);
+  await member.asRoot(["apply", "-f", "apply.yaml"]);
   expect(await member.asRoot(["doctor"])).not.toContain("still in effect");
 });

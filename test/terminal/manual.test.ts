@@ -87,12 +87,13 @@ test("the commands of managed mode work for a cluster of one, and those of its r
     ...manualBlock("managed start")
       .match(/^keelson (?:keygen|--peers) .*/gm)!
       .map((line) => line.replace("db-1,db-2,db-3", "localhost")),
-    manualBlock("credentials for a client"),
-    "[ -s credentials/web.crt ]",
+
     // `keelson status` exits with 1 for a cluster without redundancy.
     manualBlock("production connect")
       .replace(/db-1\S+/, "localhost:2379")
       .replace("keelson status", ""),
+    manualBlock("credentials for a client"),
+    "[ -s credentials/web.crt ]",
     `${manualBlock("managed restore").trimEnd()} --name db-1 --check`,
   ]);
   expect(problem).toBe("");
@@ -101,6 +102,25 @@ test("the commands of managed mode work for a cluster of one, and those of its r
 test("the setup file's sections for Kubernetes can be applied", async () => {
   const marks = ["setup: events", "setup: tenants"];
   expect(await problemOf(marks.map((mark) => `keelson apply -f - <<'END'\n${manualBlock(mark)}END`))).toBe(
+    "",
+  );
+});
+
+test("a snapshot is fetched from the scheduled backups of a stopped member", async () => {
+  const problem = await problemOf([
+    `keelson apply -f - <<'END'\n${manualBlock("setup: backups")}END`,
+    "keelson backup now; kill $serving; wait $serving || true; trap - EXIT",
+    manualBlock("fetch a snapshot"),
+    "keelson snapshot verify latest.db",
+  ]);
+  expect(problem).toBe("");
+});
+
+test("the manual lists every entry of a new data directory", async () => {
+  const listed = pageText("web/docs/configuration.md")
+    .match(/^\| `.*?\|/gm)!
+    .flatMap((cell) => cell.replace("-N", "-1").match(/[\w.-]+/g)!);
+  expect(await problemOf([`if ls default.keelson | grep -vxE '${listed.join("|")}'; then false; fi`])).toBe(
     "",
   );
 });

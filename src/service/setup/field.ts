@@ -15,7 +15,7 @@ export interface Source {
   items(node: unknown): readonly unknown[] | undefined;
   text(node: unknown): string | undefined;
   isNull(node: unknown): boolean;
-  /** Such as "setup.yaml:3". Undefined if the document has no lines. */
+  /** Such as "apply.yaml:3". Undefined if the document has no lines. */
   placeOf(node: unknown): string | undefined;
 }
 

@@ -125,7 +125,7 @@ async function startSite() {
     },
     /** Adds to the setup file, and applies it. */
     async apply(section: string): Promise<void> {
-      appendFileSync(path("setup.yaml"), section);
+      appendFileSync(path("apply.yaml"), section);
       await run(manualBlock("apply commands"));
     },
     [Symbol.dispose]: () => network[Symbol.dispose](),

@@ -33,7 +33,7 @@ async function restart(request: Request): Promise<Response> {
 
 function shell(script: string): Promise<string> {
   const prelude = `
-    export KEELSON_ENDPOINTS=${cluster.endpoints} KEELSON_SECURE=true KEELSON_CLUSTER_SECRET_FILE=cluster.secret
+    export KEELSON_ENDPOINTS=${cluster.endpoints} KEELSON_SECRET_FILE=cluster.secret
     ssh() { machine=\${1#root@}; eval "\${2//\\/etc\\/keelson\\/secrets/$machine}"; }
     systemctl() { curl -sSf --noproxy '*' http://127.0.0.1:${supervisorPort}/$machine; }
     keytool() { command keytool "$@" -storepass changeit; }
