@@ -25,6 +25,22 @@ test("the manual has fewer than 20,000 hand-written words", () => {
 });
 
 test.each([
+  ["the hosts are db-1, db-2 and so on", /\b(?:keelson|node|host)-\d\b(?!\.\d)|\/\/m\d\b/g],
+  [
+    "the setup file is apply.yaml",
+    /setup\.ya?ml|(?:keelson apply -f|--apply-file)[ =](?!\S*apply\.yaml)\S+\.ya?ml/g,
+  ],
+  [
+    "commands connect with KEELSON_ENDPOINTS and KEELSON_SECRET_FILE",
+    /\bETCDCTL_\w+=|export .*\bKEELSON_(?!ENDPOINTS=|SECRET_FILE=)\w+|\bKEELSON_\w+=\S+ keelson /g,
+  ],
+])("%s", (_, deviation) => {
+  expect(
+    handWritten.flatMap((page) => (pageText(page).match(deviation) ?? []).map((text) => `${page}: ${text}`)),
+  ).toEqual([]);
+});
+
+test.each([
   ["clients", "keelson ctl elect "],
   ["access", "keelson ctl user add "],
   ["backups", "keelson snapshot fetch "],
