@@ -28,6 +28,8 @@ export const hardeningLevel = 5;
 export const accountingLevel = 6;
 /** From this level, members keep a digest of the applied entries, and compare it and their stored state. */
 export const digestLevel = 7;
+/** From this level, every leader honors the members that were added or removed by name (`member/managed/named-change.ts`). */
+export const namedMembersLevel = 7;
 
 /**
  * The format number that a database gets once its cluster has reached `hardeningLevel`. The schema is that of format 2.

@@ -84,7 +84,7 @@ export const commands = {
   },
   managed: {
     group: "cluster",
-    summary: "show, pause or resume automatic repair and scaling",
+    summary: "add, remove or replace a member; show or pause automatic repair",
     load: async () => (await import("./managed/managed")).managedCommand,
   },
   label: {

@@ -10,6 +10,7 @@ const titles: Readonly<Record<string, string>> = {
   "/label": "Name the cluster",
   "/label/remove": "Remove the cluster's name",
   "/members/add": "Add a member",
+  "/members/cancel": "Cancel the addition of a member",
   "/members/:id/promote": "Promote a learner",
   "/members/:id/remove": "Remove a member",
   "/members/:id/lead": "Transfer leadership",

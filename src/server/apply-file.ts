@@ -18,13 +18,19 @@ export class ApplyFile {
     private readonly path: string,
     private readonly setup: Setup,
     private readonly files: StartFiles,
+    /** The absolute paths of the password files that it names. */
+    readonly passwordFiles: readonly string[],
   ) {}
 
   /** Undefined without the flag. Throws {@link BootstrapError} if the file is invalid. */
   static read(options: ServerOptions, files: StartFiles, log: Logger): ApplyFile | undefined {
     try {
-      const setup = openApplyFile(options, process.env, { warn: (warning) => log.warn(warning) });
-      return setup && new ApplyFile(options.applyFile!, setup, files);
+      const passwordFiles: string[] = [];
+      const setup = openApplyFile(options, process.env, {
+        warn: (warning) => log.warn(warning),
+        beforeRead: (path) => passwordFiles.push(path),
+      });
+      return setup && new ApplyFile(options.applyFile!, setup, files, passwordFiles);
     } catch (error) {
       throw error instanceof BadUsage ? new BootstrapError(error.message) : error;
     }

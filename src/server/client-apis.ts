@@ -132,6 +132,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
       takeStallMs: () => monitor.takeStallMs(),
     },
     adminToken: ports.adminToken,
+    passwordFiles: ports.applyFile?.passwordFiles,
   });
 
   let isStopping = false;

@@ -77,6 +77,7 @@ interface HttpApiParts extends HttpApiBasics {
   readonly meter: MeterParts;
   readonly activity: ActivitySources;
   readonly measures: Measures;
+  readonly passwordFiles: readonly string[] | undefined;
   readonly adminToken: string | undefined;
 }
 
@@ -112,6 +113,7 @@ export function createHttpApis(parts: HttpApiParts) {
     label: new LabelService(member),
     managed: new ManagedService(member, {
       settings: measures.settings,
+      passwordFiles: parts.passwordFiles,
       usesDns: options.managed?.peers.some(({ kind }) => kind !== "host") === true,
     }),
     history: new HistoryService(member),

@@ -18,6 +18,8 @@ export const stepKinds = [
   "join-canceled",
   "leader-moved",
   "files-deleted",
+  "addition-requested",
+  "removal-requested",
 ] as const;
 export type StepKind = (typeof stepKinds)[number];
 
@@ -74,7 +76,7 @@ const RecordShape = Type.Object({
   /** The intended number of voters. */
   size: Type.Integer({ minimum: 1 }),
   isPaused: Type.Boolean(),
-  /** True from a request to scale down until the surplus members are removed. Nothing else removes a surplus. */
+  /** True from a request to scale down or to remove a member until the surplus members are removed. Nothing else removes a surplus. */
   isShrinking: Type.Boolean(),
   /** At most one of these is not suspended. */
   joins: Type.Array(JoinShape),
@@ -84,6 +86,13 @@ const RecordShape = Type.Object({
   handover: optional(Type.String()),
   /** The names that scaling removes or has removed. They cannot join until the size grows. */
   departed: Type.Array(Type.String()),
+  /**
+   * The names that an operator has removed. They cannot join until they are added by name, whatever the size.
+   * Absent until the first change by name.
+   */
+  excluded: optional(Type.Array(Type.String())),
+  /** The names that an operator has added, until they vote. `replaces` is removed then. Each has a reserved place. */
+  expected: optional(Type.Array(Type.Object({ name: Type.String(), replaces: optional(Type.String()) }))),
   /** Recent repairs by member name, for the back-off. */
   repairs: Type.Array(Type.Object({ name: Type.String(), count: Type.Integer(), atMs: Type.Number() })),
   /** The latest forced recovery. */

@@ -1,7 +1,10 @@
 /** A real browser that looks at the console, and writes down whatever it should not have met. */
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
 import axeSource from "axe-core/axe.min.js" with { type: "text" };
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
-import { ensureChromium } from "../tools/install";
+import { ensureChromium, ensureDebianProgram, runToEnd } from "../tools/install";
+import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { settled } from "./navigation";
 
@@ -26,6 +29,17 @@ class Incidents {
     });
     page.on("pageerror", (error) => this.found.push(`script: ${error.message}`));
   }
+}
+
+/** A home directory in which Chromium finds the CA, as after importing it. */
+export function homeTrusting(caFile: string): string {
+  const home = scratchDir("browser");
+  const database = join(home, ".pki/nssdb");
+  mkdirSync(database, { recursive: true });
+  const certutil = [ensureDebianProgram("certutil"), "-d", `sql:${database}`];
+  runToEnd([...certutil, "-N", "--empty-password"]);
+  runToEnd([...certutil, "-A", "-n", "Keelson", "-t", "C,,", "-i", caFile]);
+  return home;
 }
 
 export class TestBrowser {

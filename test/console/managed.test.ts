@@ -130,14 +130,14 @@ test("after resuming the cluster grows, and each step is listed, audited once an
   );
 });
 
-test("the console scales after a preview and a confirmation, and its manual pages point there", async () => {
+test("the console scales after a preview and a confirmation, and its member pages use managed mode", async () => {
   const visitor = new Visitor(first.clientUrl);
   const id = (await cluster.voters())[third.name]!;
   expect((await visitor.get("/ui/members")).text).not.toContain("--join");
-  expect((await visitor.get("/ui/members/add")).title).toBe("Scale cluster");
-  expect((await visitor.get(`/ui/members/${id}/remove`)).text).toContain("The intended size remains 3");
-  expect((await visitor.get(`/ui/members/${id}/replace`)).forms.map(({ action }) => action)).not.toContain(
-    `/ui/members/${id}/replace`,
+  expect((await visitor.get("/ui/members/add")).text).toContain("New machine");
+  expect((await visitor.get(`/ui/members/${id}/remove`)).text).toContain("the intended size becomes 2");
+  expect((await visitor.get(`/ui/members/${id}/replace?name=new`)).text).toContain(
+    `${third.name} keeps its vote until new is promoted`,
   );
   expect((await visitor.get("/ui/members/scale?size=16")).status).toBe(422);
   const preview = await visitor.get("/ui/members/scale?size=2");

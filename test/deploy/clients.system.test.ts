@@ -187,7 +187,7 @@ async function runCurlExamples(cluster: Cluster): Promise<void> {
   const steps = blocks.flatMap(({ text }) => stepsOf(text));
   const reader = cluster.start(scriptOf(steps));
   const printedCommand = (): string | undefined =>
-    /"commands":\[("(?:[^"\\]|\\.)*")/.exec(reader.stdout)?.[1];
+    /"command":("keelson (?:[^"\\]|\\.)*")/.exec(reader.stdout)?.[1];
   await reader.until("the command for the new member is printed", () => printedCommand() !== undefined);
   await cluster.startMember("db-4", JSON.parse(printedCommand()!) as string);
   expect(undocumentedOutputs(steps, await reader.output())).toEqual([]);

@@ -35,7 +35,12 @@ export const RequestShape = Type.Union([
     memberId: Type.Optional(HexId),
   }),
   /** A member tells the machine at the peer URL of an unreachable member that the cluster exists. */
-  Type.Object({ kind: Type.Literal("cluster-exists"), name: NameShape }),
+  Type.Object({
+    kind: Type.Literal("cluster-exists"),
+    name: NameShape,
+    /** The sender's, if the members may differ from `--peers`. */
+    peerUrls: Type.Optional(PeerUrlsShape),
+  }),
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
 ]);
 export type ManagedRequest = Static<typeof RequestShape>;

@@ -70,6 +70,8 @@ export class ManagedNode {
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
   #rivals: readonly string[] | undefined;
+  /** The peer URL of a member that misses this one. */
+  #announcedUrl: string | undefined;
   #mayServe = Promise.resolve(true);
   #waiting: Waiting | undefined;
   #isClosed = false;
@@ -111,7 +113,10 @@ export class ManagedNode {
       case "hello":
         return encodeJson(this.#hello(member, request.memberId));
       case "cluster-exists":
-        if (request.name === this.#options.name) this.#forming.clusterExists();
+        if (request.name === this.#options.name) {
+          this.#forming.clusterExists();
+          this.#announcedUrl = request.peerUrls?.[0];
+        }
         return encodeJson({});
       case "join": {
         const stopped: JoinAnswer = {
@@ -441,21 +446,32 @@ export class ManagedNode {
   /** Looks for a cluster to join, or for empty peers with which to form one. */
   async #find(reason: string): Promise<Waiting | undefined> {
     const isEmpty = this.#volumeState === "empty";
-    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: this.#forming.promisedUrls() });
+    const found = await this.#surveyForCluster();
     if (this.#isClosed || (isEmpty && (await this.#forming.follow(found)))) return undefined;
     if (this.#shouldReturnToVote(found)) {
       this.#trouble = this.#sawLeaderAtMs = undefined;
       return undefined;
     }
-    const isRunning = [...found.answers.values()].some(({ cluster }) => cluster !== undefined);
+    const isRunning = hasRunningMember(found);
     if (isEmpty && !isRunning) return this.#forming.advance(found);
     const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
     const waiting = isRunning
       ? await this.#joining.advance(found, reason, hasDiverged)
       : (incompleteness(found) ?? lostQuorum);
+    if (waiting?.reason === "removed") return waiting;
     return (
       waiting && { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` }
     );
+  }
+
+  /** Asks the announced member only if `--peers` leads to none. Its silence must not prevent forming. */
+  async #surveyForCluster(): Promise<Survey> {
+    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: this.#forming.promisedUrls() });
+    if (hasRunningMember(found) || this.#announcedUrl === undefined) return found;
+    const wider = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: [this.#announcedUrl] });
+    if (hasRunningMember(wider)) return wider;
+    this.#announcedUrl = undefined;
+    return found;
   }
 
   #shouldReturnToVote({ answers }: Survey): boolean {
@@ -540,6 +556,10 @@ export class ManagedNode {
     }
     this.#io.waiting?.(waiting);
   }
+}
+
+function hasRunningMember({ answers }: Survey): boolean {
+  return [...answers.values()].some(({ cluster }) => cluster !== undefined);
 }
 
 function reasonOf({ cause, reason }: Trouble): string {

@@ -192,10 +192,12 @@ export async function supervise(
    */
   const announcing = new Set<MemberId>();
   function announceCluster(): void {
+    // After changes by name, the absent member's `--peers` may list none of the current members.
+    const sender = member.managed.record?.excluded !== undefined && { peerUrls: [...options.peerUrls] };
     for (const { ID, name: absent, peerURLs } of member.state.cluster.members()) {
       if (absent === "" || member.newestLevelOf(ID) !== undefined || announcing.has(ID)) continue;
       announcing.add(ID);
-      const request = { kind: "cluster-exists", name: absent } as const;
+      const request = { kind: "cluster-exists", name: absent, ...sender } as const;
       const done = () => announcing.delete(ID);
       ask(io, peerURLs[0]!, request, Type.Unknown(), 2 * announceMs).then(done, done);
     }

@@ -48,10 +48,10 @@ export class ManagedClient {
   }
 
   /** Sends a change to a member that has a leader. Repeating any of these changes is harmless. */
-  async change<Body>(method: "PUT" | "POST", path: string, json?: object): Promise<Body> {
+  async change<Body>(method: "PUT" | "POST" | "DELETE", path: string, json?: object): Promise<Body> {
     const { stale, managed, waiting } = await this.read();
     const why = waiting.map(({ message }) => message).join(" ");
-    if (stale) throw new Unavailable(why || "the cluster has no leader");
+    if (stale) throw new Unavailable(why || "this member cannot reach a leader");
     if (!managed) throw new Error(why || notManagedText);
     return this.#request<Body>(this.#source!, method, path, json);
   }
@@ -93,7 +93,9 @@ export class ManagedClient {
         `${endpoint}: ${typeof problem?.detail === "string" ? problem.detail : `HTTP ${status}`}`,
       );
     if (problem?.type === "urn:keelson:problem:not-found")
-      throw new Error(`${endpoint}: this member runs a version that does not support managed mode`);
+      throw new Error(
+        `${endpoint}: this member runs a version that does not support ${path === "/managed" ? "managed mode" : "this command"}`,
+      );
     throw new Error(`${endpoint}: ${refusalOf(response)}`);
   }
 }

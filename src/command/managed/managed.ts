@@ -1,4 +1,4 @@
-/** The command `keelson managed`, which shows, pauses and resumes the automatic steps of a managed cluster. */
+/** The command `keelson managed`, which changes the members of a managed cluster, and shows or pauses its automatic steps. */
 import { printableJson } from "../../base/text/printable-json";
 import { formatTime } from "../../base/text/time";
 import type { ManagedJson } from "../../rest/operations/managed";
@@ -7,6 +7,7 @@ import { printLines, printPainted } from "../framework/output";
 import { hanging, type Screen, screenFor } from "../framework/screen";
 import { safe } from "../inspect/screen";
 import { notManagedText } from "./client";
+import { memberCommands } from "./members";
 import { conventions, exitCodes, Session, sessionFlags, timeoutFlag } from "./session";
 
 const flags = { timeout: timeoutFlag("15s"), ...sessionFlags };
@@ -64,6 +65,7 @@ function statusLines(state: ManagedJson, screen: Screen): string[] {
     ]),
     ...list("State", [state.paused ? "paused" : "active"]),
     ...list("Members", [members.join(", ")]),
+    ...list("Removed", state.excluded ? [state.excluded.join(", ")] : []),
     ...list(
       "Waiting",
       state.waiting.map(({ message }) => message),
@@ -77,9 +79,10 @@ function statusLines(state: ManagedJson, screen: Screen): string[] {
 
 export const managedCommand: Command = {
   conventions,
-  examples: ["% status", "% pause"],
+  examples: ["% status", "% add db-4", "% pause"],
   commands: {
     status: statusCommand,
+    ...memberCommands,
     pause: pauseCommand("pause", "pause automatic repair and scaling", "Managed mode is paused."),
     resume: pauseCommand("resume", "resume automatic repair and scaling", "Managed mode has resumed."),
   },

@@ -22,7 +22,8 @@ export const scaleCommand = command({
   usage: "<size>",
   details:
     "When scaling down, the command removes the members whose names sort last, and returns once the " +
-    "removals are committed. When scaling up, it prints the command that starts a new member, and " +
+    "removals are committed. To choose the member, use `keelson managed remove`. " +
+    "When scaling up, it prints the command that starts a new member, and " +
     "returns once the new size is committed. Exit code: 0 " +
     "success, 1 failure, 2 invalid usage, 3 the size is set but has not been reached yet.",
   examples: ["% 3", "% 5 --wait --timeout 10m", "% 1 --dry-run -w json"],
@@ -111,7 +112,7 @@ async function awaitSize(
       return "managed mode is paused; the size takes effect after `keelson managed resume`";
     const messages = state.waiting.filter(({ reason }) => reason !== "removed").map(({ message }) => message);
     const progress = state.stale
-      ? "the cluster has no leader"
+      ? "this member cannot reach a leader"
       : `the cluster has ${plural(state.voters, "voting member")}`;
     throw new Unavailable(messages.join(" ") || progress);
   };

@@ -2,7 +2,7 @@
 /** The section about managed mode on the Members page: intended size, what is waiting, and the recent steps. */
 import { plural } from "../../base/text/format";
 import type { NewMembers } from "../../service/managed/new-members";
-import { type ManagedState, type Step, waitText } from "../../service/managed/state";
+import { type ManagedState, type NamedChange, type Step, waitText } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { NoticeBox, Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
@@ -12,6 +12,7 @@ import { State } from "../components/state";
 import { type Column, Table } from "../components/table";
 import { Commands, Fact, Facts, Time } from "../components/values";
 import type { Html } from "../html";
+import { address } from "../query";
 import { plainText } from "../words";
 
 const stepsShown = 20;
@@ -19,6 +20,24 @@ const stepsShown = 20;
 /** Whether the leader adds, replaces and promotes members automatically. */
 export function isManaged({ managed }: Pick<ClusterView, "managed">): boolean {
   return managed?.size !== undefined;
+}
+
+/** `oldId` distinguishes a replaced member from a new one with the same name. */
+export function progressAddress(
+  { add, remove }: { readonly [Key in keyof NamedChange]?: string | undefined },
+  oldId?: string,
+): string {
+  return address("/ui/members/progress", { add, remove, id: add === remove ? oldId : undefined });
+}
+
+export function PausedNotice(): Html {
+  return (
+    <NoticeBox tone="warn" title="Managed mode is paused">
+      <p>
+        The change takes effect when you <a href="/ui/members/resume">resume managed mode</a>.
+      </p>
+    </NoticeBox>
+  );
 }
 
 export function ManagedSection({
@@ -43,7 +62,7 @@ export function ManagedSection({
       id="managed"
       actions={
         <Live id="managed-toggle" class="actions" still>
-          {size !== undefined && toggle}
+          {size !== undefined && [<LinkButton href="/ui/members/scale">Scale cluster</LinkButton>, toggle]}
         </Live>
       }
     >
@@ -64,7 +83,7 @@ export function ManagedSection({
 }
 
 function ManagedFacts({ managed, size }: { readonly managed: ManagedState; readonly size: number }): Html {
-  const { voters, isPaused, members } = managed;
+  const { voters, isPaused, members, expected, excluded } = managed;
   const changing = members.filter(({ state }) => state !== "voter");
   return (
     <Facts class="compact">
@@ -82,6 +101,12 @@ function ManagedFacts({ managed, size }: { readonly managed: ManagedState; reado
           {changing.map(({ name, state }) => `${plainText(name)} (${state})`).join(", ")}
         </Fact>
       )}
+      {expected.map(({ name, replaces }) => (
+        <Fact label={replaces === undefined ? "Adding" : `Replacing ${plainText(replaces)} with`}>
+          <a href={progressAddress({ add: name, remove: replaces })}>{plainText(name)}</a>
+        </Fact>
+      ))}
+      {excluded.length > 0 && <Fact label="Cannot rejoin until added">{plainText(excluded.join(", "))}</Fact>}
     </Facts>
   );
 }

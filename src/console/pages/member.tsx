@@ -165,7 +165,7 @@ function Actions({ member: shown, view }: { readonly member: MemberView; readonl
             shown.id === view.leader
               ? "This member is already the leader"
               : view.leader === undefined
-                ? "The cluster has no leader"
+                ? "This member cannot reach a leader"
                 : undefined
           }
         >

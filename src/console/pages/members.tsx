@@ -22,7 +22,7 @@ export const unknown = <span class="unknown">–</span>;
 
 /**
  * The button to add a member. If a member is unreachable, a button to replace that member is offered, because the
- * leader would refuse to add a member. A managed cluster is scaled instead, and replaces members automatically.
+ * leader would refuse to add a member. A managed cluster can add one at any time.
  */
 export function GrowButton({
   view,
@@ -43,14 +43,14 @@ export function GrowButton({
         >{`Replace ${nameOf(silent)}`}</LinkButton>
       )}
       <LinkButton
-        href={isManaged(view) ? "/ui/members/scale" : "/ui/members/add"}
+        href="/ui/members/add"
         kind={silent === undefined && isMain ? "primary" : "secondary"}
         reason={
           view.verdict.kind === "no-quorum" ? "Membership cannot be changed without a quorum" : undefined
         }
-        {...(!isManaged(view) && { icon: "plus" })}
+        icon="plus"
       >
-        {isManaged(view) ? "Scale cluster" : "Add member"}
+        Add member
       </LinkButton>
     </Live>
   );
@@ -344,7 +344,9 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
           {member.learner && !isManaged(view) && (
             <LinkButton href={`/ui/members/${member.id}/promote`}>Promote</LinkButton>
           )}
-          {isSilent(member) && <LinkButton href={`/ui/members/${member.id}/replace`}>Replace</LinkButton>}
+          {(isManaged(view) || view.members.length > 1) && (
+            <LinkButton href={`/ui/members/${member.id}/replace`}>Replace</LinkButton>
+          )}
           {view.members.length > 1 && (
             <LinkButton href={`/ui/members/${member.id}/remove`}>Remove</LinkButton>
           )}

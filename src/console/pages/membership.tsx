@@ -23,7 +23,9 @@ import { freeName, nameOf } from "../words";
 import { memberOf } from "./member";
 import { JoinCommands } from "../components/join";
 import { isManaged } from "./managed";
+import { cancelAddition, changeContent, doCancelAddition, runChange } from "./member-change";
 import { ctlCommand, memberArgument, memberCommand, moveLeaderCommand } from "./member-commands";
+import { memberProgress } from "./member-progress";
 import { scaleContent } from "./scale";
 
 const trail = [{ text: "Members", href: "/ui/members" }];
@@ -123,7 +125,11 @@ export function newMemberProblems(
 async function addContent(request: PageRequest): Promise<PageContent> {
   const { services, query } = request;
   const view = services.status.view(request.call);
-  if (isManaged(view)) return scaleContent(request, undefined);
+  if (isManaged(view)) {
+    return services.managed.canChooseMembers
+      ? changeContent(request, { verb: "add", name: query.text("name") })
+      : scaleContent(request, String(view.managed!.size! + 1));
+  }
   const text = query.text("url");
   const voter = query.text("kind") === "voter";
   const [name = "", clientUrl = ""] = [query.text("name")?.trim(), query.text("client")?.trim()];
@@ -159,7 +165,7 @@ async function addContent(request: PageRequest): Promise<PageContent> {
                 mono
                 width={36}
                 value={text}
-                placeholder="http://10.0.0.4:2380"
+                placeholder="http://db-4:2380"
                 required
                 invalid={wrong !== undefined}
               />
@@ -267,6 +273,8 @@ const doAddMember: Action = {
   permission: "root",
   async run(request) {
     const { form, services } = request;
+    if (isManaged(services.status.view(request.call)))
+      return runChange(request, { verb: "add", name: form.text("name") ?? "" });
     const { urls, problem } = peerUrlsOf(form.text("url") ?? "");
     const learner = form.text("kind") !== "voter";
     const [name = "", clientUrl = ""] = [form.text("name"), form.text("client")];
@@ -360,9 +368,15 @@ const doPromoteMember: Action = {
   },
 };
 
+/** During an upgrade, and for a member that holds no place, only etcd's removal by id is possible. */
+function isRemovedByName({ services: { managed } }: PageRequest, { id }: MemberView): boolean {
+  return managed.knowsNames && managed.nameOf(id) !== undefined;
+}
+
 async function removeContent(request: PageRequest, problem?: string): Promise<PageContent> {
   const view = request.services.status.view(request.call);
   const shown = memberOf(view, request.path["id"]);
+  if (isRemovedByName(request, shown)) return changeContent(request, { verb: "remove", old: shown });
   const name = nameOf(shown);
   const preview = await request.services.overview.preview({ kind: "remove", id: idOf(shown) });
   return {
@@ -438,6 +452,7 @@ const doRemoveMember: Action = {
   async run(request: PostRequest) {
     const { services, form, path } = request;
     const shown = memberOf(services.status.view(request.call), path["id"]);
+    if (isRemovedByName(request, shown)) return runChange(request, { verb: "remove", old: shown });
     const name = nameOf(shown);
     if (form.text("confirm")?.trim() !== name) {
       return {
@@ -446,13 +461,14 @@ const doRemoveMember: Action = {
       };
     }
     const command = memberCommand(request, "remove", shown).text;
+    const rejoins = services.managed.nameOf(shown.id) === undefined ? "" : ", but rejoins if it is running";
     const removal = create(MemberRemoveRequestSchema, { ID: idOf(shown) });
     const { members } = await services.cluster.memberRemove(removal);
     return {
       kind: "done",
       to: "/ui/members",
       command,
-      notice: { tone: "ok", text: `${name} was removed. ${votersNow(members)}` },
+      notice: { tone: "ok", text: `${name} was removed${rejoins}. ${votersNow(members)}` },
     };
   },
 };
@@ -485,7 +501,7 @@ const moveLeader: Page = {
               <Panel>
                 <p>
                   {leader === undefined
-                    ? "Leadership cannot be transferred because the cluster has no leader."
+                    ? "Leadership cannot be transferred because this member cannot reach a leader."
                     : `Leadership will be transferred from ${nameOf(leader)} to ${name}. The quorum does not change.`}
                 </p>
                 <p class="muted">
@@ -540,9 +556,17 @@ function votersNow(members: readonly { readonly isLearner: boolean }[]): string 
   return `The cluster has ${plural(voters, "voting member")}; quorum is ${Math.floor(voters / 2) + 1}.`;
 }
 
-export const membershipPages: readonly Page[] = [addMember, promoteMember, removeMember, moveLeader];
+export const membershipPages: readonly Page[] = [
+  addMember,
+  cancelAddition,
+  memberProgress,
+  promoteMember,
+  removeMember,
+  moveLeader,
+];
 export const membershipActions: readonly Action[] = [
   doAddMember,
+  doCancelAddition,
   doPromoteMember,
   doRemoveMember,
   doMoveLeader,

@@ -5,7 +5,6 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { MemberListRequestSchema, MemberRemoveRequestSchema } from "../../proto/gen/etcd/rpc_pb";
-import { hasPods, replaceAdvice } from "../../service/status/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { Problem } from "../../api/http/problem";
 import { NoticeBox } from "../components/boxes";
@@ -23,9 +22,10 @@ import { address, type Query } from "../query";
 import { plural } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
 import { lagOf, nameOf, plainText } from "../words";
-import { isManaged, Waiting } from "./managed";
+import { isManaged } from "./managed";
 import { memberOf } from "./member";
 import { Feed, MemberStateWords } from "./members";
+import { changeContent, runChange } from "./member-change";
 import { memberCommand } from "./member-commands";
 import { idOf, peerUrlsOf, newMemberSettings, newMemberProblems } from "./membership";
 
@@ -193,35 +193,13 @@ function Progress({
   );
 }
 
-/** In managed mode, the leader removes the old member when its replacement asks to join. */
-function automaticReplacement(view: ClusterView, id: string | undefined): PageContent {
-  const old = view.members.find((member) => member.id === id);
-  const name = old === undefined ? "the old member" : nameOf(old);
-  return {
-    title: old === undefined ? "Replace member" : `Replace ${name}`,
-    trail,
-    body: (
-      <Live id="steps" as="div" class="narrow-page stack" still>
-        {old === undefined ? (
-          <p role="status">
-            This member ID is not in the cluster. The <a href="/ui/members#managed">Members</a> page shows
-            recent automatic actions.
-          </p>
-        ) : (
-          <>
-            <p>
-              <MemberStateWords member={old} view={view} />
-            </p>
-            <p>{`${hasPods(view.deployment) ? replaceAdvice(view.deployment, name) : `In managed mode, stop ${name} and start its replacement with the same name and flags, and an empty data directory.`} The leader then removes the old member ID, adds a learner, and promotes it. The remaining members must have a quorum without ${name}.`}</p>
-            <p>
-              To use another name, <a href={`/ui/members/${old.id}/remove`}>{`remove ${name}`}</a> first.
-            </p>
-          </>
-        )}
-        <Waiting managed={view.managed!} />
-      </Live>
-    ),
-  };
+/** In managed mode, the leader replaces a member that holds a place. */
+function managedMember({ services, path, call }: PageRequest): MemberView {
+  const old = memberOf(services.status.view(call), path["id"]);
+  if (services.managed.nameOf(old.id) !== undefined) return old;
+  throw new Problem("conflict", `${nameOf(old)} was added outside managed mode.`, {
+    fix: "Remove it, and then add the new member.",
+  });
 }
 
 export const replaceMember: Page = {
@@ -230,7 +208,11 @@ export const replaceMember: Page = {
   async render(request) {
     const { services, query, path, call } = request;
     if (isManaged(services.status.view(call)))
-      return automaticReplacement(services.status.view(call), path["id"]);
+      return changeContent(request, {
+        verb: "replace",
+        old: managedMember(request),
+        name: query.text("name"),
+      });
     const isListed = () => services.status.view(call).members.some(({ id }) => id === path["id"]);
     // The leader has confirmed the removal, but this member may not have applied it yet. A linearizable read waits
     // until it has.
@@ -262,6 +244,12 @@ export const doReplaceMember: Action = {
   async run(request) {
     const { services, form, path, call } = request;
     const view = services.status.view(call);
+    if (isManaged(view))
+      return runChange(request, {
+        verb: "replace",
+        old: managedMember(request),
+        name: form.text("name") ?? "",
+      });
     const old = memberOf(view, path["id"]);
     const name = nameOf(old);
     const next = successorOf(form);

@@ -2,7 +2,13 @@
 /** Pages that scale, pause and resume a managed cluster. Each first shows its effect. */
 import { plural } from "../../base/text/format";
 import type { NewMembers } from "../../service/managed/new-members";
-import { clusterSizeMax, type ManagedState, type ScalePlan } from "../../service/managed/state";
+import {
+  clusterSizeMax,
+  downWarning,
+  type ManagedState,
+  type ScalePlan,
+  sizeWarnings,
+} from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { type Preview, quorumView } from "../../service/status/overview";
 import { Empty, NoticeBox, Section } from "../components/boxes";
@@ -17,13 +23,13 @@ import type { Action, Page, PageContent, PageRequest } from "../page";
 import { isFresh } from "../../service/status/member-state";
 import { nameOf, plainText } from "../words";
 import { keelson } from "./keys/commands";
-import { isManaged, StartCommands, Waiting } from "./managed";
+import { isManaged, PausedNotice, StartCommands, Waiting } from "./managed";
 
 const trail = [{ text: "Members", href: "/ui/members" }];
 const back = "/ui/members";
 const route = { section: "members", permission: "root" } as const;
 
-function notManaged(title: string): PageContent {
+export function notManaged(title: string): PageContent {
   const body = (
     <Empty title="This cluster is not in managed mode.">
       <p>Start all members with --peers to enable automatic scaling and repair.</p>
@@ -39,7 +45,10 @@ function sizeOf(text: string): number | undefined {
 }
 
 /** The quorum before and after. Members that are still to join are assumed to answer. */
-function quorumPreview(view: ClusterView, { size, removes, warnings }: ScalePlan): Preview {
+export function quorumPreview(
+  view: ClusterView,
+  { size, previousSize, removes }: Pick<ScalePlan, "size" | "previousSize" | "removes">,
+): Preview {
   const voters = view.members.filter(({ learner }) => !learner);
   const staying = voters.filter(({ name, id }) => !removes.includes(name || id));
   const joining = Array.from({ length: Math.max(0, size - staying.length) }, () => "new");
@@ -52,8 +61,12 @@ function quorumPreview(view: ClusterView, { size, removes, warnings }: ScalePlan
   const [before, after] = [quorumOf(voters, []), quorumOf(staying, joining)];
   const down = staying.filter((member) => !canVote(member)).map(nameOf);
   // `QuorumChange` has its own remark about growing to an even size.
-  const problems = after.voters.length > before.voters.length ? [] : [...warnings];
-  if (after.spare < 0) problems.unshift(`Scaling would wait until ${down.join(", ")} can be reached.`);
+  const problems =
+    after.voters.length > before.voters.length || size === previousSize
+      ? []
+      : sizeWarnings(size, previousSize);
+  if (after.spare < 0) problems.unshift(`The change would wait until ${down.join(", ")} can be reached.`);
+  else if (down.length > 0) problems.unshift(downWarning(down));
   return { before, after, needed: [], problems };
 }
 
@@ -61,13 +74,16 @@ function ScaleEffect({
   view,
   plan,
   start,
+  canChoose,
 }: {
+  readonly canChoose: boolean;
   readonly view: ClusterView;
   readonly plan: ScalePlan;
   readonly start: NewMembers;
 }): Html {
   const { removes, adds, isPaused } = plan;
   const leaving = view.members.filter(({ name, id }) => removes.includes(name || id));
+  const down = view.members.filter((member) => !isFresh(member) && !leaving.includes(member));
   return (
     <>
       {removes.length > 0 && (
@@ -84,12 +100,17 @@ function ScaleEffect({
         </>
       )}
       {removes.length === 0 && adds === 0 && <p>No member is added or removed.</p>}
-      {isPaused && (
-        <NoticeBox tone="warn" title="Managed mode is paused">
-          <p>The new size takes effect when you resume managed mode.</p>
-        </NoticeBox>
-      )}
+      {isPaused && <PausedNotice />}
       <QuorumChange preview={quorumPreview(view, plan)} view={view} />
+      {canChoose && removes.length > 0 && down.length > 0 && (
+        <div class="actions">
+          {down.map((member) => (
+            <LinkButton
+              href={`/ui/members/${member.id}/remove`}
+            >{`Remove ${nameOf(member)} instead`}</LinkButton>
+          ))}
+        </div>
+      )}
       {view.deployment === "helm" && (
         <NoticeBox tone="warn" title={`Set the Helm value replicas to ${plan.size} instead`}>
           <p>The next Helm upgrade resets the size to that value.</p>
@@ -130,7 +151,7 @@ export async function scaleContent(
               required
               value={typed ?? view.managed!.size}
               problem={isWrong ? `Enter an integer from 1 to ${clusterSizeMax}.` : undefined}
-              help={`Currently ${view.managed!.size}. In managed mode, members are added and removed by changing this number.`}
+              help={`Currently ${view.managed!.size}. Scaling down removes the members whose names sort last.`}
             />
             <Button kind={plan === undefined ? "primary" : "secondary"}>Preview</Button>
           </QueryForm>
@@ -145,7 +166,12 @@ export async function scaleContent(
               back={back}
               commands={commands}
               effect={
-                <ScaleEffect view={view} plan={plan} start={request.services.managed.newMembers(plan.size)} />
+                <ScaleEffect
+                  canChoose={request.services.managed.canChooseMembers}
+                  view={view}
+                  plan={plan}
+                  start={request.services.managed.newMembers(plan.size)}
+                />
               }
             >
               <input type="hidden" name="size" value={plan.size} />

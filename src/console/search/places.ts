@@ -43,7 +43,7 @@ const cluster: readonly Place[] = [
   main("activity", "top, clients, requests, slow requests, errors, hot keys, load"),
   main("metrics", "charts, graphs, plots, latency, throughput, CPU, memory, monitoring"),
   main("doctor", "diagnose, troubleshooting, checks, problems, certificate, certificate expiry"),
-  action("Add a member", "/ui/members/add", "join, new node, learner"),
+  action("Add a member", "/ui/members/add", "join, new node, learner", "/members/progress /members/cancel"),
   action("Promote a learner", "/ui/members", "member, voting", "/members/:id/promote"),
   action("Transfer leadership", "/ui/members", "transfer leader, move leader, failover", "/members/:id/lead"),
   action("Replace a member", "/ui/members", "failed node, dead", "/members/:id/replace"),

@@ -1,14 +1,17 @@
 /** Decides whether a member may begin to join: in place of its old id (a repair), or in a free place. */
 import { formatDurationMs } from "../../base/text/duration";
 import { shortened } from "../../base/text/format";
+import { shellQuoted } from "../../base/text/shell-words";
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { Join, ManagedRecord } from "../../state/managed-record";
 import {
   activeJoin,
+  awaitedNames,
   compareNames,
   type Facts,
   idOf,
+  isExcluded,
   memberOf,
   namesakesOf,
   placesOf,
@@ -49,6 +52,7 @@ export const paused: Waiting = {
 export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Admission {
   const { record } = facts;
   const { name, memberId } = request;
+  if (isExcluded(record, name)) return { kind: "wait", waiting: departed(name, record) };
   if (record.isPaused) return { kind: "wait", waiting: paused };
   if (record.joins.some((join) => join.memberId === memberId && join.name === name)) return { kind: "begun" };
   const id = idOf(memberId);
@@ -140,9 +144,16 @@ function growthObstacle(name: string, facts: AdmissionFacts): Waiting | undefine
   const { record } = facts;
   if (record.departed.includes(name)) return departed(name, record);
   const ahead = facts.applicants.filter(
-    (other) => compareNames(other, name) < 0 && !record.departed.includes(other),
+    (other) =>
+      compareNames(other, name) < 0 && !record.departed.includes(other) && !isExcluded(record, other),
   );
-  if (placesOf(facts).length + ahead.length >= record.size) {
+  const awaited = awaitedNames(facts);
+  const taken = placesOf(facts).length;
+  if (awaited.length > 0 && !awaited.includes(name) && taken + awaited.length >= record.size) {
+    const message = `cannot add ${name} because the cluster is waiting for ${awaited.join(", ")}; check --name, or run ${addCommand(name)}`;
+    return { reason: "no-place", message };
+  }
+  if (taken + (awaited.includes(name) ? 0 : new Set([...ahead, ...awaited]).size) >= record.size) {
     const message =
       `cannot add ${name} because the cluster has reached its intended size of ${record.size}; run ` +
       `\`keelson scale ${record.size + 1}\`, or remove the member that ${name} replaces`;
@@ -158,8 +169,12 @@ function otherJoin(name: string, record: ManagedRecord): Waiting | undefined {
   return { reason: "busy", message: `${active.name} is joining; members join one at a time` };
 }
 
-function departed(name: string, { size }: ManagedRecord): Waiting {
-  const message = `scaling to ${size} removes ${name} from the cluster; stop it, or run \`keelson scale\` with a larger size`;
+export const addCommand = (name: string): string => `\`keelson managed add ${shellQuoted(name)}\``;
+
+function departed(name: string, record: ManagedRecord): Waiting {
+  const message = isExcluded(record, name)
+    ? `${name} was removed by an operator; stop it, or run ${addCommand(name)} to add it again`
+    : `scaling to ${record.size} removes ${name} from the cluster; stop it, or run \`keelson scale\` with a larger size`;
   return { reason: "removed", message };
 }
 

@@ -3,7 +3,7 @@
  * starts after a pause or a new size has been acknowledged.
  */
 import { refuse, refuseApplied, StoreError } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { hardeningLevel, namedMembersLevel } from "../../base/feature-level";
 import { plural } from "../../base/text/format";
 import { type ClusterId, hexId, type LogIndex, type MemberId, type Term } from "../../base/ids";
 import { etcdClusterVersion } from "../../base/version";
@@ -26,6 +26,7 @@ import {
   type Update,
   votersOf,
 } from "./facts";
+import { decideChange } from "./named-change";
 import { nextAction, noQuorumWithout, unreachableVoters } from "./next-action";
 import { type ProbeParts, Probes } from "./probes";
 import type {
@@ -34,6 +35,7 @@ import type {
   JoinRequest,
   LeaderRequest,
   ManagedOptions,
+  NamedChange,
   Verdict,
   Waiting,
 } from "./protocol";
@@ -154,6 +156,8 @@ export class Controller {
       switch (request.kind) {
         case "scale":
           return this.#scale(request.size, record);
+        case "change":
+          return this.#change(request.change);
         case "pause":
           return this.#pause(request.isPaused, record);
         case "leader-moved":
@@ -348,6 +352,18 @@ export class Controller {
     const next = resized(size, this.#facts());
     const step: NewStep = { kind: "size-changed", reason: `scaled from ${record.size} to ${size}` };
     await this.#write(size === record.size ? { record: next } : { record: next, step });
+    this.#checkedAtMs = Number.NEGATIVE_INFINITY;
+    this.#waiting = undefined;
+    return {};
+  }
+
+  async #change(change: NamedChange): Promise<Verdict> {
+    if (this.#parts.state.featureLevel < namedMembersLevel) throw refuse("olderMembers");
+    await this.#probes.refresh();
+    const decided = decideChange(change, this.#facts());
+    if ("reason" in decided) return { waiting: decided };
+    await this.#write(decided);
+    if (change.add !== undefined) this.#applicants.delete(change.add);
     this.#checkedAtMs = Number.NEGATIVE_INFINITY;
     this.#waiting = undefined;
     return {};

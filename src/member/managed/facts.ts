@@ -75,11 +75,22 @@ export function placesOf(facts: Pick<Facts, "record" | "members">): Place[] {
   );
 }
 
-/** The places that scaling is about to remove. */
+export function isExcluded({ excluded }: ManagedRecord, name: string): boolean {
+  return excluded?.includes(name) === true;
+}
+
+/** The names that an operator has added, and that have not been admitted yet. */
+export function awaitedNames(facts: Pick<Facts, "record" | "members">): string[] {
+  const taken = new Set(placesOf(facts).map(({ name }) => name));
+  return (facts.record.expected ?? []).flatMap(({ name }) => (taken.has(name) ? [] : name));
+}
+
+/** The places that are about to be removed, by name or by scaling. */
 export function surplusOf(facts: Pick<Facts, "record" | "members">): Place[] {
   const { isShrinking, departed, size } = facts.record;
   const places = isShrinking ? placesOf(facts) : [];
-  const staying = new Set(places.filter(({ name }) => !departed.includes(name)).slice(0, size));
+  const mayStay = ({ name }: Place) => !departed.includes(name) && !isExcluded(facts.record, name);
+  const staying = new Set(places.filter(mayStay).slice(0, size));
   return places.filter((place) => !staying.has(place));
 }
 

@@ -20,6 +20,7 @@ import {
   type LeaderRequest,
   LeaderRequestShape,
   type ManagedOptions,
+  type NamedChange,
   type Probe,
   type Trouble,
   VerdictShape,
@@ -192,6 +193,11 @@ export class ManagedCluster {
   async scale(size: number): Promise<void> {
     if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax) throw refuse("badClusterSize");
     await this.#ask({ kind: "scale", size }, VerdictShape);
+  }
+
+  /** Resolves when the request is committed, or with the leader's objection. Refusals: `notManaged`, `olderMembers`. */
+  async change(change: NamedChange): Promise<Waiting | undefined> {
+    return (await this.#ask({ kind: "change", change }, VerdictShape)).waiting;
   }
 
   /** Pauses or resumes all automatic steps. No step starts after a pause has resolved. Refusal: `notManaged`. */

@@ -6,13 +6,15 @@ import { formatDurationMs } from "../../base/text/duration";
 import { hexId, type MemberId } from "../../base/ids";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
 import type { MembershipChange } from "../membership/membership-rules";
-import { paused } from "./admission";
+import { addCommand, paused } from "./admission";
 import {
   activeJoin,
+  awaitedNames,
   compareNames,
   type Facts,
   hasQuorumWithout,
   idOf,
+  isExcluded,
   isMajority,
   memberOf,
   namesakesOf,
@@ -22,6 +24,7 @@ import {
   type Update,
   votersOf,
 } from "./facts";
+import { completedAddition } from "./named-change";
 import type { Waiting } from "./protocol";
 
 /** A join stops blocking others when its learner has been unreachable, or has applied nothing, for this long. */
@@ -59,9 +62,12 @@ export function nextAction(facts: Facts): Action | undefined {
   if (surplus.length > 0) return shrink(surplus, facts);
   const { length } = placesOf(facts);
   if (length >= record.size) return joining[0];
+  const awaited = awaitedNames(facts).join(", ");
   const message =
-    `the intended size is ${record.size}, but the cluster has ${length}; start the missing members, or run ` +
-    `\`keelson scale ${length}\``;
+    awaited !== ""
+      ? `waiting for ${awaited} to start; to cancel, run \`keelson managed remove\` with that name`
+      : `the intended size is ${record.size}, but the cluster has ${length}; start the missing members, or run ` +
+        `\`keelson scale ${length}\``;
   return { kind: "wait", waiting: { reason: "missing-members", message } };
 }
 
@@ -74,7 +80,7 @@ export function unreachableVoters(facts: Facts): Waiting | undefined {
   const names = silent.map(({ ID, name }) => name || hexId(ID)).sort(compareNames);
   const message =
     `unreachable: ${names.join(", ")}. Start these members, or replace them with members of the same ` +
-    "name; to shrink the cluster instead, run `keelson scale`";
+    "name; to shrink the cluster instead, run `keelson managed remove` or `keelson scale`";
   return { reason: "unreachable", message };
 }
 
@@ -85,16 +91,20 @@ function completedStep(facts: Facts): Update | undefined {
   if (removing !== undefined && facts.isRemoved(idOf(removing.memberId))) {
     const { name, memberId } = removing;
     const joins = record.joins.filter((join) => join.name !== name);
+    const reason = isExcluded(record, name) ? "requested by an operator" : `the intended size is ${size}`;
     return {
       record: { ...record, joins, removing: undefined },
-      step: { kind: "member-removed", member: name, memberId, reason: `the intended size is ${size}` },
+      step: { kind: "member-removed", member: name, memberId, reason },
     };
   }
   const leader = memberOf(facts, hexId(facts.self))?.name ?? "";
   if (handover !== undefined && handover !== leader) {
+    const reason = isExcluded(record, handover)
+      ? `${handover} is being removed`
+      : `scaling to ${size} removes ${handover}`;
     return {
       record: { ...record, handover: undefined },
-      step: { kind: "leader-moved", member: leader, reason: `scaling to ${size} removes ${handover}` },
+      step: { kind: "leader-moved", member: leader, reason },
     };
   }
   for (const join of record.joins) {
@@ -103,7 +113,7 @@ function completedStep(facts: Facts): Update | undefined {
   }
   if (record.isShrinking && surplusOf(facts).length === 0)
     return { record: { ...record, isShrinking: false, removing: undefined, handover: undefined } };
-  return undefined;
+  return completedAddition(facts);
 }
 
 function completedJoinStep(join: Join, facts: Facts): Update | undefined {
@@ -178,13 +188,16 @@ function advanceLearner(join: Join, facts: Facts): Action {
 
 function shrink(surplus: readonly Place[], facts: Facts): Action {
   const { record, self } = facts;
+  const named = surplus.find(({ name }) => isExcluded(record, name))?.name;
   const blocked = (why: string): Action => ({
     kind: "wait",
     waiting: {
       reason: "no-quorum",
       message:
-        `scaling to ${record.size} is blocked: ${why}; start or repair the remaining members, or scale ` +
-        "back to the previous size",
+        named !== undefined
+          ? `the removal of ${named} is blocked: ${why}; start or repair the remaining members, or cancel it with ${addCommand(named)}`
+          : `scaling to ${record.size} is blocked: ${why}; start or repair the remaining members, or scale ` +
+            "back to the previous size",
     },
   });
   const unstarted = surplus.find(({ join }) => join?.isAdded === false)?.join;

@@ -37,7 +37,7 @@ export const waitReasons = [
   "other-cluster",
   /** Automatic actions are paused. */
   "paused",
-  /** The member was removed when the cluster was scaled down. */
+  /** The member was removed by name, or when the cluster was scaled down. */
   "removed",
   /** The backup cannot be restored, the members name different sources, or `--prevent-empty-start` applies. */
   "restore",
@@ -123,7 +123,12 @@ export const JoinAnswerShape = Type.Union([
 ]);
 export type JoinAnswer = Static<typeof JoinAnswerShape>;
 
+const NamedChangeShape = Type.Object({ add: Type.Optional(NameShape), remove: Type.Optional(NameShape) });
+/** With both names, one member replaces the other. */
+export type NamedChange = Readonly<Static<typeof NamedChangeShape>>;
+
 export const LeaderRequestShape = Type.Union([
+  Type.Object({ kind: Type.Literal("change"), change: NamedChangeShape }),
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
   Type.Object({ kind: Type.Literal("scale"), size: Type.Integer({ minimum: 1, maximum: clusterSizeMax }) }),
   Type.Object({ kind: Type.Literal("pause"), isPaused: Type.Boolean() }),

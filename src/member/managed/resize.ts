@@ -1,6 +1,6 @@
 /** Applies a request to scale to the record. */
 import type { ManagedRecord } from "../../state/managed-record";
-import { type Facts, memberOf, placesOf, surplusOf } from "./facts";
+import { type Facts, isExcluded, memberOf, placesOf, surplusOf } from "./facts";
 
 /**
  * A StatefulSet deletes its pods by ordinal, also if a pod with a lower one has not joined yet. So if the members are
@@ -12,12 +12,23 @@ export function resized(size: number, facts: Pick<Facts, "record" | "members">):
   const prefix = /^(.*\D)0$/.exec(names[0] ?? "")?.[1];
   const pods = (count: number) => Array.from({ length: count }, (_, ordinal) => `${prefix}${ordinal}`);
   const known = [...new Set([...pods(record.size), ...record.departed])];
-  const isStatefulSet = prefix !== undefined && names.every((name) => known.includes(name));
+  const isStatefulSet =
+    prefix !== undefined &&
+    names.every((name) => known.includes(name)) &&
+    !pods(size).some((name) => isExcluded(record, name));
   const kept = size > record.size ? [] : record.departed;
   const departed = isStatefulSet ? known.filter((name) => !pods(size).includes(name)) : kept;
-  const next = { ...record, size, departed, isShrinking: true, handover: undefined };
+  // A pending replacement would change the new size again when it completes.
+  const expected = size === record.size ? record.expected : undefined;
+  return shrinkingIfNeeded({ record: { ...record, size, departed, expected }, members });
+}
+
+/** Starts the removal of the record's surplus, or calls it off if there is none. */
+export function shrinkingIfNeeded({ record, members }: Pick<Facts, "record" | "members">): ManagedRecord {
+  const next = { ...record, isShrinking: true, handover: undefined };
   if (surplusOf({ record: next, members }).length > 0) return next;
   // A removal that is called off must be forgotten, or a later repair of that member would be taken for it.
-  const removing = memberOf(facts, record.removing?.memberId) === undefined ? record.removing : undefined;
+  const removing =
+    memberOf({ members }, record.removing?.memberId) === undefined ? record.removing : undefined;
   return { ...next, isShrinking: false, removing };
 }

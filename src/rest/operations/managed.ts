@@ -1,11 +1,12 @@
-/** Operations of managed mode: its state, the intended size, pause and resume. */
+/** Operations of managed mode: its state, its members, the intended size, pause and resume. */
 import { type Static, Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
 import { Cluster } from "../../proto/gen/etcd/rpc_pb";
+import type { ChangePlan } from "../../service/managed/change-plan";
 import { clusterSizeMax, managedSummaryOf, placeStates } from "../../service/managed/state";
-import { json } from "../../api/http/answer";
+import { type Answer, json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";
-import { flag } from "../parameters";
+import { flag, type Parameter, textParameter } from "../parameters";
 import { HexId, named, oneOf, orNull, Time } from "../schemas";
 
 const summaryProperties = {
@@ -39,6 +40,14 @@ const ManagedShape = named("ManagedState", {
     }),
     { description: "Sorted by name. Scaling down removes members from the end of this list." },
   ),
+  expected: Type.Optional(
+    Type.Array(named("ExpectedMember", { name: Type.String(), replaces: Type.Optional(Type.String()) }), {
+      description: "Members that were added by name and are not voting members yet.",
+    }),
+  ),
+  excluded: Type.Optional(
+    Type.Array(Type.String(), { description: "Members that were removed by name and cannot rejoin." }),
+  ),
   steps: Type.Array(
     named("ManagedStep", {
       sequence: Type.Integer(),
@@ -54,11 +63,14 @@ const ManagedShape = named("ManagedState", {
 });
 export type ManagedJson = Static<typeof ManagedShape>;
 
+const Down = Type.Array(Type.String(), { description: "Voting members that stay, but are unreachable." });
+
 const ScaleShape = named("ScalePlan", {
   dryRun: Type.Boolean(),
   size: Type.Integer(),
   previousSize: Type.Integer(),
   removes: Type.Array(Type.String(), { description: "The names of the members to be removed." }),
+  down: Type.Optional(Down),
   adds: Type.Integer({ description: "Number of members that must still be started." }),
   paused: Type.Boolean({ description: "If true, no member is removed or added until managed mode resumes." }),
   warnings: Type.Array(Type.String()),
@@ -73,8 +85,56 @@ const ScaleShape = named("ScalePlan", {
 });
 export type ScaleJson = Static<typeof ScaleShape>;
 
+const TaskShape = named("MachineTask", {
+  text: Type.String(),
+  command: Type.Optional(Type.String({ description: "Shell commands, one per line." })),
+  machines: Type.Optional(Type.Array(Type.String(), { description: "Where to run them, by member name." })),
+});
+
+const ChangeShape = named("MemberChangePlan", {
+  dryRun: Type.Boolean(),
+  size: Type.Integer({ description: "The intended size when the change is complete." }),
+  previousSize: Type.Integer(),
+  quorum: Type.Integer({ description: "The quorum at that size." }),
+  down: Down,
+  paused: ScaleShape.properties.paused,
+  warnings: Type.Array(Type.String()),
+  start: Type.Array(TaskShape, { description: "How to start the new member. Empty once it has joined." }),
+  finish: Type.Array(TaskShape, {
+    description: "What to do when the change is complete. Empty until the new member has joined.",
+  }),
+});
+export type ChangeJson = Static<typeof ChangeShape>;
+
+function changeAnswer(plan: ChangePlan, dryRun: boolean): Answer {
+  const { size, previousSize, down, isPaused: paused, warnings, start, finish } = plan;
+  const quorum = Math.floor(size / 2) + 1;
+  return json(200, { dryRun, size, previousSize, quorum, down, paused, warnings, start, finish });
+}
+
+function nameParameter(description: string, example: string): Parameter<string> {
+  const text = textParameter(description, { example, whenEmpty: "bad-parameter" });
+  return { ...text, read: (bytes, name) => Buffer.from(text.read(bytes, name)).toString() };
+}
+
 const PauseShape = named("ManagedPause", { paused: Type.Boolean() });
 const rules = rulesOf(Cluster.method.memberRemove);
+
+const previewFlag = flag("Check and preview the change without making it.");
+const memberChange = {
+  path: "/managed/members/{name}",
+  tag: "cluster",
+  rules,
+  write: "local",
+  pathParameters: { name: nameParameter("Member name: the machine's host name without its domain.", "db-4") },
+  answers: {
+    200: {
+      description: "The request is committed, unless dryRun is set. Repeating it changes nothing.",
+      content: [{ kind: "json", schema: ChangeShape }],
+    },
+  },
+  problems: ["bad-parameter", "conflict"],
+} as const;
 
 function pauseOperation(verb: "pause" | "resume", summary: string, description: string): Operation {
   const paused = verb === "pause";
@@ -127,6 +187,8 @@ export const managedOperations: readonly Operation[] = [
         ...managedSummaryOf(state),
         ...(state.warnings.length > 0 && { warnings: state.warnings }),
         members: state.members,
+        ...(state.expected.length > 0 && { expected: state.expected }),
+        ...(state.excluded.length > 0 && { excluded: state.excluded }),
         steps: state.steps.map(({ atMs, ...step }) => ({ ...step, time: new Date(atMs).toISOString() })),
       });
     },
@@ -172,6 +234,40 @@ export const managedOperations: readonly Operation[] = [
       const { isPaused, ...plan } = await (dryRun ? managed.plan(size) : managed.scale(size));
       const start = plan.adds > 0 && { start: managed.newMembers(size) };
       return json(200, { dryRun, ...plan, paused: isPaused, ...start });
+    },
+  }),
+  operation({
+    ...memberChange,
+    id: "addManagedMember",
+    method: "PUT",
+    summary: "Add or replace a member by name",
+    description:
+      "Reserves a place for the member, and returns how to start it. It has joined when GET /managed lists it as a voter.",
+    query: {
+      replaces: nameParameter(
+        "The member to remove: immediately if it is unreachable, and otherwise after the new one is promoted.",
+        "db-2",
+      ),
+      dryRun: previewFlag,
+    },
+    examples: [{ summary: "Add db-4", target: "/managed/members/db-4", status: 200 }],
+    async handle({ path: { name }, query: { replaces, dryRun = false } }, { managed }) {
+      const change = { add: name, ...(replaces !== undefined && { remove: replaces }) };
+      return changeAnswer(await managed.change(change, dryRun), dryRun);
+    },
+  }),
+  operation({
+    ...memberChange,
+    id: "removeManagedMember",
+    method: "DELETE",
+    summary: "Remove a member by name",
+    description:
+      "Lowers the intended size, and keeps the member out until it is added again. Fails if the cluster would lose " +
+      "quorum. Before you stop the member, wait until GET /managed reports that both `shrinking` and `stale` are false.",
+    query: { dryRun: previewFlag },
+    examples: [{ summary: "Remove db-4", target: "/managed/members/db-4", status: 200 }],
+    async handle({ path: { name }, query: { dryRun = false } }, { managed }) {
+      return changeAnswer(await managed.change({ remove: name }, dryRun), dryRun);
     },
   }),
   pauseOperation(

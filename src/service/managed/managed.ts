@@ -1,12 +1,20 @@
-/** What operators do in managed mode: read its state, scale, pause and resume. */
+/** What operators do in managed mode: read its state, change members, scale, pause and resume. */
+import { Problem } from "../../api/http/problem";
 import { refuse, StoreError } from "../../base/errors";
+import { namedMembersLevel } from "../../base/feature-level";
 import { hex16, noMember } from "../../base/ids";
+import { shellQuoted } from "../../base/text/shell-words";
+import { awaitedNames, type Facts, placesOf } from "../../member/managed/facts";
 import type { MemberWith } from "../../member/member";
+import { deploymentOf, hasPods } from "../status/advice";
+import { type ChangePlan, nameProblem, planChange, tasksOf } from "./change-plan";
 import { type Model, type NewMembers, newMembers } from "./new-members";
 import {
   clusterSizeMax,
+  downWarning,
   type ManagedState,
   managedStateOf,
+  type NamedChange,
   planScale,
   recordOf,
   type ScalePlan,
@@ -34,8 +42,9 @@ export class ManagedService {
   newMembers(size: number): NewMembers {
     const record = recordOf(this.member);
     const members = this.member.state.cluster.members();
-    const count = record === undefined ? 0 : planScale(size, { record, members }).adds;
-    return newMembers({ ...this.model, members, size, count });
+    const missing = record === undefined ? 0 : planScale(size, this.#facts()).adds;
+    const reserved = record?.size === size ? awaitedNames({ record, members }).length : 0;
+    return newMembers({ ...this.model, members, size, count: Math.max(0, missing - reserved) });
   }
 
   /** Answers without a quorum too, because the state then says what to do. */
@@ -54,13 +63,60 @@ export class ManagedService {
 
   /** What `scale` would do now. Refusals: `badClusterSize`, `notManaged`. */
   async plan(size: number): Promise<ScalePlan> {
-    const { managed } = this.member;
     if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax) throw refuse("badClusterSize");
-    await this.#awaitFirstRecord();
-    const isCurrent = await this.#confirm();
-    const record = recordOf(this.member);
-    if (record === undefined) throw refuse(isCurrent || !managed.isEnabled ? "notManaged" : "noLeader");
-    return planScale(size, { record, members: this.member.state.cluster.members() });
+    await this.#requireRecord();
+    const plan = planScale(size, this.#facts());
+    const [first] = plan.down;
+    if (first === undefined) return plan;
+    const choice =
+      plan.removes.length > 0 && this.canChooseMembers
+        ? ` To remove ${first} instead of ${plan.removes[0]}, use \`keelson managed remove ${shellQuoted(first)}\`.`
+        : "";
+    return { ...plan, warnings: [downWarning(plan.down) + choice, ...plan.warnings] };
+  }
+
+  /** False until all members are upgraded, because an older leader would readmit a removed member. */
+  get knowsNames(): boolean {
+    return this.member.state.featureLevel >= namedMembersLevel;
+  }
+
+  get canChooseMembers(): boolean {
+    return this.knowsNames && !hasPods(deploymentOf(this.model.settings));
+  }
+
+  /** The name of the place that a member holds. A learner has it before it has published its name. */
+  nameOf(id: string): string | undefined {
+    if (recordOf(this.member) === undefined) return undefined;
+    return placesOf(this.#facts()).find(({ member }) => member && hex16(member.ID) === id)?.name || undefined;
+  }
+
+  nameProblem(name: string): string | undefined {
+    return nameProblem(name, this.#facts());
+  }
+
+  /** For a change that has been requested. Only for root, because it shows this member's settings. */
+  tasksOf(change: NamedChange): Pick<ChangePlan, "start" | "finish"> {
+    return tasksOf(change, this.#facts(), this.model);
+  }
+
+  /** What `change` would do now. Refusals: `noLeader`, `notManaged`, `olderMembers`. */
+  async planChange(change: NamedChange): Promise<ChangePlan> {
+    if (!(await this.#requireRecord())) throw refuse("noLeader");
+    const problem = change.add === undefined ? undefined : this.nameProblem(change.add);
+    if (problem !== undefined) throw new Problem("bad-parameter", problem);
+    if (change.add !== change.remove && !this.knowsNames) throw refuse("olderMembers");
+    return planChange(change, this.#facts(), this.model);
+  }
+
+  /** Resolves when the request is committed. Members are removed or added afterwards. */
+  async change(change: NamedChange, isDryRun = false): Promise<ChangePlan> {
+    const plan = await this.planChange(change);
+    if (plan.refusal !== undefined) throw new Problem("conflict", plan.refusal);
+    if (isDryRun || change.add === change.remove) return plan;
+    const objection = await this.member.managed.change(change);
+    if (objection !== undefined) throw new Problem("conflict", waitText(objection));
+    await this.#confirm();
+    return plan;
   }
 
   /** Resolves when the size is committed. Members are removed or added afterwards. */
@@ -75,6 +131,25 @@ export class ManagedService {
     if (!this.member.managed.isEnabled) throw refuse("notManaged");
     await this.member.managed.setPaused(isPaused);
     await this.#confirm();
+  }
+
+  #facts(): Pick<Facts, "record" | "members" | "isConnected"> {
+    const { member } = this;
+    const record = recordOf(member);
+    if (record === undefined) throw refuse("notManaged");
+    return {
+      record,
+      members: member.state.cluster.members(),
+      isConnected: (id) => member.newestLevelOf(id) !== undefined,
+    };
+  }
+
+  /** Resolves with whether the record is known to be current. */
+  async #requireRecord(): Promise<boolean> {
+    await this.#awaitFirstRecord();
+    const isCurrent = await this.#confirm();
+    if (recordOf(this.member) !== undefined) return isCurrent;
+    throw refuse(isCurrent || !this.member.managed.isEnabled ? "notManaged" : "noLeader");
   }
 
   /** A cluster that has just formed serves clients before its leader has created the record. It is managed already. */

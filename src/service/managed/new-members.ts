@@ -19,9 +19,11 @@ export interface Model {
   readonly settings: readonly Setting[];
   /** Whether `--peers` has a name that stands for several members. */
   readonly usesDns: boolean;
+  /** The password files that `--apply-file` names. */
+  readonly passwordFiles?: readonly string[] | undefined;
 }
 
-interface Growth extends Model {
+export interface Growth extends Model {
   readonly members: readonly Pick<Member, "name" | "peerURLs" | "clientURLs">[];
   readonly size: number;
   /** The number of members to start. */
@@ -39,7 +41,7 @@ const derivedOrigins = new Set(["--peers", "--secure", "host name"]);
 /** The name that a member takes by default, as a shell expands it on the new machine. */
 const ownNameInShell = '"$(uname -n | cut -d. -f1)"';
 
-const valueOf = (settings: readonly Setting[], flag: string): string | undefined =>
+export const valueOf = (settings: readonly Setting[], flag: string): string | undefined =>
   settings.find(({ name }) => name === flag)?.value;
 
 export function newMembers(growth: Growth): NewMembers {
@@ -50,18 +52,27 @@ export function newMembers(growth: Growth): NewMembers {
   const certificates = ["certs-dir", "cert-file", "peer-cert-file"].some((flag) => valueOf(settings, flag))
     ? ["First issue a certificate for each new member, for example with `keelson certs`."]
     : [];
-  const hidden = settings.flatMap(({ name, value }) =>
+  const { instructions, commands } = isLocal(members) ? onThisMachine(growth) : onOtherMachines(growth);
+  return { instructions: [...certificates, ...hiddenValues(settings), ...instructions], commands };
+}
+
+export const isLocal = (members: Growth["members"]): boolean =>
+  members.every(({ peerURLs }) => peerURLs.every(isLoopbackUrl));
+
+/** Whether the files of this flag are issued for one member, and so must not be copied. */
+export const isOwnCertificate = (flag: string): boolean =>
+  /^(?:certs-dir|(?:peer-)?(?:client-)?(?:cert|key)-file)$/.test(flag);
+
+export function hiddenValues(settings: readonly Setting[]): string[] {
+  return settings.flatMap(({ name, value }) =>
     secrecyOf(name) !== "command" || name.includes("-old-")
       ? []
       : `Replace ${value} with the value of --${name}, which may contain credentials.`,
   );
-  const isLocal = members.every(({ peerURLs }) => peerURLs.every(isLoopbackUrl));
-  const { instructions, commands } = isLocal ? onThisMachine(growth) : onOtherMachines(growth);
-  return { instructions: [...certificates, ...hidden, ...instructions], commands };
 }
 
 /** DNS names stay as they are. A fixed list may be out of date, so it is replaced by the current members. */
-function peersOf({ settings, usesDns, members }: Growth): string {
+function peersOf({ settings, usesDns, members }: Omit<Growth, "count">): string {
   return usesDns
     ? valueOf(settings, "peers")!
     : members
@@ -71,7 +82,11 @@ function peersOf({ settings, usesDns, members }: Growth): string {
 }
 
 /** `newName` is already quoted. It replaces this member's name in the paths of its own files. */
-function commandOf(growth: Growth, own: Readonly<Record<string, string>>, newName: string): string {
+export function commandOf(
+  growth: Omit<Growth, "count">,
+  own: Readonly<Record<string, string>>,
+  newName: string,
+): string {
   const ownName = valueOf(growth.settings, "name")!;
   const flagOf = ({ name, value }: Setting): string => {
     if (value === "true") return `--${name}`;
@@ -96,8 +111,11 @@ function givenAmong(settings: readonly Setting[], flags: readonly string[]): Set
   );
 }
 
-function onOtherMachines(growth: Growth): NewMembers {
-  const { settings } = growth;
+/** The directories and listeners of this member, as far as they also fit another machine. */
+export function ownFlagsElsewhere(settings: readonly Setting[]): {
+  own: Record<string, string>;
+  instructions: string[];
+} {
   const own = Object.fromEntries(
     givenAmong(settings, ["data-dir", "wal-dir", "audit-log", ...listeners]).map(({ name, value }) => [
       name,
@@ -117,11 +135,15 @@ function onOtherMachines(growth: Growth): NewMembers {
     own[flag] = [...new Set([...wildcards, ...urls.filter((url) => !ports.has(portOf(url)))])].join();
     instructions.push(`--${flag} listens on all addresses, because the new machine's address is not known.`);
   }
+  return { own, instructions };
+}
+
+function onOtherMachines(growth: Growth): NewMembers {
+  const { settings } = growth;
+  const { own, instructions } = ownFlagsElsewhere(settings);
   if (growth.usesDns) instructions.push(`Add each new machine to the DNS records of ${peersOf(growth)}.`);
   const files = inheritedSettings(settings).flatMap(({ name, value }) =>
-    isCredentialFile(name) && !/^(?:certs-dir|(?:peer-)?(?:client-)?(?:cert|key)-file)$/.test(name)
-      ? value
-      : [],
+    isCredentialFile(name) && !isOwnCertificate(name) ? value : [],
   );
   instructions.push(
     files.length === 0
@@ -135,7 +157,7 @@ const schemeOf = (url: string): string => url.slice(0, url.indexOf(":"));
 const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
 
 /** Members on one machine need their own names, directories and ports. */
-function onThisMachine(growth: Growth): NewMembers {
+export function onThisMachine(growth: Growth, chosenName?: string): NewMembers {
   const { settings, members, count } = growth;
   const names = new Set(members.map(({ name }) => name));
   const stem = /^(.*?)\d+$/.exec(valueOf(settings, "name")!)?.[1] ?? "m";
@@ -150,7 +172,7 @@ function onThisMachine(growth: Growth): NewMembers {
   let number = members.length;
   const commands = Array.from({ length: count }, () => {
     while (names.has(`${stem}${++number}`));
-    const name = `${stem}${number}`;
+    const name = chosenName ?? `${stem}${number}`;
     const own: Record<string, string> = { name };
     for (const { name: flag, value } of givenAmong(settings, ["data-dir", "wal-dir"]))
       own[flag] = join(dirname(value), flag === "wal-dir" ? `${name}-wal` : name);

@@ -1,12 +1,20 @@
 /** The state of managed mode as operators see it, derived from the replicated record and the member list. */
 import { type Static, Type } from "@sinclair/typebox";
-import { hex16 } from "../../base/ids";
-import { type Facts, idOf, type Place, placesOf, surplusOf, votersOf } from "../../member/managed/facts";
+import { hex16, type MemberId } from "../../base/ids";
+import {
+  compareNames,
+  type Facts,
+  idOf,
+  type Place,
+  placesOf,
+  surplusOf,
+  votersOf,
+} from "../../member/managed/facts";
 import { resized } from "../../member/managed/resize";
 import type { MemberWith } from "../../member/member";
 import type { ManagedRecord, ManagedStep, StepKind } from "../../state/managed-record";
 
-export { clusterSizeMax } from "../../member/managed/protocol";
+export { clusterSizeMax, type NamedChange } from "../../member/managed/protocol";
 
 export const placeStates = ["voter", "joining", "repairing", "leaving"] as const;
 
@@ -45,6 +53,10 @@ export interface ManagedState {
   readonly voters: number;
   /** In the order of their names. Scaling down removes the last ones. */
   readonly members: readonly ManagedMember[];
+  /** The members that were added by name and do not vote yet. */
+  readonly expected: NonNullable<ManagedRecord["expected"]>;
+  /** The members that were removed by name. */
+  readonly excluded: readonly string[];
   readonly waiting: readonly Wait[];
   /** Newest first. */
   readonly steps: readonly Step[];
@@ -57,6 +69,8 @@ export interface ScalePlan {
   readonly removes: readonly string[];
   /** How many members must still be started. */
   readonly adds: number;
+  /** The voters that stay, but are unreachable. */
+  readonly down: readonly string[];
   readonly isPaused: boolean;
   readonly warnings: readonly string[];
 }
@@ -76,6 +90,8 @@ const summaries: Readonly<Record<StepKind, (member: string) => string>> = {
   "join-canceled": (member) => `Join of ${member} canceled`,
   "leader-moved": (member) => `Leadership transferred to ${member}`,
   "files-deleted": (member) => `Deletion of the old files of ${member} approved`,
+  "addition-requested": (member) => `Addition of ${member} requested`,
+  "removal-requested": (member) => `Removal of ${member} requested`,
 };
 
 export function stepOf({ sequence, kind, atMs, member, memberId, reason }: ManagedStep): Step {
@@ -103,8 +119,18 @@ export function managedStateOf(
   const voters = votersOf({ members }).length;
   const waiting = [...new Map(reported.map((wait) => [waitText(wait), wait])).values()];
   if (record === undefined)
-    return { size: undefined, isPaused: false, isShrinking: false, voters, members: [], waiting, steps: [] };
-  const { size, isPaused, isShrinking } = record;
+    return {
+      size: undefined,
+      isPaused: false,
+      isShrinking: false,
+      voters,
+      members: [],
+      expected: [],
+      excluded: [],
+      waiting,
+      steps: [],
+    };
+  const { size, isPaused, isShrinking, expected = [], excluded = [] } = record;
   const leaving = new Set(surplusOf({ record, members }).map(nameOf));
   const stateOf = (place: Place): ManagedMember["state"] => {
     if (leaving.has(nameOf(place))) return "leaving";
@@ -120,6 +146,8 @@ export function managedStateOf(
       state: stateOf(place),
       clientUrls: place.member?.clientURLs ?? [],
     })),
+    expected,
+    excluded,
     waiting,
     steps: record.steps.map(stepOf).toReversed(),
   };
@@ -143,8 +171,18 @@ export function managedSummaryOf(state: ManagedState) {
 }
 export type ManagedSummary = ReturnType<typeof managedSummaryOf>;
 
-export function planScale(size: number, facts: Pick<Facts, "record" | "members">): ScalePlan {
-  const { size: previousSize, isPaused } = facts.record;
+export function downNames(members: Facts["members"], isConnected: (id: MemberId) => boolean): string[] {
+  return votersOf({ members })
+    .flatMap(({ ID, name }) => (isConnected(ID) ? [] : name || hex16(ID)))
+    .sort(compareNames);
+}
+
+export function downWarning(down: readonly string[]): string {
+  const verbs = down.length === 1 ? "is unreachable, but stays" : "are unreachable, but stay";
+  return `${down.join(", ")} ${verbs} in the cluster.`;
+}
+
+export function sizeWarnings(size: number, previousSize: number): string[] {
   const warnings: string[] = [];
   if (size % 2 === 0) {
     warnings.push(
@@ -156,7 +194,14 @@ export function planScale(size: number, facts: Pick<Facts, "record" | "members">
     warnings.push(
       "With fewer than 3 members, the cluster cannot tolerate a failure or repair a member automatically.",
     );
+  return warnings;
+}
+
+export function planScale(size: number, facts: Pick<Facts, "record" | "members" | "isConnected">): ScalePlan {
+  const { size: previousSize, isPaused } = facts.record;
+  const warnings = sizeWarnings(size, previousSize);
   const removes = surplusOf({ ...facts, record: resized(size, facts) }).map(nameOf);
   const staying = placesOf(facts).length - removes.length;
-  return { size, previousSize, removes, adds: Math.max(0, size - staying), isPaused, warnings };
+  const down = downNames(facts.members, facts.isConnected).filter((name) => !removes.includes(name));
+  return { size, previousSize, removes, down, adds: Math.max(0, size - staying), isPaused, warnings };
 }

@@ -23,6 +23,8 @@ function verdictOf(
     members: places("voter", "voter", "voter"),
     waiting: [],
     steps: [],
+    expected: [],
+    excluded: [],
     ...change,
   };
   const members = names.slice(0, managed.voters).map((name): JudgedMember => {

@@ -111,7 +111,8 @@ export function managedFindings(managed: ManagedState): ManagedFindings {
       advice.push("Run keelson managed resume to continue.");
   }
   const leaving = members.filter(({ state }) => state === "leaving").map(({ name }) => name);
-  if (leaving.length > 0) advice.push(`Scaling to ${size} removes ${leaving.join(", ")}.`);
+  if (leaving.some((name) => managed.excluded.includes(name))) advice.push(`Removing ${leaving.join(", ")}.`);
+  else if (leaving.length > 0) advice.push(`Scaling to ${size} removes ${leaving.join(", ")}.`);
   else if (voters > size && !isShrinking)
     advice.push(
       `The cluster has ${plural(voters, "voting member")}, but its intended size is ${size}: run keelson scale.`,

@@ -1,15 +1,15 @@
 /** Managed clusters on machines with their own networks and host names, set up with the commands that users are shown. */
 import { expect, test } from "bun:test";
-import { cpSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { cpSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import type { ManagedJson } from "../../../src/rest/operations/managed";
-import { TestBrowser } from "../../console/browser";
+import { homeTrusting, TestBrowser } from "../../console/browser";
 import { reloadUntil, visit } from "../../console/navigation";
 import { send, signIn } from "../../console/signing-in";
 import { ensureEtcd, etcdTool } from "../../tools/etcd";
-import { ensureChromium, ensureDebianProgram, runToEnd } from "../../tools/install";
+import { ensureChromium, ensureDebianProgram } from "../../tools/install";
 import { apiServerTool } from "../../tools/kubernetes";
 import { manualBlock } from "../../tools/manual";
 import { scratchDir } from "../../tools/server";
@@ -34,17 +34,6 @@ async function untilVoters(machines: readonly Machine[], status: () => Promise<s
   await untilAnswered(wanted, hasThem, patienceMs).catch((error: unknown) => {
     throw new Error(machines.map((machine) => machine.log()).join("\n"), { cause: error });
   });
-}
-
-/** A home directory in which Chromium finds the CA, as after importing it. */
-function homeTrusting(caFile: string): string {
-  const home = scratchDir("browser");
-  const database = join(home, ".pki/nssdb");
-  mkdirSync(database, { recursive: true });
-  const certutil = [ensureDebianProgram("certutil"), "-d", `sql:${database}`];
-  runToEnd([...certutil, "-N", "--empty-password"]);
-  runToEnd([...certutil, "-A", "-n", "Keelson", "-t", "C,,", "-i", caFile]);
-  return home;
 }
 
 async function writeThroughApiServer(flags: string, credentials: string): Promise<void> {

@@ -98,6 +98,10 @@ export class ManagedJudge {
       !record?.departed.some((name) => url.includes(`/${name}:`)),
       () => `${url} rejoins after scaling removed it`,
     );
+    claim(
+      !record?.excluded?.some((name) => url.includes(`/${name}:`)),
+      () => `${url} rejoins after it was removed by name`,
+    );
   }
 
   recordChanged(text: string): void {

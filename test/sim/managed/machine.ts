@@ -195,7 +195,11 @@ export class Machine {
       around.starting(this, readLogIdentity(logDirectory, disk));
       this.hasOpenMember = true;
       const ports: Ports = { ...process.ports(), rng, disk };
-      const member = await Member.start({ ...options, ...overrides }, ports, process.events);
+      const member = await Member.start(
+        { ...options, newestLevel: this.host.newestLevel, ...overrides },
+        ports,
+        process.events,
+      );
       if (!process.isAlive()) throw new PowerCutError("the process has ended");
       process.began(member);
       return member;

@@ -49,6 +49,8 @@ export class ManagedSimulation {
   readonly options: ManagedRunOptions;
   /** The size that the operator wants. As in a StatefulSet, the machines below it are kept running. */
   replicas: number;
+  /** The wanted machines, in a story that changes members by name. The operator then neither scales nor stops any. */
+  chosen: readonly Machine[] | undefined;
   listener: FaultListener | undefined;
   /**
    * Machines that leave the checked history through a forced recovery. They get no load, and are not checked. If any
@@ -291,6 +293,10 @@ export class ManagedSimulation {
     return this.machines.find((machine) => machine.host === host && machine.member !== undefined);
   }
 
+  get #wanted(): readonly Machine[] {
+    return this.chosen ?? this.machines.slice(0, this.replicas);
+  }
+
   isDeployed(machine: Machine): boolean {
     return this.#startAtMs.has(machine);
   }
@@ -346,9 +352,9 @@ export class ManagedSimulation {
         peers?.state !== "failed" || this.mayHaveForeignPeers,
         () => `a false alarm on ${machine.name}: ${peers?.text}`,
       );
-      const isNeeded = machine.number < this.replicas;
+      const isNeeded = this.#wanted.includes(machine);
       if (isNeeded && !this.isDeployed(machine)) this.#startAtMs.set(machine, nowMs + this.#rng.below(4_000));
-      const isSurplus = !isNeeded && record?.size === this.replicas && !record.isShrinking;
+      const isSurplus = !isNeeded && !this.chosen && record?.size === this.replicas && !record.isShrinking;
       const isConverted = !machine.isManaged && this.leader() !== undefined && this.#rng.below(10) === 0;
       // Surplus machines keep their volumes, and often run for a while.
       const isLast = !this.machines.slice(machine.number + 1).some((later) => this.isDeployed(later));
@@ -370,7 +376,7 @@ export class ManagedSimulation {
     if (record === undefined || machine === undefined || this.#isOperatorBusy) return;
     const [size, isPaused] = [this.replicas, this.#wantsPause];
     if (record.isPaused !== isPaused) this.ask(machine, ({ managed }) => managed.setPaused(isPaused));
-    else if (record.size !== size) this.ask(machine, ({ managed }) => managed.scale(size));
+    else if (record.size !== size && !this.chosen) this.ask(machine, ({ managed }) => managed.scale(size));
     else return;
     this.#isOperatorBusy = true;
     this.clock.after(1_000, () => (this.#isOperatorBusy = false));
@@ -402,14 +408,14 @@ export class ManagedSimulation {
 
   /** Whether exactly the wanted machines are intact voters, and nothing is left to do. */
   isSettled(): boolean {
-    const { judge, replicas } = this;
+    const { judge } = this;
     const { record } = judge;
-    const wanted = this.machines.slice(0, replicas);
+    const wanted = this.#wanted;
     return (
-      record?.size === replicas &&
+      record?.size === wanted.length &&
       !record.isShrinking &&
       record.joins.length === 0 &&
-      judge.members.size === replicas &&
+      judge.members.size === wanted.length &&
       wanted.every(
         (machine) =>
           judge.isVoter(machine) &&
@@ -431,7 +437,7 @@ export class ManagedSimulation {
       machine.host.resume();
       if (this.isDeployed(machine)) this.#startAtMs.set(machine, 0);
     }
-    const wanted = machines.slice(0, this.replicas);
+    const wanted = this.#wanted;
     const isDone = () => this.isSettled() && wanted.every((machine) => this.#isInSync(machine));
     for (let leftMs = convergenceMs; !this.pass(1_000, isDone);) {
       const waiting = this.#waiting();

@@ -1,0 +1,95 @@
+import { expect, test } from "bun:test";
+import { create } from "@bufbuild/protobuf";
+import { readArguments } from "../../config/arguments";
+import { buildOptions } from "../../config/complete-options";
+import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
+import { planChange } from "./change-plan";
+import type { MachineTask } from "./machine-tasks";
+import { type NamedChange, planScale } from "./state";
+
+function factsOf(hosts: readonly string[], downId = 0n) {
+  const members = hosts.map((host, at) =>
+    create(MemberSchema, { ID: BigInt(at + 1), name: `db-${at + 1}`, peerURLs: [`https://${host}:2380`] }),
+  );
+  const lists = { joins: [], departed: [], repairs: [], steps: [] };
+  const record = { size: hosts.length, isPaused: false, isShrinking: false, ...lists };
+  return { record, members, isConnected: (id: bigint) => id !== downId };
+}
+
+/** The plan of db-1, which was started with `line`. */
+function plan(change: NamedChange, line: string, facts = factsOf(["db-1", "db-2", "db-3"])) {
+  const { effectiveFlags, settingOrigins } = buildOptions(readArguments(line.split(" ")), [], {}, "db-1");
+  const origins: Record<string, string> = {
+    ...settingOrigins,
+    ...(line === service && { peers: "KEELSON_PEERS" }),
+  };
+  const settings = Object.entries(effectiveFlags).map(([name, value]) => ({
+    name,
+    value,
+    from: origins[name],
+  }));
+  const passwordFiles = line.includes("--apply-file") ? ["/setup/secrets/root", "/elsewhere/app"] : [];
+  return planChange(change, facts, { settings, passwordFiles, usesDns: false });
+}
+
+const commandsOf = (tasks: readonly MachineTask[]) =>
+  tasks.flatMap(({ command, machines = [] }) => (command ? `${machines.join()}$ ${command}` : []));
+
+const secure = "--peers db-1,db-2,gone --secure --cluster-secret-file";
+const service = `${secure} /etc/keelson/secrets/cluster-secret --data-dir /var/lib/keelson/data`;
+
+test("a new machine gets every key file, and the current members as its peers", () => {
+  const { start } = plan({ add: "db-4", remove: "db-2" }, `${secure} a/key --encryption-key-file /b/key`);
+  const [copy, run] = commandsOf(start);
+  expect(copy).toBe("db-1$ scp a/key db-4:\nscp /b/key db-4:key-2");
+  expect(run).toBe(
+    "db-4$ keelson --peers db-1,db-3,db-4 --cluster-size 3 --name db-4 --cluster-secret-file key --encryption-key-file key-2 --secure",
+  );
+});
+
+test("password files keep their place beside the setup file", () => {
+  const [copy] = commandsOf(plan({ add: "db-4" }, `${secure} s --apply-file /setup/apply.yaml`).start);
+  expect(copy).toStartWith("db-1$ ssh db-4 mkdir -p secrets\nscp /setup/secrets/root db-4:secrets/root\n");
+  expect(copy).not.toContain("elsewhere");
+});
+
+test("under systemd, the commands install, stop and update the service", () => {
+  const install = "sudo keelson init systemd --install --";
+  expect(commandsOf(plan({ add: "db-4" }, service).start)).toEqual([
+    "db-1$ sudo cat /etc/keelson/secrets/cluster-secret | ssh db-4 'umask 077 && cat > cluster.secret'",
+    `db-4$ ${install} --peers db-1,db-2,db-3,db-4 --cluster-size 4 --name db-4 --cluster-secret-file cluster.secret --secure`,
+  ]);
+  expect(commandsOf(plan({ remove: "db-2" }, service).finish)).toEqual([
+    "db-2$ sudo systemctl disable --now keelson",
+    `db-1,db-3$ ${install} --peers db-1,db-3 --cluster-size 2`,
+  ]);
+});
+
+test.each([
+  [["db-1.example"], "db-1.example,db-4.example --cluster-size 2"],
+  [["10.0.0.1"], "https://10.0.0.1:2380 --cluster-size 2"],
+  [["10.0.0.1", "10.0.0.2", "10.0.0.3"], "10.0.0.2,10.0.0.3 --cluster-size 3"],
+])("a replacement in %j cannot form a cluster of its own", (hosts, flags) => {
+  const { start } = plan({ add: "db-4", remove: "db-1" }, `${secure} s`, factsOf(hosts));
+  expect(start.at(-1)!.command).toStartWith(`keelson --peers ${flags} `);
+});
+
+test("Compose gets a service, and a pod can only be replaced under its name", () => {
+  const compose = plan({ add: "db-4" }, `${secure} /etc/keelson/secrets/shared/cluster-secret`);
+  expect(compose.start.at(-1)!.command).toBe("docker compose up -d db-4");
+  const pods = "--peers srv:_peer._tcp.db.default.svc --cluster-size 3";
+  expect(plan({ remove: "db-2" }, pods).refusal).toEndWith("Set the replica count to 2.");
+  expect(plan({ add: "db-2", remove: "db-2" }, pods).start).toEqual([
+    { text: "Delete the PersistentVolumeClaim and the pod of db-2." },
+  ]);
+});
+
+test("scaling names the members that are down and stay, and a removal by name takes the chosen one", () => {
+  const facts = factsOf(["db-1", "db-2", "db-3", "db-4"], 2n);
+  expect(planScale(3, facts)).toMatchObject({ removes: ["db-4"], down: ["db-2"] });
+  expect(plan({ remove: "db-2" }, service, facts)).toMatchObject({ size: 3, removes: ["db-2"], down: [] });
+  expect(plan({ remove: "db-9" }, service, facts).refusal).toStartWith("No member is named db-9");
+  expect(plan({ add: "db-3", remove: "db-2" }, service, facts).refusal).toStartWith(
+    "db-3 is already a member",
+  );
+});

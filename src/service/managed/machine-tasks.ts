@@ -1,0 +1,218 @@
+/** What an operator does on the machines when a member is added, removed or replaced by name. */
+import { basename, dirname, relative } from "node:path";
+import { firstLabel } from "../../base/net/host-url";
+import { hostOfUrl } from "../../base/net/loopback";
+import { shellQuoted } from "../../base/text/shell-words";
+import { deploymentOf, hasPods, replaceAdvice } from "../status/advice";
+import { inheritedSettings, isCredentialFile, type Setting } from "../status/settings";
+import {
+  commandOf,
+  type Growth,
+  hiddenValues,
+  isLocal,
+  isOwnCertificate,
+  onThisMachine,
+  ownFlagsElsewhere,
+  valueOf,
+} from "./new-members";
+
+export interface MachineTask {
+  readonly text: string;
+  readonly command?: string;
+  /** The names of the members on whose machines the command is run. */
+  readonly machines?: readonly string[];
+}
+
+/** The members that stay, and the size after the change. */
+type Cluster = Omit<Growth, "count">;
+
+const install = "sudo keelson init systemd --install --";
+const serviceDataDirectory = "/var/lib/keelson/data";
+
+/** The project of `keelson init compose` mounts the secret here. */
+const isCompose = (settings: readonly Setting[]): boolean =>
+  valueOf(settings, "cluster-secret-file") === "/etc/keelson/secrets/shared/cluster-secret";
+
+/** `isRepair` is true if the new member takes the name of an existing one. */
+export function startTasks(cluster: Cluster, name: string, isRepair: boolean): MachineTask[] {
+  const { settings, members } = cluster;
+  const deployment = deploymentOf(settings);
+  if (hasPods(deployment) || (isRepair && isLocal(members)))
+    return [{ text: replaceAdvice(deployment, name) }];
+  if (isCompose(settings)) return inCompose(cluster, name, isRepair);
+  if (!isLocal(members)) return onNewMachine(cluster, name, isRepair);
+  const { instructions, commands } = onThisMachine({ ...cluster, count: 1 }, name);
+  return [
+    ...[...certificateNotes(settings, name), ...hiddenValues(settings)].map((text) => ({ text })),
+    { text: instructions[0]!, command: commands[0]!, machines: [name] },
+  ];
+}
+
+/** For the time after the change. `added` already has the new settings, if its address was known. */
+export function finishTasks(
+  cluster: Cluster,
+  removed: string | undefined,
+  added: string | undefined,
+): MachineTask[] {
+  const { settings, members, size, usesDns } = cluster;
+  const isService = deploymentOf(settings) === "systemd";
+  const tasks: MachineTask[] = [];
+  if (removed !== undefined) {
+    const command = "sudo systemctl disable --now keelson";
+    if (isService)
+      tasks.push({
+        text: `On ${removed}, if it still exists, stop the service:`,
+        command,
+        machines: [removed],
+      });
+    else if (isCompose(settings))
+      tasks.push({
+        text: `Remove the container, and then delete the service ${removed} from compose.yaml:`,
+        command: `docker compose rm --stop --force ${shellQuoted(removed)}`,
+      });
+    else tasks.push({ text: `Stop ${removed} if it is still running.` });
+    if (usesDns)
+      tasks.push({ text: `Delete ${removed} from the DNS records of ${valueOf(settings, "peers")}.` });
+  }
+  const flags = `--peers ${shellQuoted(peersOf(cluster))} --cluster-size ${size}`;
+  const isUpToDate = (name: string) => name === added && size > 1 && peerUrlFor(name, cluster) !== undefined;
+  const machines = members.flatMap(({ name }) => (isUpToDate(name) ? [] : name)).sort();
+  const why = "Recovery from a total loss requires current settings.";
+  tasks.push(
+    isService
+      ? {
+          text: `${why} Run this on ${machines.join(", ")}, one at a time:`,
+          command: `${install} ${flags}`,
+          machines,
+        }
+      : { text: `${why} From their next restart, start all members with \`${flags}\`.` },
+    { text: "Update the endpoints of your clients." },
+  );
+  return tasks;
+}
+
+/** Undefined unless the members' peer URLs differ only in their names. The new member then finds its own address. */
+function peerUrlFor(added: string, { members }: Cluster): string | undefined {
+  const urls = members.map(({ name, peerURLs: [url = ""] }) =>
+    firstLabel(hostOfUrl(url)) === name.toLowerCase()
+      ? url.replace(/(?<=\/\/)[^.:]+/, () => added)
+      : undefined,
+  );
+  return new Set(urls).size === 1 ? urls[0] : undefined;
+}
+
+/** Lists host names instead of URLs if the operator has done so. A single name would be taken for a DNS group. */
+function peersOf({ settings, usesDns, members }: Cluster, addedUrl?: string): string {
+  const given = valueOf(settings, "peers")!;
+  if (usesDns) return given;
+  const urls = [...members.map(({ peerURLs }) => peerURLs[0]!), ...(addedUrl ? [addedUrl] : [])].sort();
+  const keepsUrls = given.includes("://") || urls.length === 1;
+  return urls.map((url) => (keepsUrls ? url : url.replaceAll(/^https?:\/\/|(?<!\]):2380$/g, ""))).join();
+}
+
+function certificateNotes(settings: readonly Setting[], added: string): string[] {
+  const flags = inheritedSettings(settings).flatMap(({ name }) =>
+    isOwnCertificate(name) ? `--${name}` : [],
+  );
+  if (flags.length === 0) return [];
+  return [
+    `Issue certificates for ${added}, for example with \`keelson certs\`, and store them where the command below expects them (${flags.join(", ")}).`,
+  ];
+}
+
+function onNewMachine(cluster: Cluster, name: string, isRepair: boolean): MachineTask[] {
+  const { settings, usesDns } = cluster;
+  const isService = deploymentOf(settings) === "systemd";
+  const source = valueOf(settings, "name")!;
+  const url = peerUrlFor(name, cluster);
+  const peers = peersOf(cluster, url);
+  const { own, instructions } = ownFlagsElsewhere(settings);
+  if (isService && own["data-dir"] === serviceDataDirectory) delete own["data-dir"];
+  const { copies, moved } = inHomeDirectory(cluster, isService);
+  const host = shellQuoted(url === undefined ? name : hostOfUrl(url));
+  const folders = new Set([...copies.values()].map((to) => dirname(to)).filter((folder) => folder !== "."));
+  const copyCommands = [
+    ...[...folders].map((folder) => `ssh ${host} mkdir -p ${folder}`),
+    ...[...copies].map(([from, to]) =>
+      isService
+        ? `sudo cat ${shellQuoted(from)} | ssh ${host} 'umask 077 && cat > ${to}'`
+        : `scp ${shellQuoted(from)} ${host}:${to === basename(from) ? "" : to}`,
+    ),
+  ];
+  const notes = [
+    isRepair &&
+      `Stop the old ${name} if it is still running. If you reuse its machine, empty its data directory.`,
+    `Install the same version of \`keelson\` on ${name}. The members must be able to reach ${url === undefined ? "its peer port" : `\`${url}\``}.`,
+    usesDns && `Add ${name} to the DNS records of ${peers}.`,
+    ...certificateNotes(settings, name),
+    valueOf(settings, "apply-file") &&
+      `If the setup file refers to variables, absolute paths or files that are not copied below, provide them on ${name}.`,
+    valueOf(settings, "encryption-key-file") &&
+      "To keep the master key off the disk that has the data, change its destination in the commands below.",
+    valueOf(settings, "encryption-kms-endpoint") && `Start the KMS plugin on ${name}.`,
+    ...hiddenValues(settings),
+    ...instructions,
+  ];
+  const copying = {
+    text: `On ${source}, copy the required files${isService ? "" : " from the member's working directory"}:`,
+    command: copyCommands.join("\n"),
+    machines: [source],
+  };
+  const command = commandOf({ ...cluster, settings: moved }, { peers, name, ...own }, shellQuoted(name));
+  return [
+    ...notes.flatMap((text) => (text ? { text } : [])),
+    ...(copies.size === 0 ? [] : [copying]),
+    {
+      text: `On ${name}, ${isService ? "install the service" : "start the member"} from your home directory:`,
+      command: isService ? command.replace("keelson", install) : command,
+      machines: [name],
+    },
+  ];
+}
+
+/** Files are copied to the home directory, because no other directory is known to exist and to be writable. */
+function inHomeDirectory({ settings, passwordFiles = [] }: Cluster, isService: boolean) {
+  const copies = new Map<string, string>();
+  // The setup file finds these relative to itself.
+  for (const path of passwordFiles) {
+    const there = relative(dirname(valueOf(settings, "apply-file")!), path);
+    if (/^\w[\w./-]*$/.test(there)) copies.set(path, there);
+  }
+  const copy = (path: string): string => {
+    // The shell on the other machine reads this name too.
+    let name = basename(path)
+      .replace(/^cluster-secret$/, "cluster.secret")
+      .replaceAll(/^-|[^\w.-]/g, "_");
+    while ([...copies].some(([from, to]) => to === name && from !== path)) name += "-2";
+    copies.set(path, name);
+    return name;
+  };
+  const valueThere = ({ name, value }: Setting): string => {
+    if (name === "auth-token") return value.replaceAll(/(?<=\b(?:pub|priv)-key=)[^,]+/g, copy);
+    if (isOwnCertificate(name)) return isService ? value.replace(/^\/etc\/keelson\//, "") : value;
+    return isCredentialFile(name) && value !== "" ? copy(value) : value;
+  };
+  const inherited = inheritedSettings(settings);
+  const moved = settings.map((one) => (inherited.includes(one) ? { ...one, value: valueThere(one) } : one));
+  return { copies, moved };
+}
+
+function inCompose(cluster: Cluster, name: string, isRepair: boolean): MachineTask[] {
+  const service = shellQuoted(name);
+  const start = { text: "Start the container:", command: `docker compose up -d ${service}` };
+  if (isRepair) {
+    const text = "Remove the container, and then delete its data volume with `docker volume rm`:";
+    return [{ text, command: `docker compose rm --stop --force ${service}` }, start];
+  }
+  const flags = `\`--peers=${peersOf(cluster, peerUrlFor(name, cluster))}\` and \`--cluster-size=${cluster.size}\``;
+  return [
+    {
+      text: "In the project's directory, issue the certificates:",
+      command: `keelson certs --dir secrets/certs ${service}=${service} && keelson init compose .`,
+    },
+    {
+      text: `In compose.yaml, set ${flags}. Copy the last member's service as ${name}, with its own host name, published port, data volume and certificate directory.`,
+    },
+    start,
+  ];
+}

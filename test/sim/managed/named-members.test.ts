@@ -1,0 +1,141 @@
+/** Members that are added, removed and replaced by name, with all checks of the simulator. */
+import { expect, test } from "bun:test";
+import type { NamedChange } from "../../../src/member/managed/protocol";
+import type { Machine } from "./machine";
+import { never, play, type Story } from "./story";
+
+type Five = [Machine, Machine, Machine, Machine, Machine];
+
+/** The leader's objection, if it has one. */
+const request = (story: Story, change: NamedChange): string | undefined =>
+  story.call(story.leader, ({ managed }) => managed.change(change))?.message;
+
+/** Requests a change after which `voters` are the cluster. They are started if necessary. */
+function changeTo(story: Story, voters: Machine[], change: NamedChange): void {
+  story.simulation.chosen = voters;
+  expect(request(story, change)).toBeUndefined();
+}
+
+function stop({ simulation }: Story, machine: Machine): void {
+  simulation.restart(machine, false, never);
+  simulation.pass(6_000);
+}
+
+test("a member that is removed by name stays out until it is added again", () => {
+  play({}, (story, simulation, machines) => {
+    const [m0, m1, m2] = machines as Five;
+    changeTo(story, [m0, m2], { remove: "m1" });
+    story.settles();
+    const grow = () => story.call(m0, ({ managed }) => managed.scale(3));
+    for (const event of [
+      grow,
+      () => story.start(m1),
+      () => story.wipe(m1),
+      () => story.start(story.leader),
+    ]) {
+      event();
+      simulation.pass(8_000);
+      story.waits(m1, "removed");
+      expect(m1.node!.waiting!.message).toStartWith("m1 was removed by an operator");
+    }
+    changeTo(story, [m0, m1, m2], { add: "m1" });
+  });
+});
+
+test("an added name has a reserved place, and repeating or canceling the request leaves the right size", () => {
+  play({}, (story, simulation, machines) => {
+    const [m0, m1, m2, m3, m4] = machines as Five;
+    const sizes = [{ add: "typo" }, { remove: "typo" }, { remove: "typo" }, { add: "m4" }, { add: "m4" }].map(
+      (change) => {
+        changeTo(story, [m0, m1, m2, m3], change);
+        return simulation.judge.record!.size;
+      },
+    );
+    expect(sizes).toEqual([4, 3, 3, 4, 4]);
+    story.waits(m3, "no-place");
+    expect(m3.node!.waiting!.message).toContain("waiting for m4");
+    simulation.chosen = [m0, m1, m2, m4];
+  });
+});
+
+test("a removal that would lose quorum is refused, and a dead member is removed before it is replaced", () => {
+  play({}, (story, simulation, machines) => {
+    const [m0, m1, m2, m3] = machines as Five;
+    stop(story, m1);
+    expect(request(story, { remove: "m2" })).toEndWith("lose quorum without m2; start or remove m1 first");
+    expect(story.steps).toEqual([]);
+    changeTo(story, [m0, m2, m3], { add: "m3", remove: "m1" });
+    story.settles();
+    expect(story.steps.slice(1)).toEqual(["member-removed m1", "learner-added m3", "promoted m3"]);
+    story.start(m1);
+    story.waits(m1, "removed");
+    expect(simulation.judge.record!.size).toBe(3);
+  });
+});
+
+test("the leader votes until its replacement does, even if each step is taken by a new leader", () => {
+  play({}, (story, simulation, machines) => {
+    const { name } = story.leader;
+    changeTo(story, [...story.followers, machines[3]!], { add: "m3", remove: name });
+    while (!story.steps.includes(`member-removed ${name}`)) {
+      const { length } = story.steps;
+      simulation.restart(story.leader, true, 2_000);
+      story.until(() => story.steps.length > length);
+      expect(simulation.judge.voters).toBeGreaterThanOrEqual(3);
+    }
+  });
+});
+
+test("a removal waits if another member fails first, and adding the name cancels it", () => {
+  play({}, (story, simulation, machines) => {
+    const [leaving, failing] = story.followers as [Machine, Machine];
+    simulation.setPaused(true);
+    story.until(() => simulation.judge.record!.isPaused);
+    changeTo(story, machines.slice(0, 3), { remove: leaving.name });
+    stop(story, failing);
+    simulation.setPaused(false);
+    story.until(() => !simulation.judge.record!.isPaused);
+    simulation.pass(2_000);
+    expect(story.status(leaving)).toContain(`the removal of ${leaving.name} is blocked`);
+    expect(request(story, { add: leaving.name })).toBeUndefined();
+    story.start(failing);
+    story.settles();
+    expect(story.steps.join()).not.toContain("member-removed");
+  });
+});
+
+test("a member restarts and is repaired although its --peers lists only removed members", () => {
+  play({}, (story, simulation, machines) => {
+    const [m0, m1, m2, m3, m4] = machines as Five;
+    m0.flag = 3;
+    simulation.network.dnsFaults.set(m0, (urls) => urls.slice(0, 3));
+    changeTo(story, [m0, m2, m3], { add: "m3", remove: "m1" });
+    story.settles();
+    changeTo(story, [m0, m3, m4], { add: "m4", remove: "m2" });
+    story.settles();
+    stop(story, m1);
+    story.start(m0);
+    story.settles();
+    story.wipe(m0);
+    story.settles();
+  });
+});
+
+test("a single member cannot be removed, but can be replaced", () => {
+  play({ size: 1 }, (story, _simulation, machines) => {
+    expect(request(story, { remove: "m0" })).toEndWith("add another member first");
+    changeTo(story, [machines[1]!], { add: "m1", remove: "m0" });
+  });
+});
+
+test("changes by name are refused while a member runs an older release", () => {
+  const older = (machines: Machine[]) => (machines[2]!.host.newestLevel = 6);
+  play(
+    {},
+    (story) => {
+      expect(request(story, { remove: "m1" })).toContain("a release that supports it");
+      expect(story.steps).toEqual([]);
+    },
+    older,
+  );
+});
