@@ -36,6 +36,7 @@ export interface Leader {
   readonly state: HashSource["state"] &
     Pick<StateMachine, "digest" | "sizes" | "store"> & {
       readonly appliedIndex: LogIndex;
+      readonly resetIndex: LogIndex;
       readonly lineage: Lineage | undefined;
     };
   readonly log: {

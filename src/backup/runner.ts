@@ -168,6 +168,7 @@ export class Runner {
 
   #needsBackup(progress: Progress): boolean {
     const { leader } = this;
+    if (this.#series.predatesReset) return true;
     if (hasOtherRecipients(progress, leader.recipients(), leader.recipientChanges())) return true;
     // Earlier releases do not count changes of recipients, so the log after their backup may need any identity.
     if (progress.newest !== undefined && progress.newest.recipientChanges === undefined) return true;
@@ -179,6 +180,8 @@ export class Runner {
     // Check again whether a backup is due. A new leader may not yet have applied the entry in which the previous leader
     // recorded its last backup.
     if (!this.#needsBackup(await this.#series.confirmedProgress())) return;
+    // Complete the old series first. If it grew after the new one has started, it would count as a branch.
+    if (this.#series.predatesReset) await Promise.allSettled([this.archive(false)]);
     const survey = await this.#series.survey();
     await this.#take(survey, this.#due(this.leader.progress()!));
   }
@@ -283,7 +286,7 @@ export class Runner {
       return await uploadBackup(leader, this.catalog.store, run, progress, async (claim) => {
         const directories = withOrigin(leader.progress()?.directories, leader.origin);
         await this.#series.update(series, { claims: withClaim(claims, claim), directories, ...lineage });
-        if (leader.progress()?.series !== series) throw refuse("recordChanged");
+        if (leader.progress()?.series !== series || this.#series.predatesReset) throw refuse("recordChanged");
       });
     } finally {
       this.running = undefined;

@@ -36,11 +36,18 @@ export class Series {
       // Confirmed after the listing. Otherwise a newer leader's backup would look foreign, and its upload left over.
       const progress = await this.confirmedProgress();
       if (progress.series !== series) continue;
-      const reason = whyNotOwn(progress, files.backups, leader.origin, leader.state.appliedIndex);
+      const reason = this.predatesReset
+        ? "the store was reset for a migration"
+        : whyNotOwn(progress, files.backups, leader.origin, leader.state.appliedIndex);
       if (reason === undefined)
         return { ...files, series, claims: claimsOf(progress, files.backups), mountPoint };
       await this.#begin(series, reason);
     }
+  }
+
+  /** Revisions are used again after a reset, but each must name one state within a series. */
+  get predatesReset(): boolean {
+    return (this.leader.progress()?.beganAtIndex ?? 1) <= this.leader.state.resetIndex;
   }
 
   ownSegments(series: string): OwnSegments {

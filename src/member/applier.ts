@@ -194,7 +194,7 @@ export class Applier {
         changes: undefined,
       });
     }
-    const restore = dueRestore(state.namedRecords, command);
+    const restore = dueRestore(state, command);
     if (restore === undefined) return this.#start(work);
     this.#long = work;
     // Leases cannot be renewed during the restore, so their expiry is suspended.

@@ -12,7 +12,6 @@ import { isRefusal, refuse } from "../base/errors";
 import { digestLevel } from "../base/feature-level";
 import { hexId, type MemberId, type Revision } from "../base/ids";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
-import type { HashAnswer } from "../state/mvcc/hash-kv";
 import type { Fence } from "./agreement/fence";
 import { differenceIn, storedVerdictMethod } from "./agreement/stored-evidence";
 import { raiseAlarm } from "./operations";
@@ -28,7 +27,13 @@ import type { ViewReader } from "./membership/cluster-view";
 export const hashMethod = peerMethod(
   "hash-kv",
   json(Type.Object({ revision: Type.Integer({ minimum: 1 }) })),
-  json(Type.Object({ hash: Type.Integer(), compactRevision: Type.Integer() })),
+  json(
+    Type.Object({
+      hash: Type.Integer(),
+      compactRevision: Type.Integer(),
+      resetIndex: Type.Optional(Type.Integer()),
+    }),
+  ),
   60_000,
 );
 /** When asked for the hash at a revision that it has not applied yet, a member waits up to this long to catch up. */
@@ -46,7 +51,7 @@ interface ConsistencyHost {
   readonly id: MemberId;
   readonly state: Pick<
     StateMachine,
-    "cluster" | "appliedIndex" | "compactedRevision" | "featureLevel" | "keys" | "revision"
+    "cluster" | "appliedIndex" | "compactedRevision" | "featureLevel" | "keys" | "resetIndex" | "revision"
   >;
   readonly calls: PeerCalls;
   readonly view: ViewReader;
@@ -80,7 +85,13 @@ interface MemberHash {
   readonly id: MemberId;
   readonly hash: number;
   readonly compactRevision: Revision;
+  /** See `StateMachine.resetIndex`. Absent if it is 0. */
+  readonly resetIndex?: number;
 }
+
+/** Hashes can only be compared if this is the same. */
+const historyOf = ({ resetIndex = 0, compactRevision }: MemberHash): string =>
+  `${resetIndex}/${compactRevision}`;
 
 /** The result of a comparison. "unclear" means that hashes differ and no majority agrees. */
 type Verdict =
@@ -94,18 +105,13 @@ type Verdict =
  */
 export function compareHashes(hashes: readonly MemberHash[], members: number): Verdict {
   const groups = new Map<string, MemberId[]>();
-  const compacted = new Set<Revision>();
-  for (const { id, hash, compactRevision } of hashes) {
-    const name = `${compactRevision} ${hash}`;
-    groups.set(name, [...(groups.get(name) ?? []), id]);
-    compacted.add(compactRevision);
+  for (const one of hashes) {
+    const name = `${historyOf(one)} ${one.hash}`;
+    groups.set(name, [...(groups.get(name) ?? []), one.id]);
   }
-  // Hashes can only be compared if the compacted revision is the same.
   const differing: MemberId[] = [];
-  for (const compactRevision of compacted) {
-    const alike = [...groups]
-      .filter(([name]) => name.startsWith(`${compactRevision} `))
-      .map(([, ids]) => ids);
+  for (const history of new Set(hashes.map(historyOf))) {
+    const alike = [...groups].filter(([name]) => name.startsWith(`${history} `)).map(([, ids]) => ids);
     if (alike.length === 1) continue;
     const majority = alike.find((ids) => ids.length > members / 2);
     const others = alike.filter((ids) => ids !== majority).flat();
@@ -117,8 +123,8 @@ export function compareHashes(hashes: readonly MemberHash[], members: number): V
 
 /** Whether a majority of members has the same hash. Further hashes cannot change the result then. */
 function majorityAgrees(hashes: readonly MemberHash[], members: number): boolean {
-  return hashes.some(({ hash, compactRevision }) => {
-    const alike = hashes.filter((other) => other.hash === hash && other.compactRevision === compactRevision);
+  return hashes.some((one) => {
+    const alike = hashes.filter((other) => other.hash === one.hash && historyOf(other) === historyOf(one));
     return alike.length > members / 2;
   });
 }
@@ -129,7 +135,7 @@ export class Consistency {
   #comparedCompaction: Revision = -1;
   #checking = false;
   /** Hashes that are being computed, by revision. */
-  readonly #hashing = new Map<Revision, Promise<HashAnswer>>();
+  readonly #hashing = new Map<Revision, Promise<Omit<MemberHash, "id">>>();
   /** Metrics: `checks` counts all comparisons, and `mismatches` counts those that found a difference. */
   checks = 0;
   mismatches = 0;
@@ -144,7 +150,7 @@ export class Consistency {
     this.#every(intervalMs, () => this.compare());
     this.#every(compactionIntervalMs, async () => {
       const { compactedRevision } = member.state;
-      if (compactedRevision <= this.#comparedCompaction) return;
+      if (compactedRevision < 0 || compactedRevision === this.#comparedCompaction) return;
       const { checks } = this;
       const equal = await this.compare(compactedRevision);
       if (equal) this.#comparedCompaction = compactedRevision;
@@ -226,7 +232,7 @@ export class Consistency {
     const verdict = compareHashes(last, members);
     this.checks++;
     if (verdict.kind === "equal") {
-      const comparable = new Set(first.map(({ compactRevision }) => compactRevision)).size === 1;
+      const comparable = new Set(first.map(historyOf)).size === 1;
       return comparable && first.length === members;
     }
     this.mismatches++;
@@ -375,15 +381,14 @@ export class Consistency {
     const deadlineMs = clock.monotonicMs() + reachTimeoutMs;
     while (member.state.revision < revision && clock.monotonicMs() < deadlineMs)
       await member.pause(reachPollMs);
-    const { hash, compactRevision } = await this.#hash(revision);
-    return { hash, compactRevision };
+    return this.#hash(revision);
   }
 
   /**
    * Computes this member's hash at `revision`. Concurrent requests for the same revision share one computation. This
    * saves work when a whole cluster starts and all members ask each other.
    */
-  #hash(revision: Revision): Promise<HashAnswer> {
+  #hash(revision: Revision): Promise<Omit<MemberHash, "id">> {
     const running = this.#hashing.get(revision);
     if (running !== undefined) return running;
     const answer = this.#hashAnew(revision).finally(() => this.#hashing.delete(revision));
@@ -391,21 +396,26 @@ export class Consistency {
     return answer;
   }
 
-  async #hashAnew(revision: Revision): Promise<HashAnswer> {
+  async #hashAnew(revision: Revision): Promise<Omit<MemberHash, "id">> {
     const { member } = this.#parts;
+    const { resetIndex } = member.state;
     const sliced = member.state.keys.hashKV(revision);
     try {
       for (;;) {
         const answer = sliced.next(hashSliceRows);
-        if (answer !== undefined) return answer;
+        if (answer !== undefined)
+          return {
+            hash: answer.hash,
+            compactRevision: answer.compactRevision,
+            ...(resetIndex > 0 && { resetIndex }),
+          };
         await member.yield();
         if (member.stopping) throw refuse("stopped");
       }
     } catch (error) {
       // A restore closes the state that is being hashed, and its readers get a timeout.
-      throw isRefusal(error, "timeout") && revision < member.state.compactedRevision
-        ? refuse("compacted")
-        : error;
+      const isGone = revision < member.state.compactedRevision || resetIndex !== member.state.resetIndex;
+      throw isRefusal(error, "timeout") && isGone ? refuse("compacted") : error;
     } finally {
       sliced.close();
     }

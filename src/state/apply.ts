@@ -157,7 +157,7 @@ function applyOperation(
       return changeAuth(context, operation.value, command);
     case "restore":
       assert(
-        dueRestore(context.namedRecords, command) === undefined,
+        dueRestore(context, command) === undefined,
         "this entry cannot be replayed from the log alone, because a restore replaced the store at that point",
       );
       return refused(store, "recordChanged");

@@ -6,7 +6,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { emptyBytes } from "../base/bytes";
 import type { RefusalName } from "../base/errors";
 import { digestLevel } from "../base/feature-level";
-import type { ClusterId, Revision } from "../base/ids";
+import type { ClusterId, LogIndex, Revision } from "../base/ids";
 import { leaseTtlSecondsMax } from "../base/limits";
 import { type MoveBatch, MoveBatchSchema, type MoveInRequest } from "../proto/gen/keelson/move_pb";
 import type { AuthTable } from "./auth/auth-table";
@@ -72,6 +72,22 @@ export const migrationPartKind = declareMap({
   ...migrationFates,
 });
 
+/**
+ * The source of a migration that only blocks writes, while the store is saved before a reset. It is "reset" in ASCII. No
+ * cluster has this id, so no release of `keelson migrate` mistakes the store's own data for a partial copy.
+ */
+export const resetSourceId: ClusterId = 0x7265736574n;
+
+/** The log index of the last reset. From feature level 7. */
+export const resetIndexKind = declareValue({
+  name: "reset index",
+  codec: numberCodec,
+  scope: "replicated",
+  restore: "from-cluster",
+  rebase: "drop",
+  export: "drop",
+});
+
 const batchBytesMax = 256 * 1024 ** 2;
 const revisionMax = 2n ** 52n;
 
@@ -80,11 +96,13 @@ export class Migration {
   readonly source: StoredValue<ClusterId>;
   readonly progress: StoredValue<Progress>;
   readonly parts: StoredMap<number, Uint8Array>;
+  readonly resetIndex: StoredValue<LogIndex>;
 
   constructor(settings: SettingsTable) {
     this.source = settings.value(migrationSourceKind);
     this.progress = settings.value(migrationProgressKind);
     this.parts = settings.map(migrationPartKind);
+    this.resetIndex = settings.value(resetIndexKind);
   }
 
   /** Whether the request would complete a batch that disables authentication. */

@@ -132,8 +132,9 @@ export class StateMachine {
   replace(loaded: LoadingState): RetiredState {
     assert(loaded.done, "the new state has not been fully loaded");
     const { position } = loaded.generation.journal;
+    const wasReset = (loaded.generation.migration.resetIndex.get() ?? 0) > this.resetIndex;
     assert(
-      position.appliedIndex > this.appliedIndex && position.revision >= this.revision,
+      position.appliedIndex > this.appliedIndex && (wasReset || position.revision >= this.revision),
       `the state at entry ${position.appliedIndex} is older than the applied index ${this.appliedIndex}`,
     );
     const retired = new RetiredState(this.#now);
@@ -192,6 +193,13 @@ export class StateMachine {
   /** The newest revision that readers see. */
   get revision(): Revision {
     return this.#now.journal.position.revision;
+  }
+  /**
+   * The log index at which a migration last reset the store, or 0. Revisions are used again after a reset, so a revision
+   * that is remembered, or sent to another member, is valid only together with this number.
+   */
+  get resetIndex(): LogIndex {
+    return this.#now.migration.resetIndex.get() ?? 0;
   }
   /** Reads below this revision are refused. It is -1 before the first compaction. */
   get compactedRevision(): Revision {

@@ -18,7 +18,7 @@ import { comparedFromKind, writerBlockKind } from "./history/writers";
 import { labelKind } from "./label-record";
 import { lineageKind } from "./lineage";
 import { managedKind } from "./managed-record";
-import { migrationPartKind, migrationProgressKind, migrationSourceKind } from "./migration";
+import { migrationPartKind, migrationProgressKind, migrationSourceKind, resetIndexKind } from "./migration";
 import { bumpsKind } from "./mvcc/bumps";
 import { rowFormKind } from "./mvcc/conversion";
 import { dictionaryKind } from "./mvcc/dictionaries";
@@ -64,6 +64,7 @@ export const storedKinds = new Catalog([
   quotaKind,
   recordRowKind,
   recordVersionKind,
+  resetIndexKind,
   restoreKind,
   roleKind,
   rollbackKind,

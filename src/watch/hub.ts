@@ -322,6 +322,15 @@ export class WatchHub implements StreamHub {
     this.#wake();
   }
 
+  /** Called after a migration has reset the store. No watcher can continue, because `history` reuses its revisions. */
+  restart(history: History): void {
+    for (const stream of this.#streams)
+      for (const id of stream.watchers.keys())
+        this.cancelWatcher(stream, id, "keelson: the store was reset for a migration; read the keys again");
+    this.#revision = history.revision;
+    this.reset(history);
+  }
+
   /** Called after a snapshot has replaced the state. Each watcher resumes at its next revision in the new `history`. */
   reset(history: History): void {
     assert(

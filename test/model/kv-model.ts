@@ -157,6 +157,15 @@ export class KvModel {
     this.revision = this.compacted = revision;
   }
 
+  /** Returns to the state of a new store. */
+  reset(): void {
+    this.versions.length = 0;
+    this.#byKey.clear();
+    this.#keys = [];
+    this.leases.clear();
+    [this.revision, this.compacted] = [1, -1];
+  }
+
   /** Adds a version of another store, with its revision. */
   adopt(version: ModelVersion): void {
     this.#write(version);

@@ -4,7 +4,7 @@ import { toBinaryString } from "../../src/base/bytes";
 import type { RefusalName } from "../../src/base/errors";
 import { leaseTtlSecondsMax } from "../../src/base/limits";
 import { KeyValueSchema } from "../../src/proto/gen/etcd/kv_pb";
-import type { Command } from "../../src/proto/gen/keelson/command_pb";
+import type { Command, RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import {
   type MoveBatch,
   MoveBatchSchema,
@@ -12,6 +12,7 @@ import {
   MoveInRequestSchema,
 } from "../../src/proto/gen/keelson/move_pb";
 import type { KvModel, ModelResult } from "./kv-model";
+import type { SafeguardsModel } from "./safeguards-model";
 import type { UsersModel } from "./users-model";
 
 const writes: ReadonlySet<Command["operation"]["case"]> = new Set([
@@ -26,14 +27,24 @@ const writes: ReadonlySet<Command["operation"]["case"]> = new Set([
 ]);
 
 export class MigrationModel {
-  readonly counts = { batches: 0, "parts of batches": 0, "repeated steps": 0, "refused writes": 0 };
+  readonly counts = {
+    resets: 0,
+    batches: 0,
+    "parts of batches": 0,
+    "repeated steps": 0,
+    "refused writes": 0,
+  };
   isRunning = false;
   #last: MoveInRequest | undefined;
   #parts: Uint8Array[] = [];
+  /** The pending resets, by the id of their restore. */
+  readonly #resets = new Map<string, { readonly step: number; readonly version: number }>();
+  #jumpsVersion = 0;
 
   constructor(
     readonly keys: KvModel,
     readonly users: UsersModel,
+    readonly safeguards: SafeguardsModel,
   ) {}
 
   /** Returns undefined if the migration has no say in the result of this command. */
@@ -42,12 +53,34 @@ export class MigrationModel {
     let name: RefusalName | undefined;
     if (operation.case === "moveIn") {
       name = this.users.refusalOf(command) ?? this.#step(operation.value, version);
+    } else if (operation.case === "restore" && this.#isResetDue(operation.value.id)) {
+      const { id } = operation.value;
+      this.safeguards.reset(id, this.#resets.get(id)!.version, this.#jumpsVersion);
+      this.keys.reset();
+      this.#last = { ...this.#last!, source: 0n, step: this.#last!.step + 1n };
+      this.#parts = [];
+      this.counts.resets++;
     } else if (this.isRunning && writes.has(operation.case)) {
       name = "movingIn";
       this.counts["refused writes"]++;
     } else return undefined;
     const { revision } = this.keys;
     return name === undefined ? { kind: "other", revision } : { kind: "refused", name, revision };
+  }
+
+  /** Called with each change of a record that was not refused. Returns whether it is the record of a reset. */
+  recordChanged({ kind, name, value }: RecordChange, version: number): boolean {
+    if (kind === "clock") this.#jumpsVersion = version;
+    if (kind !== "restore") return false;
+    if (value === undefined) return this.#resets.delete(name);
+    const { reset } = JSON.parse(value) as { reset?: { step: number } };
+    if (reset !== undefined) this.#resets.set(name, { ...reset, version });
+    return reset !== undefined;
+  }
+
+  /** No other step may have come between the saving of the store and its reset. */
+  #isResetDue(id: string): boolean {
+    return this.isRunning && this.#resets.get(id)?.step === Number(this.#last!.step) + 1;
   }
 
   #step(request: MoveInRequest, level: number): RefusalName | undefined {

@@ -43,6 +43,12 @@ export class SafeguardsModel {
     this.#replaced.add(`restore ${id} ${version}`);
   }
 
+  /** A reset is a restore that also deletes the record of clock jumps, whose version was `jumpsVersion`. */
+  reset(id: string, version: number, jumpsVersion: number): void {
+    this.restored(id, version);
+    this.#replaced.add(`clock jumps ${jumpsVersion}`).delete("clock jumps 0");
+  }
+
   /** A writer has read the version that it expects. So the condition fails only if another change has used it first. */
   #changeRecord({ kind, name, value, ifVersion }: RecordChange): RefusalName | undefined {
     const idOf = (version: bigint) => `${kind} ${name} ${version}`;

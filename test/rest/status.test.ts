@@ -49,6 +49,7 @@ test("the target of a migration is read-only until the cut-over, but stays live 
   expect(during.overview.verdict).toMatchObject({ kind: "read-only", cause: "migration" });
   expect(during.canWrite).toBe(false);
   expect(during.text).toStartWith("Migration in progress: Read-only until cut-over.");
+  expect(during.text).toMatch(/lags behind the source[^]*stale/);
   expect((await client.call("status", {})).errors).toEqual([expect.stringContaining("keelson migrate")]);
   expect(during.doctor).toContain("keelson migrate --release");
   expect(await get("/health")).toMatch(/^503 .*MIGRATION IN PROGRESS/);

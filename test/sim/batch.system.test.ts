@@ -93,6 +93,7 @@ test("100 seeds of a virtual minute satisfy every invariant, and the coverage go
     "restore: previous states removed",
     "migration: completed",
     "migration: released",
+    "migration: resets",
     "migration: repeated steps",
     "migration: parts of batches",
     "migration: refused writes",

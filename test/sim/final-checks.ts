@@ -29,8 +29,11 @@ export function hashesAgree(hosts: readonly SimulatedHost[]): void {
   const able = hosts.filter(({ member }) => member !== undefined && !member.state.pending);
   const first = able[0];
   if (first === undefined) return;
-  const { compactedRevision } = first.member!.state;
-  const alike = able.filter(({ member }) => member!.state.compactedRevision === compactedRevision);
+  const { compactedRevision, resetIndex } = first.member!.state;
+  const alike = able.filter(
+    ({ member }) =>
+      member!.state.compactedRevision === compactedRevision && member!.state.resetIndex === resetIndex,
+  );
   const revision = Math.min(...alike.map(({ member }) => member!.state.revision));
   if (revision < compactedRevision || revision < 1) return;
   const expected = hashOf(first, revision);

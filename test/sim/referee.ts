@@ -330,7 +330,9 @@ export class Referee {
       claim(term >= before.term, () => `R7: the term of ${host.name} went back`);
       claim(commit >= before.commit, () => `R14: commit of ${host.name} went back`);
       claim(applied >= before.applied, () => `R14: applied of ${host.name} went back`);
-      claim(revision >= standing.revision, () => `P5: the revision of ${host.name} went back`);
+      const { resetIndex } = this.#truth;
+      const wasReset = before.applied < resetIndex && resetIndex <= state.appliedIndex;
+      claim(wasReset || revision >= standing.revision, () => `P5: the revision of ${host.name} went back`);
     }
     standing.revision = revision;
     if (before?.role !== role) this.#roleChanged(standing, status);

@@ -84,7 +84,9 @@ export class RestoreJudge {
       const revision = fromRevision + rng.below(untilRevision - fromRevision + 1);
       const restored = await restore({ revision });
       // A migration imports many revisions with one entry. The cluster was never at those in between.
-      const wasSkipped = !this.truth.steps.some((step) => step?.result.revision === revision);
+      const wasSkipped = !this.truth.steps
+        .slice(this.truth.resetIndex)
+        .some((step) => step?.result.revision === revision);
       claim(
         restored === revision ||
           (wasSkipped && String(restored).includes("a migration imported this revision")),

@@ -385,7 +385,7 @@ export class SimulatedRestores {
     const { truth, clock } = this.#context;
     const restores = [...truth.restores.all.values()].filter(({ done }) => done !== undefined);
     const unconfirmed = restores.filter(({ confirmed }) => !confirmed);
-    const lastIndex = Math.max(0, ...restores.map(({ done }) => done!.index));
+    const lastIndex = Math.max(truth.resetIndex, ...restores.map(({ done }) => done!.index));
     const isLogged = this.#running().some(({ member }) => member!.log.firstIndex <= lastIndex);
     for (const { id } of unconfirmed) this.#confirm(id);
     const host = this.#oneOf(this.#running());

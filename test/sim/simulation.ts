@@ -727,7 +727,11 @@ export class Simulation {
           this.referee.counts.configurationChanges++;
           this.#configurationChanged(change);
         }),
-      replaced: (state) => this.#guarded(() => this.#restores?.stateReplaced(host(), state)),
+      replaced: (state) =>
+        this.#guarded(() => {
+          this.#migration?.stateReplaced(host(), state);
+          this.#restores?.stateReplaced(host(), state);
+        }),
       lessorPromoted: (keeper, term, leases) =>
         this.#guarded(() => this.leases.promoted(host(), keeper, term, leases)),
       leaseRenewed: (keeper, id, outcome) => this.#guarded(() => this.leases.renewed(keeper, id, outcome)),
@@ -773,9 +777,10 @@ export class Simulation {
         this.#startAdministrators();
         this.#quotas?.start();
       }
-      this.#backups?.start();
+      // The judges of backups and watches know only one history.
+      if (!this.#migration?.resets) this.#backups?.start();
       this.#encryption?.start();
-      this.watchers.start();
+      if (!this.#migration?.resets) this.watchers.start();
       this.#compareHashes();
       this.#pass(this.options.seconds * 1_000 - this.clock.monotonicMs());
       this.#heal();
@@ -884,9 +889,13 @@ export class Simulation {
       truth: this.truth,
       leases: this.leases,
       serving: () => this.#serving(),
+      hosts: () => this.hosts,
       began: () => {
         this.#load();
         this.#quotas?.start();
+        if (!this.#migration!.resets) return;
+        this.#backups?.start();
+        this.watchers.start();
       },
       ended: () => this.#startAdministrators(),
       trace: (what) => this.trace(undefined, `migration: ${what}`),

@@ -41,7 +41,7 @@ export class Truth implements CheckerTruth {
   readonly quotas = new QuotasModel(this.safeguards);
   readonly users = new UsersModel();
   readonly restores = new RestoresModel(this.safeguards, this.users);
-  readonly migration = new MigrationModel(this.model, this.users);
+  readonly migration = new MigrationModel(this.model, this.users, this.safeguards);
   /** The revisions that were written while guest had no permission. */
   readonly hiddenFromGuest = new Set<Revision>();
   /** The changes of all revisions in order, for the watch checker. A restore skips revisions. */
@@ -59,6 +59,8 @@ export class Truth implements CheckerTruth {
   ]);
   readonly #raised = new Set<AlarmType>();
   #compared = 0;
+  /** The entry with which a migration has reset the store, or 0. */
+  resetIndex: LogIndex = 0;
 
   get appliedIndex(): LogIndex {
     return this.steps.length - 1;
@@ -126,6 +128,7 @@ export class Truth implements CheckerTruth {
     );
     const before = this.model.versions.length;
     const outcome = (command && this.restores.apply(index, command)) ?? this.#outcome(term, command);
+    if (this.model.versions.length < before) this.#wasReset(index);
     const written = this.model.versions.slice(before);
     // A migration publishes no changes. Watchers read its revisions from the stored history.
     if (command?.operation.case === "moveIn") this.#imported(index, written.splice(0));
@@ -141,7 +144,8 @@ export class Truth implements CheckerTruth {
     this.steps.push(step);
     if (!this.#indexOfRevision.has(revision)) this.#indexOfRevision.set(revision, index);
     if (command?.operation.case === "record" && result.kind === "record") {
-      this.restores.recordChanged(command.operation.value, result.version);
+      if (!this.migration.recordChanged(command.operation.value, result.version))
+        this.restores.recordChanged(command.operation.value, result.version);
       this.quotas.recordChanged(command.operation.value);
     }
     if (changes !== undefined) {
@@ -149,6 +153,14 @@ export class Truth implements CheckerTruth {
       if (!this.users.guestMayWrite) this.hiddenFromGuest.add(revision);
     }
     return step;
+  }
+
+  #wasReset(index: LogIndex): void {
+    this.resetIndex = index;
+    this.log.length = 0;
+    this.hiddenFromGuest.clear();
+    for (const revision of this.#indexOfRevision.keys())
+      if (revision > 1) this.#indexOfRevision.delete(revision);
   }
 
   #imported(index: LogIndex, versions: readonly ModelVersion[]): void {

@@ -1,12 +1,20 @@
-/** Compares source and target by hashes. */
+/**
+ * Compares source and target: all data once, at a fixed revision, and from then on only the later changes. So the
+ * comparison at the cut-over does not depend on the size of the store.
+ */
 import type { Revision } from "../../base/ids";
-import { allKeys, callTimeoutMs, hashTimeoutMs, isTransient, type Store } from "./store";
+import { wasRefused } from "../../client/grpc-client";
+import { hashOfChanges } from "./hash-changes";
+import type { Member } from "./ports";
+import { allKeys, answerOf, callTimeoutMs, hashTimeoutMs, isTransient, type Store } from "./store";
 import type { Display, Target } from "./target";
 
 export interface Comparison {
   /** "hashkv": etcd's HashKV, which includes history. "keys": the SHA-256 that `hashOfKeys` computes. */
   readonly comparedBy: "hashkv" | "keys";
   readonly hash: string;
+  /** The source's revision that `hash` refers to. Later revisions were compared by their changes. */
+  readonly hashRevision: Revision;
 }
 
 /** Thrown when source and target differ. */
@@ -31,59 +39,156 @@ export async function hashOfKeys(
   return hash.digest("hex");
 }
 
-/** Rejects with {@link HashesDiffer} if source and target differ. Returns undefined if the source changed meanwhile. */
-export async function compare(
-  source: Store,
-  store: Store,
-  target: Target,
-  display: Display,
-): Promise<Comparison | undefined> {
-  const { revision } = target;
-  const differ = (where: string, own: unknown, wanted: unknown) =>
-    new HashesDiffer(
-      `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
-        "target. Migrate again to a new target, and make sure that no other client writes to it",
-    );
-  if (target.isExact) {
-    display.say(`comparing hashkv at revision ${revision}`);
-    const { hash, compactRevision, header } = await source.call("hashKV", {}, hashTimeoutMs);
-    if (Number(header!.revision) !== revision) return undefined;
-    if (compactRevision > 0n) await target.compact(Number(compactRevision));
-    // Skips target members that have compacted further than the source, because their HashKV covers less history.
-    const hashes = (await hashesOfMembers(store, display)).filter(
-      (own) => own.compactRevision <= compactRevision,
-    );
-    const other = hashes.find((own) => own.hash !== hash);
-    if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
-    if (hashes.length > 0) return { comparedBy: "hashkv", hash: String(hash) };
-  }
-  const [total, ownRevision] = [await store.count(), await store.revision()];
-  const [hash, own] = await display.during(
-    `comparing keys, values and leases at revision ${revision}`,
-    (progress) =>
-      Promise.all([
-        hashOfKeys(source, revision, false),
-        hashOfKeys(store, ownRevision, false, (done) => progress(done, total)),
-      ]),
-    "keys",
-  );
-  if (own !== hash) throw differ("the target", own, hash);
-  return { comparedBy: "keys", hash };
+/** The source at `revision` is known to equal the target at `ownRevision`. */
+interface Proof {
+  readonly comparison: Comparison;
+  readonly revision: Revision;
+  readonly ownRevision: Revision;
+  /** The members of the target for which this holds. Empty if the keys were read from any member. */
+  readonly members: readonly string[];
 }
 
-async function hashesOfMembers(store: Store, display: Display) {
-  const { signal } = store;
-  const hashes = store.options.endpoints.map(async (endpoint) => {
+/** How long to wait for a member that was unreachable before. */
+const probeTimeoutMs = 1_000;
+
+/** No revision may be applied to the target while a method runs. */
+export class Comparer {
+  #proof: Proof | undefined;
+  readonly #unreachable = new Set<string>();
+
+  constructor(
+    private readonly source: Store,
+    private readonly store: Store,
+    private readonly target: Target,
+    private readonly display: Display,
+  ) {}
+
+  /**
+   * Compares up to the target's revision. Rejects with {@link HashesDiffer} if there is a difference. Returns undefined
+   * if the source has moved on and can no longer hash that revision.
+   */
+  async compare(): Promise<Comparison | undefined> {
+    await this.compareChanges();
+    try {
+      this.#proof ??= await this.#compareAll();
+    } catch (error) {
+      if (!wasRefused(answerOf(error), "compacted", "futureRev")) throw error;
+    }
+    return this.#proof?.comparison;
+  }
+
+  /** Makes the next {@link compare} start over. */
+  forget(): void {
+    this.#proof = undefined;
+  }
+
+  /** Starts over if a member that was skipped is reachable again. */
+  async includeReturnedMembers(): Promise<void> {
+    for (const endpoint of this.#unreachable)
+      if (await this.#askMember(endpoint, async () => true, probeTimeoutMs)) this.forget();
+  }
+
+  /** Extends the proof to the target's revision. In any doubt it is dropped, so that a full comparison decides. */
+  async compareChanges(): Promise<void> {
+    const { source, store, target } = this;
+    const proof = this.#proof;
+    if (proof === undefined) return;
+    const [{ revision }, ownRevision] = [target, await store.revision()];
+    if (revision === proof.revision && ownRevision === proof.ownRevision) return;
+    this.forget();
+    const isExact = proof.comparison.comparedBy === "hashkv";
+    if (isExact && !(target.isExact && ownRevision === revision)) return;
+    const ownHash = (client: Member) => hashOfChanges(store, client, proof.ownRevision, ownRevision, isExact);
+    const [wanted, ...hashes] = await Promise.all([
+      hashOfChanges(source, source.client, proof.revision, revision, isExact),
+      ...(isExact
+        ? proof.members.map((endpoint) => this.#askMember(endpoint, ownHash))
+        : [ownHash(store.client)]),
+    ]);
+    const members = proof.members.filter((endpoint) => !this.#unreachable.has(endpoint));
+    const equal = hashes.filter((hash) => hash !== undefined && hash === wanted).length;
+    // An older etcd's watch omits the deletes of a compacted revision.
+    if (equal >= Math.max(1, members.length) && (await source.canRead(proof.revision)))
+      this.#proof = { ...proof, revision, ownRevision, members };
+  }
+
+  async #compareAll(): Promise<Proof | undefined> {
+    const { source, store, target, display } = this;
+    const { revision } = target;
+    const differ = (where: string, own: unknown, wanted: unknown) =>
+      new HashesDiffer(
+        `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
+          "target. Migrate again to a new target, and make sure that no other client writes to it",
+      );
+    this.#unreachable.clear();
+    if (target.isExact) {
+      display.say(`comparing hashkv at revision ${revision}`);
+      // For the compacted revision, etcd returns an error or the hash from before the compaction. Only a request for
+      // the current revision avoids that.
+      const asked = (await source.canRead(revision - 1)) ? BigInt(revision) : 0n;
+      const { hash, compactRevision, header } = await source.call(
+        "hashKV",
+        { revision: asked },
+        hashTimeoutMs,
+      );
+      if (asked === 0n && Number(header!.revision) !== revision) return undefined;
+      if (compactRevision > 0n) await target.compact(Number(compactRevision));
+      // Skips target members that have compacted further than the source, because their HashKV covers less history.
+      const hashes = (await this.#hashesOfMembers()).filter((own) => own.compactRevision <= compactRevision);
+      const other = hashes.find((own) => own.hash !== hash);
+      if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
+      const comparison = { comparedBy: "hashkv", hash: String(hash), hashRevision: revision } as const;
+      const members = hashes.map(({ endpoint }) => endpoint);
+      if (members.length > 0) return { comparison, revision, ownRevision: revision, members };
+    }
+    const [total, ownRevision] = [await store.count(), await store.revision()];
+    const [hash, own] = await display.during(
+      `comparing keys, values and leases at revision ${revision}`,
+      (progress) =>
+        Promise.all([
+          hashOfKeys(source, revision, false),
+          hashOfKeys(store, ownRevision, false, (done) => progress(done, total)),
+        ]),
+      "keys",
+    );
+    if (own !== hash) throw differ("the target", own, hash);
+    return {
+      comparison: { comparedBy: "keys", hash, hashRevision: revision },
+      revision,
+      ownRevision,
+      members: [],
+    };
+  }
+
+  async #hashesOfMembers() {
+    const { signal, options } = this.store;
+    const hashes = options.endpoints.map((endpoint) =>
+      this.#askMember(endpoint, async (member) => ({
+        endpoint,
+        ...(await member.call("hashKV", {}, { signal, timeoutMs: hashTimeoutMs })),
+      })),
+    );
+    return (await Promise.all(hashes)).filter((own) => own !== undefined);
+  }
+
+  /** Returns undefined if the member is unreachable. */
+  async #askMember<Answer>(
+    endpoint: string,
+    ask: (member: Member) => Promise<Answer>,
+    timeoutMs = callTimeoutMs,
+  ): Promise<Answer | undefined> {
+    const { store } = this;
     const member = store.client.at(endpoint);
     try {
-      // HashKV covers only applied entries, so make the member catch up with a linearizable read.
-      await member.call("range", { key: allKeys.key, countOnly: true }, { signal, timeoutMs: callTimeoutMs });
-      return [{ endpoint, ...(await member.call("hashKV", {}, { signal, timeoutMs: hashTimeoutMs })) }];
+      // A linearizable read makes the member catch up, and renews an expired token.
+      await member.call("range", { key: allKeys.key, countOnly: true }, { signal: store.signal, timeoutMs });
+      return await ask(member);
     } catch (error) {
       if (!isTransient(error)) throw store.failure(error);
-      display.say(`${endpoint} is unreachable, and was not compared`);
-      return [];
+      if (!this.#unreachable.has(endpoint))
+        this.display.say(`${endpoint} is unreachable, and was not compared`);
+      this.#unreachable.add(endpoint);
+      return undefined;
     }
-  });
-  return (await Promise.all(hashes)).flat();
+  }
 }

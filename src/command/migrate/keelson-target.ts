@@ -56,6 +56,18 @@ export class KeelsonTarget implements Target {
     return this.#send({});
   }
 
+  /** See `MoveInRequest.reset_from_revision`. Returns the target for the migration from `source` that starts with it. */
+  async reset(source: ClusterId): Promise<KeelsonTarget> {
+    const request = { source, step: this.#step, resetFromRevision: BigInt(this.revision) };
+    return new KeelsonTarget(
+      this.store,
+      source,
+      await this.store.call("moveIn", request),
+      this.display,
+      this.limits,
+    );
+  }
+
   async copy(snapshot: () => Promise<SourceSnapshot>): Promise<void> {
     const database = await snapshot();
     const { bolt, compactedRevision } = database;

@@ -66,7 +66,7 @@ function apply(state: StateMachine, { index, term, kind, data }: Entry): void {
   if (kind === "configuration") state.applyConfiguration(index, term, decodeConfigurationChange(data));
   else {
     const command = data.length === 0 ? undefined : decodeCommand(data);
-    if (command !== undefined && dueRestore(state.namedRecords, command) !== undefined)
+    if (command !== undefined && dueRestore(state, command) !== undefined)
       throw new Error(
         "the member stopped during an online restore; start it, and let the restore finish first",
       );

@@ -1,23 +1,25 @@
 /** A live migration between two clusters: copies the data, follows new writes, cuts over and compares hashes. */
 import { wasRefused } from "../../client/grpc-client";
-import { isSecure } from "../../client/server-address";
 import { messageOf } from "../../base/errors";
 import { countOf } from "../../base/text/format";
-import type { LeaseId, Revision } from "../../base/ids";
+import type { Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { droppedRevocationsWarning, revocationsText } from "../../state/auth/restored-access";
 import type { Progress } from "../../storage/snapshot-file";
-import { compare, type Comparison, HashesDiffer } from "./compare";
+import { Comparer, type Comparison, HashesDiffer } from "./compare";
 import { FellBehind, Follower } from "./follower";
+import { withAuthOf } from "./kept-auth";
+import { LeaseCopier } from "./lease-copier";
 import { timeout } from "./ports";
-import { compactionAfter, hasSameAuth, ttlsOf } from "./source";
+import { missingLogin } from "./report";
+import { compactionAfter, hasSameAuth } from "./source";
 import { answerOf, callTimeoutMs, type Store } from "./store";
 import type { Display, SourceSnapshot, Target } from "./target";
 
 export interface LiveMigrationOptions {
   readonly freezesSource: boolean;
   readonly display: Display;
-  takeSnapshot(progress: Progress): Promise<SourceSnapshot>;
+  takeSnapshot(of: Store, progress: Progress): Promise<SourceSnapshot>;
   /** Called once, when the target has caught up. */
   following(): void;
   isToldToCutOver(): boolean;
@@ -43,11 +45,18 @@ const upkeepIntervalMs = 10_000;
  * revisions that the target has not received yet.
  */
 const copiesMax = 3;
+/** The source is frozen once a rehearsal of the cut-over takes less than this, or after `rehearsalsMax` of them. */
+const rehearsalMs = 500;
+const rehearsalsMax = 4;
 
 export class LiveMigration {
   #auth: AuthContents | undefined;
-  /** The source's leases that have already been granted on the target. */
-  #leases = new Set<LeaseId>();
+  /** The target's own users, if it has authentication enabled and the source does not. */
+  #ownAuth: AuthContents | undefined;
+  readonly #leases: LeaseCopier;
+  readonly #comparer: Comparer;
+  #hasCompared = false;
+  #rehearsals = 0;
   #compactedRevision: Revision = 0;
   #hasCaughtUp = false;
   #isFrozen = false;
@@ -59,7 +68,10 @@ export class LiveMigration {
     readonly store: Store,
     readonly target: Target,
     readonly options: LiveMigrationOptions,
-  ) {}
+  ) {
+    this.#leases = new LeaseCopier(source, target);
+    this.#comparer = new Comparer(source, store, target, options.display);
+  }
 
   async run(): Promise<MigrationResult> {
     const { source, store, target } = this;
@@ -123,13 +135,18 @@ export class LiveMigration {
     await this.#copyAuth(snapshot);
     await this.target.begin();
     await this.target.copy(snapshot);
+    this.#leases.forget();
+    this.#comparer.forget();
+    this.#hasCompared = false;
+    this.#rehearsals = 0;
     this.#upkeep = { atMs: this.#nowMs(), revision: this.target.revision };
   }
 
-  #snapshot(): Promise<SourceSnapshot> {
+  #snapshot(of = this.source): Promise<SourceSnapshot> {
     const { options } = this;
-    return options.display.during("taking a snapshot of the source", (progress) =>
-      options.takeSnapshot(progress),
+    return options.display.during(
+      `taking a snapshot of the ${of === this.source ? "source" : "target"}`,
+      (progress) => options.takeSnapshot(of, progress),
     );
   }
 
@@ -140,27 +157,17 @@ export class LiveMigration {
     const snapshot = await read();
     const [auth, generations] = [snapshot.auth(), snapshot.generations()];
     if (!auth.enabled && this.#auth === undefined && (await store.callIfKnown("authStatus", {}))?.enabled) {
-      throw new Error(
-        "--to: authentication is enabled on the target, but not on the source; enable or disable it on both first",
-      );
+      using own = await this.#snapshot(store);
+      this.#ownAuth = own.auth();
     }
-    const { login, tls, endpoints } = store.client.options;
-    if (
-      auth.enabled &&
-      login === undefined &&
-      !((tls?.certFile ?? tls?.secrets) !== undefined && endpoints.every(isSecure))
-    ) {
-      throw new Error(
-        "--to: the target will require authentication once the users are copied; pass a user with the root role as --to-user",
-      );
-    }
+    if (auth.enabled && !store.hasCredentials) throw new Error(missingLogin);
     const { display } = this.options;
     if (this.#auth === undefined)
       display.say(
         "replacing the target's users, passwords and roles: access that was removed only on the target is granted again. " +
           "Issuers are not copied, and the target's own rules admit clients as these users",
       );
-    const hasGenerations = await this.target.replaceAuth(auth, generations);
+    const hasGenerations = await this.target.replaceAuth(withAuthOf(this.#ownAuth, auth), generations);
     this.#auth = auth;
     if (generations.size === 0) return;
     display.say(
@@ -192,10 +199,19 @@ export class LiveMigration {
       // Clients cannot write during the cut-over, so it must be short. If this round of catching up took longer than
       // `quietMs`, do another round first.
       if (this.#nowMs() > askedAtMs + quietMs) continue;
+      // Compare the bulk before the operator is asked to stop the writers.
+      if (!this.#hasCompared && !this.#isFrozen) {
+        await this.#leases.copy();
+        await this.#comparer.compare();
+        this.#hasCompared = true;
+        continue;
+      }
       this.#copies = 0;
       if (!this.#hasCaughtUp) options.following();
       this.#hasCaughtUp = true;
       if (!options.isToldToCutOver()) await this.#applyNext(follower);
+      else if (options.freezesSource && !this.#isFrozen && this.#rehearsals < rehearsalsMax)
+        await this.#rehearse();
       else if (options.freezesSource && !this.#isFrozen) {
         options.display.say("freezing the source: it rejects writes from now on");
         this.#isFrozen = true;
@@ -217,34 +233,25 @@ export class LiveMigration {
   async #applyNext(follower: Follower): Promise<boolean> {
     const revisions = await follower.take(pollMs);
     if (revisions.length > 0) {
-      const named = new Set(revisions.flatMap((changes) => changes.map(({ lease }) => lease)));
-      named.delete(0n);
-      await this.#grant(named);
+      await this.#leases.grantFor(revisions);
       await this.target.apply(revisions);
     }
     if (this.#nowMs() >= this.#upkeep.atMs + upkeepIntervalMs && !this.#isFrozen) await this.#keepUp();
     return revisions.length > 0;
   }
 
-  async #grant(ids: ReadonlySet<LeaseId>): Promise<void> {
-    await this.target.grant(await ttlsOf(this.source, ids.difference(this.#leases)));
-    for (const id of ids) this.#leases.add(id);
-  }
-
-  async #copyLeases(): Promise<void> {
-    const ids = await this.source.leaseIds();
-    await this.#grant(ids);
-    await this.target.keepLeases(ids);
-    this.#leases = ids;
+  async #copyCompaction(): Promise<void> {
+    const compacted = await compactionAfter(this.source, this.#compactedRevision);
+    if (compacted !== undefined && compacted <= this.target.revision)
+      await this.target.compact((this.#compactedRevision = compacted));
   }
 
   async #keepUp(): Promise<void> {
     const { source, target } = this;
     const { revision } = target;
-    await this.#copyLeases();
-    const compacted = await compactionAfter(source, this.#compactedRevision);
-    if (compacted !== undefined && compacted <= revision)
-      await target.compact((this.#compactedRevision = compacted));
+    await this.#leases.copy();
+    await this.#comparer.compareChanges();
+    await this.#copyCompaction();
     const perSecond = Math.ceil(
       (1_000 * (revision - this.#upkeep.revision)) / (this.#nowMs() - this.#upkeep.atMs),
     );
@@ -255,17 +262,37 @@ export class LiveMigration {
     this.#upkeep = { atMs: this.#nowMs(), revision };
   }
 
-  /** Compares both clusters, then syncs leases and users. Returns undefined if the source was written to meanwhile. */
-  async #cutOver(): Promise<Comparison | undefined> {
-    const { source, target } = this;
-    const comparison = await compare(source, this.store, target, this.options.display);
-    // Forces all TTLs to be fetched again: a lease may have been revoked and granted again with the same id.
-    this.#leases.clear();
-    await this.#copyLeases();
-    // Users and roles can change even on a frozen source, and the revision check below cannot detect that. So copy them
-    // as late as possible.
+  /** Does the work of the cut-over while the source still accepts writes, so that little of it is left. */
+  async #rehearse(): Promise<void> {
+    const startedAtMs = this.#nowMs();
+    if (this.#rehearsals++ === 0) {
+      await this.#refreshAuth();
+      await this.#comparer.includeReturnedMembers();
+    }
+    const comparison = await this.#compareAndCopyLeases();
+    if (comparison !== undefined && this.#nowMs() < startedAtMs + rehearsalMs)
+      this.#rehearsals = rehearsalsMax;
+  }
+
+  async #compareAndCopyLeases(): Promise<Comparison | undefined> {
+    const comparison = await this.#comparer.compare();
+    if (this.target.isExact) await this.#copyCompaction();
+    await this.#leases.copyExactly();
+    return comparison;
+  }
+
+  async #refreshAuth(): Promise<void> {
     using opened = new DisposableStack();
     await this.#copyAuth(async () => opened.use(await this.#snapshot()));
-    return (await source.revision()) === target.revision ? comparison : undefined;
+  }
+
+  /** Compares both clusters, then syncs leases and users. Returns undefined if the source was written to meanwhile. */
+  async #cutOver(): Promise<Comparison | undefined> {
+    if (!this.#isFrozen) await this.#comparer.includeReturnedMembers();
+    const comparison = await this.#compareAndCopyLeases();
+    // Users and roles can change even on a frozen source, and the revision check below cannot detect that. So copy them
+    // as late as possible.
+    await this.#refreshAuth();
+    return (await this.source.revision()) === this.target.revision ? comparison : undefined;
   }
 }

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { ClientOptions } from "../../client/grpc-client";
+import { isSecure } from "../../client/server-address";
+import type { Revision } from "../../base/ids";
 import { droppedRevocationsWarning } from "../../state/auth/restored-access";
 import { secret } from "../../config/secret-settings";
 import { systemDisk } from "../../storage/disk";
@@ -19,6 +21,9 @@ import {
 } from "../connection-flags";
 import { type CallWith, command } from "../framework/command-line";
 import { directory, file, flag, inGroup, textAs } from "../framework/flag";
+import { confirm, confirmFlags } from "../framework/confirm";
+import { printLines } from "../framework/output";
+import { safe } from "../inspect/screen";
 import { withProgress } from "../framework/progress";
 import { printFacts, progressOf, reportFlags } from "../framework/report";
 import { keyFlags, masterKeysOf } from "../key-flags";
@@ -27,6 +32,8 @@ import { chooseTarget } from "./choose-target";
 import { migrateDirectory } from "./from-directory";
 import { releaseTarget } from "./keelson-target";
 import { LiveMigration } from "./live-migration";
+import { reportLines, reportOn } from "./report";
+import { saveTarget } from "./reset-target";
 import { takeSnapshot } from "./source";
 import { Store } from "./store";
 import type { Display } from "./target";
@@ -42,6 +49,12 @@ const runningFlags = inGroup("Between running clusters", {
   ),
   "freeze-source": flag(boolean, "make the source read-only at the cut-over, by raising a CORRUPT alarm"),
   overwrite: flag(boolean, "replace existing keys on the target; the copied keys get new revisions"),
+  "reset-target": flag(
+    boolean,
+    "if the target is not empty, save it to a file in the current directory and reset it; revisions are preserved",
+    { conflicts: ["overwrite", "release"] },
+  ),
+  ...confirmFlags,
   release: flag(
     boolean,
     "make the partially migrated Keelson cluster at --to writable; use this if the source is lost",
@@ -50,7 +63,7 @@ const runningFlags = inGroup("Between running clusters", {
   ...connectionFlags,
   "cluster-secret-file": flag(
     secret("file", file),
-    "secret of the target, if it runs with --secure; without --from, of the source",
+    "secret of the source or target that runs with --secure (KEELSON_SECRET_FILE)",
   ),
   "to-cacert": flag(file, "overrides --cacert for the target"),
   "to-cert": flag(file, "overrides --cert for the target"),
@@ -93,8 +106,9 @@ type Flags = MigrateCall["flags"];
 export const migrateCommand = command({
   details: "Copies keys, leases, users and roles. With --target-version, runs etcdutl migrate instead.",
   examples: [
-    "% --from etcd1:2379 --to keelson1:2379",
-    "% --from keelson1 --to etcd1 --cut-over --freeze-source",
+    "% --from etcd-1:2379 --to db-1:2379 --dry-run",
+    "% --from etcd-1:2379 --to db-1:2379 --reset-target",
+    "% --from db-1 --to etcd-1 --cut-over --freeze-source",
     "% --from-data-dir /var/lib/etcd --data-dir /var/lib/keelson",
     "% --to-etcd --data-dir /var/lib/etcd",
   ],
@@ -118,9 +132,13 @@ export const migrateCommand = command({
       return fromDirectory(flags);
     }
     refuse(stopped, "requires --from-data-dir; to migrate between running clusters, use --from and --to");
+    if (flags.release === true) {
+      refuse(["dry-run"], "cannot be used with --release");
+      return release(call);
+    }
     if (flags.from === undefined && flags.to === undefined)
       throw new BadUsage("specify --from, --to, --from-data-dir or --to-etcd; see --help");
-    return flags.release === true ? release(call) : betweenClusters(call);
+    return betweenClusters(call);
   },
 });
 
@@ -204,6 +222,47 @@ export function targetFlagsOf(flags: Partial<Flags>, environment: Environment): 
   };
 }
 
+/** Whether a Keelson cluster accepts these options as root's. */
+async function isAccepted(options: ClientOptions): Promise<boolean> {
+  if (!options.endpoints.every(isSecure)) return false;
+  using store = new Store("--from", options, new AbortController().signal);
+  return await store.call("moveIn", {}).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** With --from, the secret is the target's, unless the source has a certificate from it. Then it may be that of both. */
+async function connectionsOf({ flags, say }: MigrateCall): Promise<[from: ClientOptions, to: ClientOptions]> {
+  const targetWith = (changes: Partial<Flags>) =>
+    connectionOf("--to", targetFlagsOf({ ...flags, ...changes }, process.env), say);
+  const source = { ...flags, endpoints: flags.from };
+  if (flags.from !== undefined && targetFlagsOf(flags, process.env).clusterSecretFile) {
+    const onlySecret = {
+      cacert: "",
+      cert: "",
+      key: "",
+      certsDir: "",
+      user: "",
+      insecureSkipTlsVerify: false,
+    };
+    const from = await connectionOf("--from", { ...source, ...onlySecret }, say);
+    if (await isAccepted(from)) {
+      const isShared = await isAccepted(await targetWith({ user: "", toUser: "" }));
+      return [from, await targetWith(isShared ? { user: "" } : { clusterSecretFile: "" })];
+    }
+  }
+  return [
+    await connectionOf(
+      "--from",
+      { ...source, ...(flags.from !== undefined && { clusterSecretFile: "" }) },
+      say,
+    ),
+    // `user: ""` avoids a second password prompt. Without --to-user, the target reuses the source's login.
+    await targetWith({ user: "" }),
+  ];
+}
+
 function displayOf({ flags, say }: MigrateCall): Display {
   return {
     say,
@@ -216,27 +275,35 @@ function displayOf({ flags, say }: MigrateCall): Display {
 
 async function betweenClusters(call: MigrateCall): Promise<void> {
   const { flags, say } = call;
-  const from = await connectionOf(
-    "--from",
-    { ...flags, endpoints: flags.from, ...(flags.from !== undefined && { clusterSecretFile: "" }) },
-    say,
-  );
-  // `user: ""` avoids a second password prompt. Without --to-user, the target reuses `from.login` below.
-  const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }, process.env), say);
+  const [from, to] = await connectionsOf(call);
   const ended = new AbortController();
   let isTold = flags.cutOver === true;
-  for (const signal of ["SIGINT", "SIGTERM"])
-    process.once(signal, () => ended.abort(new Error("interrupted")));
   process.on("SIGUSR2", () => (isTold = true));
   const display = displayOf(call);
   using source = new Store("--from", from, ended.signal);
   using store = new Store("--to", to, ended.signal, to.tls?.secrets ? undefined : from.login);
-  using target = await chooseTarget(source, store, flags.overwrite === true, display);
+  let savedTarget: string | undefined;
+  const save = async (revision: Revision) => void (savedTarget = await saveTarget(store, revision, display));
+  const choice = await chooseTarget(source, store, {
+    overwrites: flags.overwrite,
+    save: flags.resetTarget === true ? save : undefined,
+    display,
+  });
+  const { report, refusal } = await reportOn(source, store, choice);
+  if (flags.dryRun !== true) for (const line of reportLines(report)) say(line);
+  else printLines(flags.writeOut === "json" ? [JSON.stringify(report)] : reportLines(report));
+  if (refusal !== undefined) throw new Error(refusal);
+  if (flags.dryRun === true) return;
+  if (choice.resets) await confirm(flags, safe(`Save and reset ${to.endpoints.join()}?`));
+  // Until here there is nothing to undo, and Ctrl+C must end the prompt.
+  for (const signal of ["SIGINT", "SIGTERM"])
+    process.once(signal, () => ended.abort(new Error("interrupted")));
+  using target = await choice.open();
   using cleanUp = new DisposableStack();
   cleanUp.defer(() => ended.abort());
   const freezesSource = flags.freezeSource === true;
   const migration = new LiveMigration(source, store, target, {
-    takeSnapshot: (progress) => takeSnapshot(source, flags.workDir ?? tmpdir(), progress),
+    takeSnapshot: (of, progress) => takeSnapshot(of, flags.workDir ?? tmpdir(), progress),
     freezesSource,
     display,
     isToldToCutOver: () => isTold,
@@ -249,7 +316,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
       );
     },
   });
-  printFacts(flags, await migration.run());
+  printFacts(flags, { ...(await migration.run()), savedTarget });
   say("migration complete: the hashes match. Point the clients at the target");
 }
 

@@ -3,8 +3,10 @@ import { type ClientOptions, GrpcClient } from "../../client/grpc-client";
 import { systemClock } from "../../base/system";
 import type { Clock } from "../../base/ports";
 
+export type Member = Pick<GrpcClient, "call" | "stream">;
+
 export interface StoreClient extends Pick<GrpcClient, "options" | "call" | "stream" | "close"> {
-  at(endpoint: string): Pick<GrpcClient, "call">;
+  at(endpoint: string): Member;
 }
 
 export interface MigrationPorts {

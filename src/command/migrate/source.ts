@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { type DataKeys, throwawayKeys } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
+import { wasRefused } from "../../client/grpc-client";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { FileEncoder } from "../../storage/encryption/sealed-file";
 import { EtcdDatabase } from "../../storage/etcd-files/database";
@@ -47,8 +48,6 @@ export async function takeSnapshot(
   const keys = throwawayKeys();
   for (let attempt = 1; ; attempt++) {
     try {
-      // A snapshot contains only applied entries. This read makes the source member catch up first.
-      await source.revision();
       await download(source, path, keys, progress);
       break;
     } catch (error) {
@@ -75,24 +74,33 @@ function openNameless(workDirectory: string): number {
 }
 
 async function download(source: Store, path: string, keys: DataKeys, progress: Progress): Promise<void> {
-  const stalled = new AbortController();
-  const signal = AbortSignal.any([source.signal, stalled.signal]);
-  const stream = await source.client.stream("snapshot", {}, { signal, timeoutMs: hashTimeoutMs });
   const file = openSync(path, "w");
-  const timer = setTimeout(() => stalled.abort(new Error("the snapshot download stalled")), unavailableMsMax);
   try {
     const encoder = new FileEncoder(keys);
+    for await (const piece of snapshotPieces(source, progress)) writeFileSync(file, encoder.encode(piece));
+    writeFileSync(file, encoder.end());
+  } finally {
+    closeSync(file);
+  }
+}
+
+export async function* snapshotPieces(store: Store, progress: Progress): AsyncGenerator<Uint8Array, void> {
+  // A snapshot contains only applied entries. This read makes the member catch up first.
+  await store.revision();
+  const stalled = new AbortController();
+  const signal = AbortSignal.any([store.signal, stalled.signal]);
+  const stream = await store.client.stream("snapshot", {}, { signal, timeoutMs: hashTimeoutMs });
+  const timer = setTimeout(() => stalled.abort(new Error("the snapshot download stalled")), unavailableMsMax);
+  try {
     let bytes = 0;
     for await (const { blob, remainingBytes } of stream) {
       timer.refresh();
-      writeFileSync(file, encoder.encode(blob));
+      yield blob;
       bytes += blob.length;
       progress(bytes, bytes + Number(remainingBytes));
     }
-    writeFileSync(file, encoder.end());
   } finally {
     clearTimeout(timer);
-    closeSync(file);
   }
 }
 
@@ -110,10 +118,17 @@ export async function hasSameAuth(source: Store, known: AuthContents | undefined
   return status?.authRevision === known.revision && status.enabled === known.enabled;
 }
 
-export async function ttlsOf(source: Store, ids: Iterable<LeaseId>): Promise<LeaseTtls> {
+/** Calls `attached` with one key of each lease that has any. */
+export async function ttlsOf(
+  source: Store,
+  ids: Iterable<LeaseId>,
+  attached?: (key: Uint8Array, id: LeaseId) => void,
+): Promise<LeaseTtls> {
   const ttls = new Map<LeaseId, bigint>();
   await inParallel(ids, 64, async (ID) => {
-    ttls.set(ID, (await source.call("leaseTimeToLive", { ID })).grantedTTL || endedTtlSeconds);
+    const { grantedTTL, keys } = await source.call("leaseTimeToLive", { ID, keys: attached !== undefined });
+    ttls.set(ID, grantedTTL || endedTtlSeconds);
+    if (keys[0] !== undefined) attached?.(keys[0], ID);
   });
   return ttls;
 }
@@ -130,7 +145,7 @@ export async function compactionAfter(source: Store, known: Revision): Promise<R
     .call("range", { key: allKeys.key, countOnly: true, revision }, { signal })
     .then(
       () => true,
-      () => false,
+      (error: unknown) => !wasRefused(error, "compacted"),
     );
   if (isReadable) return undefined;
   try {

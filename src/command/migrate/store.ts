@@ -7,6 +7,7 @@ import {
   type ResponseOf,
   wasRefused,
 } from "../../client/grpc-client";
+import { isSecure } from "../../client/server-address";
 import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import { freezeMemberId } from "../../base/domain/migration-freeze";
@@ -152,6 +153,25 @@ export class Store {
       if (!wasRefused(answerOf(error), "corrupt") || !(await this.isFrozen())) throw error;
       return (await this.call("status", {})).header!;
     }
+  }
+
+  /** False if the revision is compacted, or if the cluster refuses reads because it is frozen. */
+  async canRead(revision: Revision): Promise<boolean> {
+    try {
+      await this.call("range", { key: allKeys.key, countOnly: true, revision: BigInt(revision) });
+      return true;
+    } catch (error) {
+      if (wasRefused(answerOf(error), "compacted", "corrupt")) return false;
+      throw error;
+    }
+  }
+
+  /** False if the command could not log in once authentication is enabled. */
+  get hasCredentials(): boolean {
+    const { login, tls, endpoints } = this.client.options;
+    return (
+      login !== undefined || ((tls?.certFile ?? tls?.secrets) !== undefined && endpoints.every(isSecure))
+    );
   }
 
   async count(): Promise<number> {

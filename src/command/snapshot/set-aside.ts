@@ -125,7 +125,7 @@ function apply(entries: Iterable<Entry>, state: StateMachine, say: Say): void {
       continue;
     }
     const command = data.length === 0 ? undefined : decodeCommand(data);
-    if (command !== undefined && dueRestore(state.namedRecords, command) !== undefined)
+    if (command !== undefined && dueRestore(state, command) !== undefined)
       return say(
         `warning: the whole store was replaced after revision ${state.revision}; later writes are not restored`,
       );

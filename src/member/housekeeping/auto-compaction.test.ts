@@ -41,6 +41,18 @@ test("[E20] periodic mode compacts once per period, to the revision of one perio
   expect(compacted).toHaveLength(3);
 });
 
+test.each<AutoCompaction>([
+  { mode: "periodic", periodMs: 10 * minuteMs },
+  { mode: "revision", retainedRevisions: 600 },
+])("$mode mode starts over when a migration resets the store", (options) => {
+  const { clock, asked, target } = watched(options);
+  clock.run(65 * minuteMs);
+  Object.defineProperties(target, { revision: { value: 700 }, resetIndex: { value: 9 } });
+  asked.length = 0;
+  clock.run(30 * minuteMs);
+  expect(asked).toEqual([options.mode === "periodic" ? 700 : 100]);
+});
+
 test.each([-1, 1])(
   "a clock jump of %d days does not change the history that periodic mode retains",
   (days) => {

@@ -15,6 +15,8 @@ export interface CompactionTarget {
   pauseReason?: string | undefined;
   isLeader(): boolean;
   readonly revision: Revision;
+  /** See `StateMachine.resetIndex`. */
+  readonly resetIndex?: number;
   /** Proposes a compaction. Rejects if it is refused. */
   compact(revision: Revision): Promise<void>;
   /** Logs what was done, or why it failed. */
@@ -22,7 +24,7 @@ export interface CompactionTarget {
 }
 
 export interface CompactingMember {
-  readonly state: { readonly revision: Revision };
+  readonly state: { readonly revision: Revision; readonly resetIndex: number };
   readonly view: ViewReader;
   write(operation: Command["operation"]): Promise<unknown>;
 }
@@ -35,6 +37,9 @@ export function compactionTargetOf(
     isLeader: () => member.view.isLeader,
     get revision() {
       return member.state.revision;
+    },
+    get resetIndex() {
+      return member.state.resetIndex;
     },
     async compact(revision) {
       await member.write({
@@ -69,7 +74,9 @@ export function startAutoCompaction(
 
 function startByRevision(retained: number, clock: Clock, target: CompactionTarget): CancelTimer {
   let last = 0;
+  let { resetIndex } = target;
   return every(clock, revisionModeIntervalMs, async () => {
+    if (resetIndex !== target.resetIndex) [resetIndex, last] = [target.resetIndex, 0];
     if (!target.isLeader()) target.pauseReason = undefined;
     const revision = target.revision - retained;
     if (revision <= last || !target.isLeader()) return;
@@ -85,10 +92,12 @@ function startByPeriod(periodMs: number, clock: Clock, target: CompactionTarget)
   const intervalMs = compactionIntervalMs({ mode: "periodic", periodMs });
   const sampleMs = intervalMs / 10;
   const retained = Math.ceil(periodMs / sampleMs);
-  const seen: Revision[] = [target.revision];
+  let seen: Revision[] = [target.revision];
   let samplesSinceCompaction = 0;
   let last = 0;
+  let { resetIndex } = target;
   return every(clock, sampleMs, async () => {
+    if (resetIndex !== target.resetIndex) [resetIndex, last, seen] = [target.resetIndex, 0, []];
     if (!target.isLeader()) target.pauseReason = undefined;
     seen.push(target.revision);
     if (seen.length > retained + 1) seen.shift();

@@ -4,6 +4,7 @@ import { bytesOf, written } from "../../base/text/format";
 import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";
+import { openStateDatabase } from "../../storage/sqlite";
 import { deleteRestore, type RestoreCaller, type RestoreHost, saveRestore } from "./host";
 import type { RestoreProgress } from "./progress";
 import type { StagedFiles } from "./staged-files";
@@ -11,7 +12,15 @@ import type { StagedFiles } from "./staged-files";
 export type DoneRestore = Restore & Required<Pick<Restore, "done">>;
 export type RestoreRequest = Pick<
   Restore,
-  "source" | "snapshotRevision" | "bytes" | "sha256" | "dataKeys" | "withUsers" | "keepsAuth"
+  | "source"
+  | "snapshotRevision"
+  | "bytes"
+  | "sha256"
+  | "dataKeys"
+  | "withUsers"
+  | "keepsAuth"
+  | "reset"
+  | "confirmed"
 >;
 
 /** Who has asked for the restore, and follows its progress. */
@@ -41,10 +50,14 @@ export class RestoreCoordinator {
   }
 
   /**
-   * Replaces the store on all members with the state database at `path`. A rejection with the code ABORTED means that
-   * the store was not replaced, and never will be by this call.
+   * Replaces the store on all members with a state database, given by its path or bytes. A rejection with the code
+   * ABORTED means that the store was not replaced, and never will be by this call.
    */
-  async replace(path: string, request: RestoreRequest, job: RestoreJob): Promise<DoneRestore> {
+  async replace(
+    database: string | Uint8Array,
+    request: RestoreRequest,
+    job: RestoreJob,
+  ): Promise<DoneRestore> {
     const member = this.#member;
     const { quotaBytes } = member.options;
     if (quotaBytes > 0 && request.bytes > quotaBytes) {
@@ -68,7 +81,7 @@ export class RestoreCoordinator {
       let version: number;
       try {
         version = await saveRestore(member, restore, 0, job.caller);
-        await this.#files.add(id, path);
+        await this.#files.add(id, database);
         await this.#stage(restore, job);
       } catch (error) {
         // `cleanup.ts` removes the named record and the files of an abandoned restore.
@@ -78,6 +91,15 @@ export class RestoreCoordinator {
     } finally {
       this.#progress.coordinated.delete(id);
     }
+  }
+
+  /** Replaces the store with an empty one at revision 1. The caller has saved it, so members keep no copy. */
+  reset(reset: NonNullable<Restore["reset"]>, job: RestoreJob): Promise<DoneRestore> {
+    using empty = openStateDatabase(":memory:");
+    const file = empty.serialize();
+    const staged = { snapshotRevision: 1, bytes: file.length, sha256: Bun.SHA256.hash(file, "hex") };
+    const source = "an empty store, for a migration";
+    return this.replace(file, { ...staged, source, withUsers: false, reset, confirmed: true }, job);
   }
 
   /** Waits until all reachable members have the staged file. Fails if one of them cannot store it. */

@@ -62,14 +62,16 @@ export class StagedFiles {
     return this.#ports.disk.removeTree(join(this.#folder, name));
   }
 
-  /** On the coordinator: makes the state database at `path` the staged file, durably. */
-  async add(id: string, path: string): Promise<void> {
+  /** On the coordinator: makes the state database at a path, or with these bytes, the staged file, durably. */
+  async add(id: string, database: string | Uint8Array): Promise<void> {
     const { disk } = this.#ports;
     const part = this.pathOf(id, "part");
     disk.makeDirectory(this.#folder);
-    await disk.linkOrCopy(path, part);
-    const file = disk.open(part, "open");
+    const isPath = typeof database === "string";
+    if (isPath) await disk.linkOrCopy(database, part);
+    const file = disk.open(part, isPath ? "open" : "create");
     try {
+      if (!isPath) file.write(0, database);
       await file.sync();
     } finally {
       file.close();

@@ -12,7 +12,7 @@ import { generationOf, removeOpenGeneration } from "./generations";
 interface CurrentDatabaseParts {
   readonly path: string;
   readonly state: StateMachine;
-  readonly hub: Pick<WatchHub, "flush" | "reset">;
+  readonly hub: Pick<WatchHub, "flush" | "reset" | "restart">;
   readonly ports: Pick<Ports, "clock" | "disk">;
   /** Ends all background work on the database's files. */
   readonly releaseJobs: (reason: string) => Promise<void>;
@@ -61,9 +61,11 @@ export class CurrentDatabase {
     closeSnapshots(replacedReason);
     this.#removeRetired();
     hub.flush();
+    const { resetIndex } = state;
     const former = { database: state.database, path: this.#path, state: state.replace(loaded) };
     this.#path = path;
-    hub.reset(state.history);
+    if (state.resetIndex === resetIndex) hub.reset(state.history);
+    else hub.restart(state.history);
     switched(former);
     replaced(path);
   }

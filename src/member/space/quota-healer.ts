@@ -55,7 +55,7 @@ export class QuotaHealer {
   /** What this process has done, for metrics and the console. */
   readonly done = { compactions: 0, freedBytes: 0, disarmed: 0 };
   readonly #parts: HealerParts;
-  readonly #start: { readonly revision: Revision; readonly atMs: number };
+  #start: { readonly revision: Revision; readonly resetIndex: number; readonly atMs: number };
   /**
    * Members whose NOSPACE alarm is attributed to the quota. Only these alarms are disarmed automatically. An alarm that
    * an operator raised to stop writes stays active.
@@ -71,7 +71,11 @@ export class QuotaHealer {
   constructor(parts: HealerParts) {
     const { state } = parts.member;
     this.#parts = parts;
-    this.#start = { revision: state.revision, atMs: parts.member.monotonicMs() };
+    this.#start = {
+      revision: state.revision,
+      resetIndex: state.resetIndex,
+      atMs: parts.member.monotonicMs(),
+    };
     this.#compacted.revision = state.compactedRevision;
     this.#isRecovering = state.appliedIndex > 0;
   }
@@ -173,6 +177,9 @@ export class QuotaHealer {
   /** The newest revision that is known to be at least `ageMs` old, or 0. */
   #revisionBefore(ageMs: number): Revision {
     const { member, logClock } = this.#parts;
+    const { revision, resetIndex } = member.state;
+    if (resetIndex !== this.#start.resetIndex)
+      this.#start = { revision, resetIndex, atMs: member.monotonicMs() };
     // Revisions imported from etcd have no timestamps. But a revision that existed when this process started is at
     // least as old as the process.
     const byUptime = member.monotonicMs() - this.#start.atMs >= ageMs ? this.#start.revision : 0;

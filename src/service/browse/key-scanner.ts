@@ -176,10 +176,10 @@ export class KeyScanner {
 
   /** Returns the cached scan for this query, or else `fresh`. */
   #resumed<Kind extends Scan>(question: Question & SearchOptions, { caller }: Call, fresh: Kind): Kind {
-    const { auth, revision } = this.member.state;
+    const { auth, revision, resetIndex } = this.member.state;
     if (question.at > revision) throw refuse("futureRev");
     if (question.rowsMax > keptRowsMax) return fresh;
-    const name = JSON.stringify([question, caller.kind, caller.user, String(auth.revision)]);
+    const name = JSON.stringify([question, resetIndex, caller.kind, caller.user, String(auth.revision)]);
     const scan = (this.#kept.get(name) as Kind | undefined) ?? fresh;
     this.#kept.delete(name);
     this.#kept.set(name, scan);

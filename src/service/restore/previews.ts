@@ -321,7 +321,8 @@ export class Previews {
     if (rejection !== undefined) throw new StoreError(GrpcCode.failedPrecondition, rejection);
     // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored
     // after `seenRevision`, because restored keys keep their old mod revisions.
-    if (restores.list().some(({ done }) => done.revision > order.seenRevision)) {
+    const { resetIndex } = member.state;
+    if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,
         "the store was replaced after the comparison; compare again",

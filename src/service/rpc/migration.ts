@@ -11,8 +11,16 @@ import {
   type MoveInResponse,
   MoveInResponseSchema,
 } from "../../proto/gen/keelson/move_pb";
+import { storedSchedule } from "../../state/backup-records";
+import { labelKind } from "../../state/label-record";
+import { quotaKind } from "../../state/quotas/quota-records";
+import { isAsSaved } from "../../state/restore/restores";
+import { momentKind } from "../../state/safeguards/moments";
+import { protectedKind } from "../../state/safeguards/protected-prefixes";
+import { rollbackKind } from "../../state/safeguards/rollback-records";
+import { appliedFilesKind } from "../../state/setup";
 
-type Host = MemberWith<"requests" | "state">;
+type Host = MemberWith<"requests" | "state" | "storage">;
 
 export class MigrationService {
   readonly #member: Host;
@@ -33,10 +41,61 @@ export class MigrationService {
     if (request.source === 0n) await member.linearizable();
     else if (!(await member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
     const keepsGenerations = member.state.featureLevel >= digestLevel;
-    if (request.source !== 0n) await this.#step(request, call);
+    if (request.source !== 0n)
+      await (request.resetFromRevision > 0n ? this.#reset(request, call) : this.#step(request, call));
     const { source, step } = member.state.migration.status();
     const revision = BigInt(member.state.revision);
-    return create(MoveInResponseSchema, { source, step: BigInt(step), revision, keepsGenerations });
+    return create(MoveInResponseSchema, {
+      source,
+      step: BigInt(step),
+      revision,
+      keepsGenerations,
+      canReset: keepsGenerations,
+      ...(request.source === 0n && { settings: this.#settings() }),
+    });
+  }
+
+  #settings() {
+    const { namedRecords, auth } = this.#member.state;
+    return {
+      quotas: namedRecords.count(quotaKind),
+      protectedPrefixes: namedRecords.count(protectedKind),
+      issuers: auth.issuers.length,
+      moments: namedRecords.count(momentKind),
+      rollbacks: namedRecords.count(rollbackKind),
+      backupDestinations: storedSchedule(namedRecords)?.schedule?.to.length ?? 0,
+      hasLabel: namedRecords.count(labelKind) > 0,
+      hasSetupFile: namedRecords.count(appliedFilesKind) > 0,
+    };
+  }
+
+  /** Like every step, a reset may be sent again, even while the first attempt is still running. */
+  async #reset({ source, step, resetFromRevision }: MoveInRequest, call: Call): Promise<void> {
+    const member = this.#member;
+    if (!(await member.reachesLevel(digestLevel))) throw refuse("olderMembers");
+    await member.linearizable();
+    const reset = { source: hexId(source), step: Number(step), revision: Number(resetFromRevision) };
+    try {
+      if (!isAsSaved(member.state, reset)) throw refuse("moveOutOfStep");
+      await member.storage.restore.coordinator.reset(reset, {
+        caller: call.caller,
+        get canceled() {
+          return call.canceled;
+        },
+        progress() {},
+      });
+    } catch (error) {
+      const now = member.state.migration.status();
+      if (now.source === source && now.step === reset.step + 1 && member.state.revision === 1) return;
+      throw error;
+    }
+    this.#audit.record(
+      { caller: call.caller, remote: call.remote },
+      {
+        action: "Move/MoveIn",
+        detail: `source=${reset.source} revision=${reset.revision} resets the store, begins`,
+      },
+    );
   }
 
   /**

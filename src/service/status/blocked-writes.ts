@@ -8,14 +8,16 @@ import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./ver
 const frozen: Obstacle = {
   cause: "frozen",
   word: "Frozen by a migration",
-  sentence: "Writes are rejected because keelson migrate --freeze-source was run. The data is intact.",
+  sentence:
+    "Writes are rejected because keelson migrate --freeze-source was run. The data is intact, but reads do not include writes to the target.",
   reasons: [unfreezeAdvice],
 };
 
 const migrating: Obstacle = {
   cause: "migration",
   word: "Migration in progress",
-  sentence: "Read-only until cut-over.",
+  sentence:
+    "Read-only until cut-over. This cluster lags behind the source, so even linearizable reads may be stale.",
   reasons: [
     "Complete the migration with keelson migrate --cut-over. If the source is lost, run: keelson migrate --release",
   ],

@@ -2,6 +2,8 @@ import { expect, test } from "bun:test";
 import { hardeningFormat, hardeningLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { graftState } from "./graft";
+import { restoreKind } from "./restores";
+import { resetSourceId } from "../migration";
 import { StateMachine } from "../state-machine";
 import { apply, bytes, put } from "../test-support";
 
@@ -29,6 +31,33 @@ test("a restore ends a migration: the store accepts writes and rejects further s
   const restored = StateMachine.open(snapshot.database);
   expect(put(restored, "b")).toMatchObject({ kind: "put" });
   expect(movePart(restored, 1n)).toMatchObject({ name: "moveOutOfStep" });
+});
+
+test("a reset is due only while the store is as it was saved, and starts the migration at revision 1", () => {
+  const running = open();
+  const block = (step: bigint) =>
+    apply(running, { case: "moveIn", value: { source: resetSourceId, step, hasMore: true } });
+  const record = (step: number) => {
+    const value = { ...restore, reset: { source: "7", step, revision: 2 } };
+    apply(running, {
+      case: "record",
+      value: running.namedRecords.changeOf(restoreKind, "1", value, { byMember: true }),
+    });
+    return value;
+  };
+  put(running, "own");
+  block(0n);
+  record(1);
+  block(1n);
+  expect(apply(running, { case: "restore", value: { id: "1" } }).result).toMatchObject({ kind: "refused" });
+  const entry = { restore: record(2), index: running.appliedIndex + 1, term: 1, atMs: 1_000 };
+  running.close();
+  const empty = openStateDatabase(":memory:");
+  graftState(empty, running.database, entry);
+  const reset = StateMachine.open(empty);
+  expect([reset.revision, reset.compactedRevision, reset.resetIndex]).toEqual([1, -1, entry.index]);
+  expect(put(reset, "early")).toMatchObject({ name: "movingIn" });
+  expect(movePart(reset, 3n)).toMatchObject({ kind: "migration" });
 });
 
 test("a restore keeps the format number by which older releases refuse the database", () => {

@@ -10,6 +10,7 @@ import { rootName } from "../auth/auth-table";
 import { Generation } from "../database/generation";
 import { bulkPrefix, type Fates, rowsOfKinds } from "../database/kinds";
 import type { StoredSetting } from "../database/setting-rows";
+import { clockJumpsKind } from "../history/clock-jumps";
 import { decodeResultRow, type ResultRow } from "../idempotency/result-rows";
 import { noteRestoredUsers } from "../setup";
 import { storedKinds } from "../stored-kinds";
@@ -69,8 +70,9 @@ export function graftState(
   // snapshot may have marks at or after that time if its cluster's clock was ahead, so drop those marks.
   removeRows(journal, "time_marks", `time_ms >= ${atMs} OR revision > ${position.revision}`);
 
-  const revision = Math.max(before.revision, position.revision) + revisionGap;
-  restored.times.written(revision, atMs, -1);
+  const { reset } = restore;
+  const revision = reset ? position.revision : Math.max(before.revision, position.revision) + revisionGap;
+  if (!reset) restored.times.written(revision, atMs, -1);
   // The digest of the running cluster continues, and is loaded only at its own index.
   position.appliedIndex = before.appliedIndex;
   position.appliedTerm = before.appliedTerm;
@@ -84,11 +86,19 @@ export function graftState(
       noteRestoredUsers(restored.namedRecords, original.namedRecords);
     }
   }
+  if (reset) {
+    // The migration starts with this entry, so that no client can write to the empty store.
+    restored.migration.source.set(BigInt(`0x${reset.source}`));
+    restored.migration.progress.set({ step: reset.step + 1, checksum: 0, parts: 0, bytes: 0 });
+    restored.migration.resetIndex.set(index);
+    // These records refer to revisions of the deleted history.
+    restored.namedRecords.removeAll(clockJumpsKind);
+  }
   const done: Restore = { ...restore, done: { index, revisionBefore: before.revision, revision, atMs } };
   restored.namedRecords.put(restoreKind, restore.id, done);
 
   position.revision = revision;
-  position.compactedRevision = revision;
+  if (!reset) position.compactedRevision = revision;
   position.appliedIndex = index;
   position.appliedTerm = term;
   restored.digest.add(Buffer.from(restore.id));

@@ -7,6 +7,7 @@ import type { Command } from "../../proto/gen/keelson/command_pb";
 import { jsonCodec, type JsonOf } from "../database/codecs";
 import { declareRecords } from "../database/kinds";
 import type { RecordReader } from "../database/named-records";
+import { type Migration, resetSourceId } from "../migration";
 
 const RestoreShape = Type.Object({
   id: Type.String(),
@@ -24,6 +25,11 @@ const RestoreShape = Type.Object({
   withUsers: Type.Boolean(),
   /** Authentication stays enabled although the snapshot has it disabled (`--secure`). From feature level 6. */
   keepsAuth: Type.Optional(Type.Literal(true)),
+  /**
+   * The staged file is empty, and the store returns to revision 1 for a migration from the cluster with the hex id
+   * `source`. The store was saved at `step` and `revision`. From feature level 7.
+   */
+  reset: Type.Optional(Type.Object({ source: Type.String(), step: Type.Number(), revision: Type.Number() })),
   /** Set once the restore's log entry is applied and has replaced the store. */
   done: Type.Optional(
     Type.Object({
@@ -64,9 +70,27 @@ export function storedRestore(records: Pick<RecordReader, "list">, id: string): 
   return storedRestores(records).find(({ restore }) => restore.id === id);
 }
 
-/** Returns the pending restore that a "restore" command refers to. Undefined if it was abandoned or is done. */
-export function dueRestore(records: Pick<RecordReader, "list">, { operation }: Command): Restore | undefined {
+interface RestoredState {
+  readonly namedRecords: Pick<RecordReader, "list">;
+  readonly migration: Pick<Migration, "status">;
+  readonly store: { readonly revision: number };
+}
+
+/**
+ * Returns the pending restore that a "restore" command refers to. Undefined if it was abandoned or is done, or if it is
+ * a reset and the store may have accepted a write since it was saved.
+ */
+export function dueRestore(state: RestoredState, { operation }: Command): Restore | undefined {
   const restore =
-    operation.case === "restore" ? storedRestore(records, operation.value.id)?.restore : undefined;
-  return restore?.done === undefined ? restore : undefined;
+    operation.case === "restore" ? storedRestore(state.namedRecords, operation.value.id)?.restore : undefined;
+  if (restore?.done !== undefined) return undefined;
+  return restore?.reset === undefined || isAsSaved(state, restore.reset) ? restore : undefined;
+}
+
+export function isAsSaved(
+  { migration, store }: RestoredState,
+  saved: NonNullable<Restore["reset"]>,
+): boolean {
+  const { source, step } = migration.status();
+  return source === resetSourceId && step === saved.step && store.revision === saved.revision;
 }

@@ -46,10 +46,11 @@ export class Stage extends AsyncDisposableStack {
         await until(text, () => said.includes(text) || hasSaidAll, 60_000);
         if (!said.includes(text)) throw new Error(`it ended without "${text}": ${said}`);
       },
+      said: () => said,
       output: () => ended(0),
       result: async (): Promise<unknown> => JSON.parse(await ended(0)),
       /** The last line of a run that fails. */
-      refusal: () => ended(1).then(() => said.trimEnd().split("\n").at(-1)),
+      refusal: (code = 1) => ended(code).then(() => said.trimEnd().split("\n").at(-1)),
     };
   }
 }

@@ -118,7 +118,7 @@ export class SimulatedClient implements StoreClient {
     return promise;
   }
 
-  /** The only stream that the simulated migration opens is a watch of the source. */
+  /** The only streams that the simulated migration opens are watches. */
   async stream<Name extends MethodName>(
     name: Name,
     request: RequestOf<Name>,

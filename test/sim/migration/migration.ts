@@ -2,6 +2,8 @@
  * Migrates a simulated source into the cluster with the real code of `keelson migrate`. The operator interrupts and
  * kills the command, and starts it again until it is done. Sometimes the source is lost, and the target is released.
  */
+import { create } from "@bufbuild/protobuf";
+import { nobody } from "../../../src/api/caller";
 import { isRefusal, messageOf } from "../../../src/base/errors";
 import type { Revision } from "../../../src/base/ids";
 import { SeededRng } from "../../../src/base/rng";
@@ -12,6 +14,8 @@ import { LiveMigration } from "../../../src/command/migrate/live-migration";
 import { sleep } from "../../../src/command/migrate/ports";
 import { answerOf, Store } from "../../../src/command/migrate/store";
 import type { Display } from "../../../src/command/migrate/target";
+import { decodeCommand } from "../../../src/member/requests/command-codec";
+import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { ApplyResult } from "../../../src/state/results";
 import type { StateMachine } from "../../../src/state/state-machine";
 import type { VirtualClock } from "../clock";
@@ -31,6 +35,7 @@ interface MigrationContext {
   readonly truth: Truth;
   readonly leases: LeaseJudge;
   readonly serving: () => readonly SimulatedHost[];
+  readonly hosts: () => readonly SimulatedHost[];
   /** Called after the first step. A write before it would give the target data of its own. */
   readonly began: () => void;
   readonly ended: () => void;
@@ -54,6 +59,9 @@ export class SimulatedMigration {
     snapshots: 0,
     "members compared with the source": 0,
   };
+  /** Whether the target has a writer of its own, so that it must be saved and reset. */
+  readonly resets: boolean;
+  readonly #savedRevisions = new Set<Revision>();
   readonly #context: MigrationContext;
   readonly #rng: SeededRng;
   readonly #source: SimulatedSource;
@@ -74,6 +82,8 @@ export class SimulatedMigration {
     const rng = (this.#rng = new SeededRng(options.seed).fork(302));
     const pick = <Item>(...items: Item[]): Item => items[rng.below(items.length)]!;
     this.#context = context;
+    this.resets =
+      options.faults.upgrade === undefined && new SeededRng(options.seed).fork(303).below(4) === 0;
     this.#source = new SimulatedSource({
       rng: rng.fork(1),
       keys: options.workload.keys,
@@ -99,6 +109,7 @@ export class SimulatedMigration {
 
   start(): void {
     const { clock, options } = this.#context;
+    if (this.resets) this.#writeToTarget();
     this.#startCommand();
     this.#writeToSource();
     this.#disturbCommand();
@@ -116,19 +127,59 @@ export class SimulatedMigration {
 
   /** Called when a member has applied an entry. `isFirst` is true if no other member has applied it before. */
   applied(host: SimulatedHost, state: StateMachine, result: ApplyResult, isFirst: boolean): void {
-    if (result.kind !== "migration") return;
+    if (result.kind !== "migration" || (this.resets && state.resetIndex === 0)) return;
     if (isFirst && !this.#isOver) this.#stepped();
     if (result.batch?.isLast !== true || this.counts.released > 0) return;
     checkCopy(host.name, state, this.#source);
     this.counts["members compared with the source"]++;
   }
 
+  /** Called when a member has switched to another database. */
+  stateReplaced(host: SimulatedHost, { appliedIndex: index, resetIndex, revision }: StateMachine): void {
+    const { truth, clock } = this.#context;
+    if (resetIndex <= truth.appliedIndex) return;
+    claim(
+      this.#savedRevisions.has(truth.revision),
+      "migration: the reset deletes a write that was not saved",
+    );
+    const { term, data } = truth.committed[index]!;
+    truth.applied(
+      index,
+      term,
+      decodeCommand(data),
+      { kind: "nothing", revision },
+      undefined,
+      clock.monotonicMs(),
+      host.name,
+    );
+  }
+
+  #writeToTarget(): void {
+    const { clock, truth, serving } = this.#context;
+    if (truth.resetIndex > 0) return;
+    const [host] = serving();
+    const value = create(PutRequestSchema, { key: Buffer.from("k00"), value: Buffer.from("own") });
+    host?.enter(
+      host.life,
+      () => void host.member?.write({ case: "put", value }, "put", { caller: nobody }).catch(() => {}),
+    );
+    clock.after(this.#rng.below(100), () => this.#writeToTarget());
+  }
+
+  /** Clients and their judges know only one history, so they wait until no member has the former one. */
+  #beginClients(): void {
+    const { clock, truth, hosts, began } = this.#context;
+    const isReset = ({ member }: SimulatedHost) => (member?.state.resetIndex ?? 0) === truth.resetIndex;
+    if (hosts().every(isReset)) began();
+    else clock.after(100, () => this.#hasFaults && this.#beginClients());
+  }
+
   #stepped(): void {
-    const { clock, truth, leases, began, ended, trace } = this.#context;
+    const { clock, truth, leases, ended, trace } = this.#context;
     checkHistory(truth.model, this.#source.model, this.#checkedRevision);
     this.#checkedRevision = truth.revision;
     leases.imported(clock.monotonicMs());
-    if (!this.#hasBegun) began();
+    if (!this.#hasBegun) this.#beginClients();
     this.#hasBegun = true;
     if (truth.migration.isRunning) return;
     trace(`ends at revision ${truth.revision}`);
@@ -198,7 +249,9 @@ export class SimulatedMigration {
 
   #startCommand(): void {
     if (this.#isOver) return;
-    const { clock, fail } = this.#context;
+    const { clock, truth, fail } = this.#context;
+    if (this.resets && truth.resetIndex === 0 && truth.revision === 1)
+      return void clock.after(100, () => this.#startCommand());
     const run: Run = {
       clock,
       rng: this.#rng.fork(100 + this.counts["runs of the command"]++),
@@ -227,7 +280,16 @@ export class SimulatedMigration {
   async #migrate(run: Run): Promise<void> {
     using source = storeOf("--from", ["source"], run, this.#source);
     using store = this.#targetStore(run);
-    using target = await chooseTarget(source, store, false, this.#display, this.#limits);
+    const save = async () => {
+      this.#savedRevisions.add(await store.revision());
+      await sleep(run.clock, run.rng.below(500), store.signal);
+    };
+    const choice = await chooseTarget(source, store, {
+      save: this.resets ? save : undefined,
+      display: this.#display,
+      limits: this.#limits,
+    });
+    using target = await choice.open();
     run.hasTarget = true;
     await new LiveMigration(source, store, target, {
       freezesSource: this.#freezesSource,
@@ -250,9 +312,9 @@ export class SimulatedMigration {
   }
 
   #targetStore(run: Run): Store {
-    const { serving } = this.#context;
+    const { serving, truth } = this.#context;
     const endpoints = serving().map(({ name }) => name);
-    return storeOf("--to", endpoints, run, new TargetServer(run.clock, run.rng, serving));
+    return storeOf("--to", endpoints, run, new TargetServer(run.clock, run.rng, serving, truth.model));
   }
 }
 

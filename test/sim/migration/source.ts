@@ -110,12 +110,12 @@ export class SimulatedSource implements Server {
   }
 
   /** HashKV of the source if it were compacted at `compacted`. */
-  hash(compacted: Revision): number {
+  hash(compacted: Revision, revision = this.model.revision): number {
     const model = new KvModel();
     for (const version of this.model.versions) model.adopt(version);
     model.compacted = compacted;
     const hash = new RevisionHash(crc32c(Buffer.from("key")));
-    for (const version of model.hashed(this.model.revision))
+    for (const version of model.hashed(revision))
       hash.add(version.main, version.sub, recordOf(version), version.version === 0);
     return hash.crc;
   }
@@ -156,29 +156,42 @@ export class SimulatedSource implements Server {
         if (typeof range === "string") throw refuse(range);
         return { header, count: BigInt(range.count), more: range.more, kvs: range.records.map(keyValueOf) };
       },
-      hashKV: () => ({ header, hash: this.hash(model.compacted), compactRevision: BigInt(model.compacted) }),
+      hashKV: ({ revision }) => {
+        if (revision > 0n && revision <= model.compacted) throw refuse("compacted");
+        const hash = this.hash(model.compacted, Number(revision) || model.revision);
+        return { header, hash, compactRevision: BigInt(model.compacted) };
+      },
       alarm: ({ action }) => {
         if (action !== AlarmAction.GET) this.isFrozen = action === AlarmAction.ACTIVATE;
         return { alarms: this.isFrozen ? [{ memberID: freezeMemberId, alarm: AlarmType.CORRUPT }] : [] };
       },
       leaseLeases: () => ({ header, leases: Array.from(model.leases.keys(), (ID) => ({ ID })) }),
-      leaseTimeToLive: ({ ID }) => ({ grantedTTL: BigInt(model.leases.get(ID)?.granted ?? 0) }),
+      leaseTimeToLive: ({ ID }) => ({
+        grantedTTL: BigInt(model.leases.get(ID)?.granted ?? 0),
+        keys: model.leased(ID).map(({ key }) => fromBinaryString(key)),
+      }),
       userList: () => ({ users: names(auth.users) }),
       roleList: () => ({ roles: names(auth.roles) }),
       authStatus: () => ({ enabled: auth.enabled, authRevision: auth.revision }),
     });
   }
 
-  *watch({ requestUnion }: WatchRequest): Generator<MessageInitShape<typeof WatchResponseSchema>> {
-    const { model } = this;
-    let next = requestUnion.case === "createRequest" ? Number(requestUnion.value.startRevision) : Infinity;
-    while (next >= model.compacted) {
-      const changes = model.changes(next, model.revision);
-      next = Math.max(next, model.revision + 1);
-      yield { events: changes.map((version) => ({ kv: keyValueOf(modelRecord(version)) })) };
-    }
-    yield { canceled: true, compactRevision: BigInt(model.compacted) };
+  watch(request: WatchRequest) {
+    return watchModel(this.model, request);
   }
+}
+
+export function* watchModel(
+  model: KvModel,
+  { requestUnion }: WatchRequest,
+): Generator<MessageInitShape<typeof WatchResponseSchema>> {
+  let next = requestUnion.case === "createRequest" ? Number(requestUnion.value.startRevision) : Infinity;
+  while (next >= model.compacted) {
+    const changes = model.changes(next, model.revision);
+    next = Math.max(next, model.revision + 1);
+    yield { events: changes.map((version) => ({ kv: keyValueOf(modelRecord(version)) })) };
+  }
+  yield { canceled: true, compactRevision: BigInt(model.compacted) };
 }
 
 function recordOf(version: ModelVersion): Buffer {

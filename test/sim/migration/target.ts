@@ -5,9 +5,12 @@ import { isRefusal } from "../../../src/base/errors";
 import type { Rng } from "../../../src/base/rng";
 import type { Clock } from "../../../src/base/ports";
 import { MigrationService } from "../../../src/service/rpc/migration";
+import type { WatchRequest } from "../../../src/proto/gen/etcd/rpc_pb";
+import type { KvModel } from "../../model/kv-model";
 import type { SimulatedHost } from "../host";
 import { loggedIn } from "../users";
 import { connectionLost, type Handlers, type Server } from "./client";
+import { watchModel } from "./source";
 
 /** How soon a client notices that the process of its member has ended. */
 const resetMs = 50;
@@ -20,7 +23,13 @@ export class TargetServer implements Server {
     private readonly clock: Clock,
     private readonly rng: Rng,
     private readonly serving: () => readonly SimulatedHost[],
+    private readonly model: KvModel,
   ) {}
+
+  /** The watch checker compares the members' events with this model. */
+  watch(request: WatchRequest) {
+    return watchModel(this.model, request);
+  }
 
   disconnect(): void {
     this.#connected = undefined;

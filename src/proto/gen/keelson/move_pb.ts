@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_move: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChJrZWVsc29uL21vdmUucHJvdG8SB2tlZWxzb24iWwoNTW92ZUluUmVxdWVzdBIOCgZzb3VyY2UYASABKAQSDAoEc3RlcBgCIAEoBBIMCgRkYXRhGAMgASgMEgwKBHBhcnQYBCABKA0SEAoIaGFzX21vcmUYBSABKAgiWwoOTW92ZUluUmVzcG9uc2USDgoGc291cmNlGAEgASgEEgwKBHN0ZXAYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSGQoRa2VlcHNfZ2VuZXJhdGlvbnMYBCABKAgi1AMKCU1vdmVCYXRjaBIVCg1mcm9tX3JldmlzaW9uGAEgASgDEhAKCHJldmlzaW9uGAIgASgDEhoKEmNvbXBhY3RlZF9yZXZpc2lvbhgDIAEoAxIPCgdyZWNvcmRzGAQgAygMEgwKBHN1YnMYBSADKA0SDQoFYnVtcHMYBiADKAMSKAoGbGVhc2VzGAcgAygLMhgua2VlbHNvbi5Nb3ZlQmF0Y2guTGVhc2USJQoEYXV0aBgIIAEoCzIXLmtlZWxzb24uTW92ZUJhdGNoLkF1dGgSDwoHaXNfbGFzdBgJIAEoCBooCgVMZWFzZRIKCgJpZBgBIAEoAxITCgt0dGxfc2Vjb25kcxgCIAEoAxouCgpHZW5lcmF0aW9uEgwKBHVzZXIYASABKAkSEgoKZ2VuZXJhdGlvbhgCIAEoBBqXAQoEQXV0aBIPCgdlbmFibGVkGAEgASgIEhAKCHJldmlzaW9uGAIgASgEEhsKBXVzZXJzGAMgAygLMgwuYXV0aHBiLlVzZXISGwoFcm9sZXMYBCADKAsyDC5hdXRocGIuUm9sZRIyCgtnZW5lcmF0aW9ucxgFIAMoCzIdLmtlZWxzb24uTW92ZUJhdGNoLkdlbmVyYXRpb24yQwoETW92ZRI7CgZNb3ZlSW4SFi5rZWVsc29uLk1vdmVJblJlcXVlc3QaFy5rZWVsc29uLk1vdmVJblJlc3BvbnNlIgBiBnByb3RvMw",
+    "ChJrZWVsc29uL21vdmUucHJvdG8SB2tlZWxzb24ieAoNTW92ZUluUmVxdWVzdBIOCgZzb3VyY2UYASABKAQSDAoEc3RlcBgCIAEoBBIMCgRkYXRhGAMgASgMEgwKBHBhcnQYBCABKA0SEAoIaGFzX21vcmUYBSABKAgSGwoTcmVzZXRfZnJvbV9yZXZpc2lvbhgGIAEoAyLYAgoOTW92ZUluUmVzcG9uc2USDgoGc291cmNlGAEgASgEEgwKBHN0ZXAYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSGQoRa2VlcHNfZ2VuZXJhdGlvbnMYBCABKAgSEQoJY2FuX3Jlc2V0GAUgASgIEjIKCHNldHRpbmdzGAYgASgLMiAua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZS5TZXR0aW5ncxqzAQoIU2V0dGluZ3MSDgoGcXVvdGFzGAEgASgNEhoKEnByb3RlY3RlZF9wcmVmaXhlcxgCIAEoDRIPCgdpc3N1ZXJzGAMgASgNEg8KB21vbWVudHMYBCABKA0SEQoJcm9sbGJhY2tzGAUgASgNEhsKE2JhY2t1cF9kZXN0aW5hdGlvbnMYBiABKA0SEQoJaGFzX2xhYmVsGAcgASgIEhYKDmhhc19zZXR1cF9maWxlGAggASgIItQDCglNb3ZlQmF0Y2gSFQoNZnJvbV9yZXZpc2lvbhgBIAEoAxIQCghyZXZpc2lvbhgCIAEoAxIaChJjb21wYWN0ZWRfcmV2aXNpb24YAyABKAMSDwoHcmVjb3JkcxgEIAMoDBIMCgRzdWJzGAUgAygNEg0KBWJ1bXBzGAYgAygDEigKBmxlYXNlcxgHIAMoCzIYLmtlZWxzb24uTW92ZUJhdGNoLkxlYXNlEiUKBGF1dGgYCCABKAsyFy5rZWVsc29uLk1vdmVCYXRjaC5BdXRoEg8KB2lzX2xhc3QYCSABKAgaKAoFTGVhc2USCgoCaWQYASABKAMSEwoLdHRsX3NlY29uZHMYAiABKAMaLgoKR2VuZXJhdGlvbhIMCgR1c2VyGAEgASgJEhIKCmdlbmVyYXRpb24YAiABKAQalwEKBEF1dGgSDwoHZW5hYmxlZBgBIAEoCBIQCghyZXZpc2lvbhgCIAEoBBIbCgV1c2VycxgDIAMoCzIMLmF1dGhwYi5Vc2VyEhsKBXJvbGVzGAQgAygLMgwuYXV0aHBiLlJvbGUSMgoLZ2VuZXJhdGlvbnMYBSADKAsyHS5rZWVsc29uLk1vdmVCYXRjaC5HZW5lcmF0aW9uMkMKBE1vdmUSOwoGTW92ZUluEhYua2VlbHNvbi5Nb3ZlSW5SZXF1ZXN0Ghcua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZSIAYgZwcm90bzM",
     [file_etcd_auth],
   );
 
@@ -56,6 +56,14 @@ export type MoveInRequest = Message<"keelson.MoveInRequest"> & {
    * @generated from field: bool has_more = 5;
    */
   hasMore: boolean;
+
+  /**
+   * If set, this step has no data. It deletes all keys, history and leases, and returns the store to revision 1. The
+   * store must be at this revision, and the previous step must have had the source `resetSourceId`.
+   *
+   * @generated from field: int64 reset_from_revision = 6;
+   */
+  resetFromRevision: bigint;
 };
 
 /**
@@ -91,6 +99,20 @@ export type MoveInResponse = Message<"keelson.MoveInResponse"> & {
    * @generated from field: bool keeps_generations = 4;
    */
   keepsGenerations: boolean;
+
+  /**
+   * Whether the cluster supports reset_from_revision, which it does from feature level 7.
+   *
+   * @generated from field: bool can_reset = 5;
+   */
+  canReset: boolean;
+
+  /**
+   * Only in the response to a query, from release 0.5.0.
+   *
+   * @generated from field: keelson.MoveInResponse.Settings settings = 6;
+   */
+  settings?: MoveInResponse_Settings | undefined;
 };
 
 /**
@@ -100,6 +122,61 @@ export type MoveInResponse = Message<"keelson.MoveInResponse"> & {
 export const MoveInResponseSchema: GenMessage<MoveInResponse> =
   /*@__PURE__*/
   messageDesc(file_keelson_move, 1);
+
+/**
+ * The number of objects of each kind that no migration copies.
+ *
+ * @generated from message keelson.MoveInResponse.Settings
+ */
+export type MoveInResponse_Settings = Message<"keelson.MoveInResponse.Settings"> & {
+  /**
+   * @generated from field: uint32 quotas = 1;
+   */
+  quotas: number;
+
+  /**
+   * @generated from field: uint32 protected_prefixes = 2;
+   */
+  protectedPrefixes: number;
+
+  /**
+   * @generated from field: uint32 issuers = 3;
+   */
+  issuers: number;
+
+  /**
+   * @generated from field: uint32 moments = 4;
+   */
+  moments: number;
+
+  /**
+   * @generated from field: uint32 rollbacks = 5;
+   */
+  rollbacks: number;
+
+  /**
+   * @generated from field: uint32 backup_destinations = 6;
+   */
+  backupDestinations: number;
+
+  /**
+   * @generated from field: bool has_label = 7;
+   */
+  hasLabel: boolean;
+
+  /**
+   * @generated from field: bool has_setup_file = 8;
+   */
+  hasSetupFile: boolean;
+};
+
+/**
+ * Describes the message keelson.MoveInResponse.Settings.
+ * Use `create(MoveInResponse_SettingsSchema)` to create a new message.
+ */
+export const MoveInResponse_SettingsSchema: GenMessage<MoveInResponse_Settings> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_move, 1, 0);
 
 /**
  * @generated from message keelson.MoveBatch

@@ -1,0 +1,142 @@
+/** What a live migration will change, and what it will not copy. It is reported before anything is written. */
+import { bytesOf, plural, shortened, written } from "../../base/text/format";
+import { isSecure } from "../../client/server-address";
+import { rootName } from "../../state/auth/auth-table";
+import { safe } from "../inspect/screen";
+import type { TargetChoice } from "./choose-target";
+import type { Store } from "./store";
+
+const labels = {
+  notCopied: "Not copied",
+  target: "Target",
+  space: "Space",
+  tls: "TLS",
+  logins: "Logins",
+  rootPassword: "Root password",
+  setupFile: "Setup file",
+  backups: "Backups",
+} as const;
+
+type Report = Readonly<Record<keyof typeof labels, string | undefined>>;
+type Side = Awaited<ReturnType<typeof inspect>>;
+
+export const missingLogin =
+  "--to: the target will require authentication once the users are copied; pass a user with the root role as --to-user";
+
+async function inspect(store: Store) {
+  const { users } = await store.call("userList", {});
+  const { roles } = await store.call("roleList", {});
+  // etcd 3.4 has no AuthStatus RPC. Authentication requires a root user, so it is unknown only if there is one.
+  const unreported = users.includes(rootName) ? undefined : false;
+  return {
+    users,
+    hasAccounts: users.length + roles.length > 0,
+    hasAuth: (await store.callIfKnown("authStatus", {}))?.enabled ?? unreported,
+    keelson: await store.callIfKnown("moveIn", {}),
+    status: await store.call("status", {}),
+    tls: store.options.endpoints.some(isSecure) ? (store.options.tls ?? {}) : undefined,
+  };
+}
+
+export async function reportOn(
+  source: Store,
+  store: Store,
+  choice: TargetChoice,
+): Promise<{ readonly report: Report; readonly refusal: string | undefined }> {
+  const [from, to] = [await inspect(source), await inspect(store)];
+  const { hasSetupFile, backupDestinations } = to.keelson?.settings ?? {};
+  const report = {
+    notCopied: notCopied(from),
+    target: choice.summary,
+    space: space(from, to),
+    tls: tls(from, to),
+    logins: logins(from, to),
+    rootPassword: rootPassword(from, to),
+    setupFile:
+      hasSetupFile && from.hasAccounts
+        ? "the users and roles from the target's --apply-file are replaced too; to get them back, run keelson apply with that file after the cut-over"
+        : undefined,
+    backups: backupDestinations
+      ? `the target keeps its schedule and its backups${choice.resets ? ", and starts a new series" : ""}; run keelson backup now after the cut-over`
+      : undefined,
+  };
+  return {
+    report,
+    refusal: choice.refusal ?? (from.hasAuth && !store.hasCredentials ? missingLogin : undefined),
+  };
+}
+
+export function reportLines(report: Report): string[] {
+  return Object.entries(labels).flatMap(([name, label]) => {
+    const text = report[name as keyof Report];
+    return text === undefined ? [] : safe(`${label}: ${text}`);
+  });
+}
+
+function notCopied({ keelson }: Side): string {
+  const always = "members, server flags, alarms and the remaining time of leases";
+  if (keelson === undefined) return always;
+  const { settings } = keelson;
+  const kinds: readonly [count: number | undefined, one: string, many: string][] = [
+    [settings?.quotas, "quota", "quotas"],
+    [settings?.protectedPrefixes, "protected prefix", "protected prefixes"],
+    [settings?.issuers, "issuer", "issuers"],
+    [settings?.moments, "moment", "moments"],
+    [settings?.rollbacks, "pending rollback", "pending rollbacks"],
+    [settings?.backupDestinations, "backup destination", "backup destinations"],
+    [settings && Number(settings.hasLabel), "cluster label", "cluster label"],
+  ];
+  // Releases before 0.5.0 do not report what they have.
+  const present = kinds
+    .filter(([count]) => count !== 0)
+    .map(([count, one, many]) => (count === undefined ? `any ${many}` : plural(count, one, many)));
+  return [...present, "stored idempotent results", "the times and writers of revisions", always].join(", ");
+}
+
+function space({ status: { dbSizeInUse } }: Side, { status: { dbSizeQuota } }: Side): string | undefined {
+  if (dbSizeQuota <= 0n || dbSizeInUse <= dbSizeQuota) return undefined;
+  const [used, quota] = [dbSizeInUse, dbSizeQuota].map((bytes) => written(bytesOf(Number(bytes))));
+  return `the source uses ${used}, which may not fit into the target's --quota-backend-bytes of ${quota}`;
+}
+
+function tls({ tls: from }: Side, { tls: to }: Side): string {
+  if (to === undefined)
+    return from ? "the target does not use TLS; clients need http:// endpoints" : "not used";
+  const caOf = ({ caFile, secrets }: typeof to) =>
+    caFile ??
+    (secrets ? "keelson credentials writes it to credentials/ca.crt" : "in the system's trust store");
+  if (to.insecureSkipVerify) return "clients need the target's CA, which was not verified";
+  if (from && caOf(from) === caOf(to)) return `the same CA verifies both clusters (${caOf(to)})`;
+  const certificates = to.secrets ? "; keelson credentials --client NAME issues one" : "";
+  return (
+    `clients need ${from ? "" : "https:// endpoints and "}the target's CA (${caOf(to)}). ` +
+    `A client certificate must be from a CA that the target trusts${certificates}`
+  );
+}
+
+function logins(from: Side, to: Side): string {
+  const deleted = [...new Set(to.users).difference(new Set(from.users))].filter(
+    (name) => name !== rootName || !to.hasAuth,
+  );
+  const users = from.hasAccounts
+    ? `the source's users (${from.users.length}), passwords and roles replace the target's` +
+      (deleted.length > 0
+        ? `, which deletes ${shortened(deleted.map((name) => JSON.stringify(name)).join(", "), 300)}`
+        : "")
+    : "the source has no users, so the target keeps its own";
+  if (!to.hasAuth || from.hasAuth) return users;
+  return `${users}. Authentication stays enabled on the target, so every client needs a login, even if it has none today`;
+}
+
+function rootPassword(from: Side, to: Side): string | undefined {
+  const [isOnSource, isOnTarget] = [from, to].map(({ users }) => users.includes(rootName));
+  if (!isOnSource && !isOnTarget) return undefined;
+  if (!from.hasAccounts || (to.hasAuth && from.hasAuth === false)) return "the target keeps its own";
+  if (!isOnSource) return "deleted, because the source has no root";
+  const condition =
+    to.hasAuth && from.hasAuth === undefined ? " if the source has authentication enabled" : "";
+  const secret = to.tls?.secrets
+    ? ", so credentials/root.password stops working. The cluster secret still logs in as root"
+    : "";
+  return `replaced by the source's${condition}${secret}`;
+}

@@ -1,0 +1,111 @@
+/** What a migration does while the source is frozen, and that this is enough to find any difference. */
+import { expect, test } from "bun:test";
+import type { GrpcClient } from "../../../src/client/grpc-client";
+import { chooseTarget } from "../../../src/command/migrate/choose-target";
+import { Comparer, HashesDiffer } from "../../../src/command/migrate/compare";
+import { LiveMigration } from "../../../src/command/migrate/live-migration";
+import { takeSnapshot } from "../../../src/command/migrate/source";
+import { Store } from "../../../src/command/migrate/store";
+import type { Display, Target } from "../../../src/command/migrate/target";
+import { scratchDir, startEtcd, startKeelson } from "../../tools/server";
+import { bytes, hashOf, put, Stage, valuesOf } from "./support";
+
+const display: Display = { say() {}, during: (_line, work) => work(() => {}) };
+const storeOf = (...endpoints: string[]) => new Store("--from", { endpoints }, new AbortController().signal);
+const quickEtcd = () => startEtcd({ flags: ["--heartbeat-interval=10", "--election-timeout=100"] });
+
+test.concurrent.each([
+  ["hashkv", startKeelson],
+  ["keys", quickEtcd],
+] as const)(
+  "compared by %s, a frozen source is asked only for what has just changed",
+  async (comparedBy, start) => {
+    await using stage = new Stage();
+    const [from, to] = await Promise.all([stage.own(quickEtcd()), stage.own(start())]);
+    const [client, copy] = [stage.client(from.url), stage.client(to.url)];
+    for (let ID = 1n; ID <= 10n; ID++) {
+      await client.call("leaseGrant", { ID, TTL: 600n });
+      if (ID > 1n) await put(client, `held/${ID}`, "v", ID);
+    }
+    using source = storeOf(from.url);
+    using store = storeOf(to.url);
+    const asked: string[] = [];
+    const [call, freeze] = [source.call.bind(source), source.freeze.bind(source)];
+    source.call = (name, request, timeoutMs) => {
+      asked.push("rangeEnd" in request ? "all keys" : name);
+      return call(name, request, timeoutMs);
+    };
+    source.freeze = async (on) => {
+      for (const ID of [1n, 2n]) {
+        await client.call("leaseRevoke", { ID });
+        await client.call("leaseGrant", { ID, TTL: 900n });
+      }
+      for (const key of ["last", "last", "brief"]) await put(client, key);
+      await client.call("deleteRange", { key: bytes("brief") });
+      await freeze(on);
+      asked.length = 0;
+    };
+    using target = await (await chooseTarget(source, store, { display })).open();
+    const result = await new LiveMigration(source, store, target, {
+      display,
+      freezesSource: true,
+      takeSnapshot: (of, progress) => takeSnapshot(of, scratchDir("snapshot"), progress),
+      following() {},
+      isToldToCutOver: () => true,
+    }).run();
+    expect(result).toMatchObject({ comparedBy, hashRevision: 10, revision: 15, leases: 10 });
+    expect(asked.filter((name) => /hashKV|all keys|TimeToLive/.test(name))).toEqual([
+      "leaseTimeToLive",
+      "leaseTimeToLive",
+    ]);
+    await freeze(false);
+    expect(await valuesOf(copy)).toEqual(await valuesOf(client));
+    if (comparedBy === "keys") return;
+    expect(await hashOf(copy)).toEqual(await hashOf(client));
+    for (const ID of [1n, 2n]) expect((await copy.call("leaseTimeToLive", { ID })).grantedTTL).toBe(900n);
+  },
+);
+
+/** Each writes two revisions, which differ on the last member of the target. */
+const differences: readonly [
+  string,
+  isExact: boolean,
+  (client: GrpcClient, isOdd: boolean) => Promise<unknown>,
+][] = [
+  [
+    "an overwritten value",
+    true,
+    (client, isOdd) => put(client, "a", String(isOdd)).then(() => put(client, "a")),
+  ],
+  [
+    "a value, with new revisions",
+    false,
+    (client, isOdd) => put(client, "a").then(() => put(client, "a", String(isOdd))),
+  ],
+  [
+    "a compacted revision",
+    true,
+    async (client, isOdd) => {
+      await put(client, "a", String(isOdd));
+      await client.call("compact", { revision: (await put(client, "b")).header!.revision });
+    },
+  ],
+];
+
+test.concurrent.each(differences)(
+  "a difference after the bulk is found: %s",
+  async (_what, isExact, write) => {
+    await using stage = new Stage();
+    const servers = await Promise.all(Array.from({ length: isExact ? 3 : 2 }, () => stage.own(quickEtcd())));
+    const urls = servers.map(({ url }) => url);
+    for (const url of urls) await put(stage.client(url), "bulk");
+    using source = storeOf(urls[0]!);
+    using store = storeOf(...urls.slice(1));
+    const target = { revision: 2, isExact, async compact(_revision: number) {} };
+    const comparer = new Comparer(source, store, target as Target, display);
+    expect(await comparer.compare()).toMatchObject({ hashRevision: 2 });
+    for (const url of urls) await write(stage.client(url), url === urls.at(-1));
+    target.revision = 4;
+    expect(await comparer.compare().catch((error: unknown) => error)).toBeInstanceOf(HashesDiffer);
+  },
+);
