@@ -263,11 +263,13 @@ test("a wiped member is repaired and the secret is rotated without losing a writ
   writeFileSync(oldCaFile, readFileSync(caFile));
   await credentials();
   expect(readFileSync(caFile, "utf8")).toBe(readFileSync(oldCaFile, "utf8"));
-  const watch = cluster.run("ctl watch unchanged", `--endpoints=${urlOf(m1)}`);
-  // The command has read the secret when its watch is open.
+  const watch = cluster.run("ctl watch unchanged");
+  // The command has read the secret when its watch is open, on whichever member answered first.
   await until("the watch is open", async () => {
-    const metrics = await (await ask(m1, "/metrics", {}, oldTls)).text();
-    return /^etcd_debugging_mvcc_watcher_total [1-9]/m.test(metrics);
+    const metrics = await Promise.all(
+      cluster.members.map(async (member) => (await ask(member, "/metrics", {}, oldTls)).text()),
+    );
+    return metrics.some((text) => /^etcd_debugging_mvcc_watcher_total [1-9]/m.test(text));
   });
   await restartWith(old, next);
   await cluster.reportsRotation("step 1 of 3 is complete", "old secret are in use", "root at 127.0.0.1");
