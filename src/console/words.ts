@@ -56,6 +56,8 @@ export function silence(member: MemberView): string {
 }
 
 export function roleText(member: MemberView, view: ClusterView): string {
+  // On the other side of a partition, it may be the leader.
+  if (view.leader === undefined && !member.learner && !isFresh(member)) return "Unknown";
   return roleLabels[roleOf(member, view)];
 }
 

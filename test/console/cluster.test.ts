@@ -43,6 +43,7 @@ test("remote changes appear without a reload, and the page reconnects to a resta
   expect(await colorOf("#connection .icon")).toBe(await colorOf(".muted"));
   expect(await page.innerText("main")).not.toContain("--force-new-cluster");
   expect(await page.content()).not.toMatch(/(?:has|there is) no leader/i);
+  await says(page, "tbody .tag", "Unknown");
   await page.click(".last-resort summary");
   // A poll sends every cell again, as does a return from another tab.
   await page.evaluate(`new Promise((resolve) => {

@@ -197,7 +197,7 @@ test.each([true, false])(
     await page.fill("#password", "typed secret");
     await typeAndRun(() => page.fill("#name", "alice"), "alice");
     await open("/user?name=alice");
-    expect(await page.innerText("main")).toContain("user passwd alice");
+    expect(await page.textContent("main")).toContain("user passwd alice");
     await typeAndRun(() => page.selectOption("#role", role), "$HOME");
     expect(await rights()).toMatch(/-it's \$HOME\s+KV Read:\s+KV Write:\s+\[a b\/, a b0\)/);
     await open(rolePath);

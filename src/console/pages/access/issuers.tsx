@@ -21,7 +21,8 @@ export function IssuersSection({ request }: { readonly request: PageRequest }): 
           {issuers.list.length === 0
             ? "No identity providers are configured. "
             : "The first rule that matches a token selects the user. "}
-          Set <code>issuers</code> in the file for <code class="nowrap">keelson apply</code>.
+          Set <code>issuers</code> in <code>apply.yaml</code>, and run{" "}
+          <code class="nowrap">keelson apply</code>.
         </p>
         {issuers.list.map(({ name, url, audience, clientId, rules }) => {
           const problem = issuers.providerOf(name)?.problem;
