@@ -93,6 +93,8 @@ test("a wiped cluster is restored from its bucket to a point in time", async () 
   await put(base, "c", "afterwards");
   await visit(page, `${base}/ui/restore?from=${bucket}`);
   await preview(await momentBetween());
+  await page.getByLabel("Include unchanged").check();
+  await clickThrough(page.getByRole("button", { name: "Compare" }));
   await page.locator("main table").getByText("c", { exact: true }).waitFor();
 
   await visit(page, `${base}/ui/backups/stop`);

@@ -450,6 +450,7 @@ test("the queue of a real lock is live, and revoking its holder passes it on", a
 
 test("a number is copied as plain digits, and a value verbatim", async () => {
   await visit(page, `${server.url}/ui/keys?prefix=/registry/events/`);
+  await page.click(".key-search summary");
   await page.locator(".list-state [role=status]").selectText();
   await page.keyboard.press("Control+c");
   await page.press("#at", "Control+v");

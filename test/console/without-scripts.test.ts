@@ -125,6 +125,7 @@ test("links keep the past revision, and the history restores a version unless th
   await put("past/motd", "monday");
   await put("past/later", "");
   await open("/keys?prefix=past/");
+  await page.click(".key-search summary");
   await page.fill("#at", String(before));
   await send(page, "Search");
   expect(await page.locator("tbody th a").allTextContents()).toEqual(["motd"]);

@@ -163,7 +163,7 @@ export class Scenario {
         .pods()
         .map(async ({ host }) => (await fetch(`http://${host!.address}:2381/readyz`)).text());
       expect(await Promise.all(reasons)).toEqual(
-        Array(this.#size).fill(expect.stringContaining("--restore-from")),
+        Array(this.#size).fill(expect.stringContaining("the Helm value restoreFrom")),
       );
     });
     const before = [...writer.acknowledged];
