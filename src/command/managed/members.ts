@@ -128,7 +128,10 @@ function isComplete({ add, remove }: NamedChange, { members, steps }: ManagedJso
   return isAdded && !members.some(({ name }) => name === remove);
 }
 
-function planText({ add, remove }: NamedChange, { dryRun, size, quorum, down, paused }: ChangeJson): string {
+function planText(
+  { add, remove }: NamedChange,
+  { dryRun, voters, quorum, down, paused }: ChangeJson,
+): string {
   const what =
     add === undefined
       ? `remove ${remove}`
@@ -136,7 +139,7 @@ function planText({ add, remove }: NamedChange, { dryRun, size, quorum, down, pa
         ? `add ${add}`
         : `replace ${remove} with ${add}`;
   return [
-    `${dryRun ? "Would" : "Will"} ${what}. Afterward: ${plural(size, "voting member")}, quorum ${quorum}.`,
+    `${dryRun ? "Would" : "Will"} ${what}. Afterward: ${plural(voters, "voting member")}, quorum ${quorum}.`,
     ...(down.length > 0 ? [`Unreachable: ${down.join(", ")}.`] : []),
     ...(paused ? ["Managed mode is paused."] : []),
   ].join(" ");

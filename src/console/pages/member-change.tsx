@@ -62,13 +62,14 @@ function changeCommands(request: PageRequest, { add, remove }: NamedChange): [Co
 
 function effectText({ add, remove }: NamedChange, { removesFirst, size }: ChangePlan): string {
   const staysOut = "It stays out until you add it again, even if it is restarted.";
-  if (add === undefined) return `${remove} is removed, and the intended size becomes ${size}. ${staysOut}`;
+  if (add === undefined)
+    return `${remove} will be removed, and the intended size becomes ${size}. ${staysOut}`;
   const joins = `${add} joins as a learner, and is promoted when it has caught up. The next page shows how to start it.`;
   if (remove === undefined) return joins;
   if (add === remove)
     return `The old member is removed when ${add} starts with an empty data directory. ${joins}`;
   const when = removesFirst
-    ? "is removed immediately"
+    ? "will be removed immediately"
     : `keeps its vote until ${add} is promoted, and is then removed`;
   return `${remove} ${when}. ${staysOut} ${joins}`;
 }
@@ -78,7 +79,7 @@ async function previewOf(request: PageRequest, choice: Choice, confirmProblem?: 
   const plan = await request.services.managed.planChange(change);
   const view = request.services.status.view(request.call);
   const { old } = choice;
-  const preview = quorumPreview(view, plan);
+  const preview = quorumPreview(view, { ...plan, size: plan.voters });
   if (plan.refusal !== undefined) {
     return (
       <div class="stack narrow-page">

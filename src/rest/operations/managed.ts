@@ -95,7 +95,8 @@ const ChangeShape = named("MemberChangePlan", {
   dryRun: Type.Boolean(),
   size: Type.Integer({ description: "The intended size when the change is complete." }),
   previousSize: Type.Integer(),
-  quorum: Type.Integer({ description: "The quorum at that size." }),
+  voters: Type.Integer({ description: "Number of voting members after the change." }),
+  quorum: Type.Integer({ description: "Number of those that a write requires." }),
   down: Down,
   paused: ScaleShape.properties.paused,
   warnings: Type.Array(Type.String()),
@@ -107,9 +108,9 @@ const ChangeShape = named("MemberChangePlan", {
 export type ChangeJson = Static<typeof ChangeShape>;
 
 function changeAnswer(plan: ChangePlan, dryRun: boolean): Answer {
-  const { size, previousSize, down, isPaused: paused, warnings, start, finish } = plan;
-  const quorum = Math.floor(size / 2) + 1;
-  return json(200, { dryRun, size, previousSize, quorum, down, paused, warnings, start, finish });
+  const { size, previousSize, voters, down, isPaused: paused, warnings, start, finish } = plan;
+  const quorum = Math.floor(voters / 2) + 1;
+  return json(200, { dryRun, size, previousSize, voters, quorum, down, paused, warnings, start, finish });
 }
 
 function nameParameter(description: string, example: string): Parameter<string> {

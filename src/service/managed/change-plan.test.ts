@@ -61,7 +61,7 @@ test("under systemd, the commands install, stop and update the service", () => {
   ]);
   expect(commandsOf(plan({ remove: "db-2" }, service).finish)).toEqual([
     "db-2$ sudo systemctl disable --now keelson",
-    `db-1,db-3$ ${install} --peers db-1,db-3 --cluster-size 2`,
+    "db-1,db-3$ sudo keelson init systemd --install --force -- --peers db-1,db-3 --cluster-size 2",
   ]);
 });
 
@@ -72,6 +72,21 @@ test.each([
 ])("a replacement in %j cannot form a cluster of its own", (hosts, flags) => {
   const { start } = plan({ add: "db-4", remove: "db-1" }, `${secure} s`, factsOf(hosts));
   expect(start.at(-1)!.command).toStartWith(`keelson --peers ${flags} `);
+});
+
+test("on loopback, a replacement does not take the ports of the running member", () => {
+  const facts = factsOf(["a", "b"]);
+  for (const [at, member] of facts.members.entries()) member.peerURLs = [`http://127.0.0.1:${2380 + 2 * at}`];
+  const { start } = plan({ add: "db-4", remove: "db-2" }, "--peers 127.0.0.1:2380,127.0.0.1:2382", facts);
+  expect(start.at(-1)!.command).toContain("--listen-peer-urls http://127.0.0.1:2383");
+});
+
+test("free places do not count for the quorum after a change", () => {
+  const facts = factsOf(["db-1", "db-2", "db-3"]);
+  facts.record.size = 5;
+  expect(plan({ remove: "db-2" }, service, facts)).toMatchObject({ size: 4, voters: 2 });
+  expect(plan({ add: "db-4" }, service, facts)).toMatchObject({ size: 5, voters: 4 });
+  expect(plan({ add: "db-4", remove: "db-2" }, service, facts)).toMatchObject({ size: 5, voters: 3 });
 });
 
 test("Compose gets a service, and a pod can only be replaced under its name", () => {

@@ -13,6 +13,8 @@ export interface ChangePlan {
   /** The intended size when all requested changes are complete. */
   readonly size: number;
   readonly previousSize: number;
+  /** The number of voters after this change. Unlike `size`, it does not count places that remain free. */
+  readonly voters: number;
   /** The voters that are gone by then. */
   readonly removes: readonly string[];
   /** Whether the old member is removed before its replacement joins. */
@@ -54,11 +56,14 @@ export function tasksOf(
   // With only itself in --peers, the replacement of a single member would form a cluster of its own.
   const joined =
     others.length > 0 ? { members: others, size } : { members: votersOf(facts), size: Math.max(2, size) };
+  const leaving = facts.members.filter((member) => !members.includes(member));
   const hasJoined = add === undefined || others.length < started.length;
   const isRepair = add === remove;
   return {
     start:
-      add === undefined || (hasJoined && !isRepair) ? [] : startTasks({ ...model, ...joined }, add, isRepair),
+      add === undefined || (hasJoined && !isRepair)
+        ? []
+        : startTasks({ ...model, ...joined, leaving }, add, isRepair),
     finish: hasJoined && !isRepair ? finishTasks({ ...model, members: started, size }, remove, add) : [],
   };
 }
@@ -76,10 +81,14 @@ export function planChange(
   const growth = Number(add !== undefined) - Number(remove !== undefined);
   const size = "record" in decided ? outcome.size : previousSize + growth;
   const staying = outcome.members.filter(({ name }) => name !== remove);
+  const successors = (after.record.expected ?? []).flatMap(({ name, replaces }) => (replaces ? name : []));
+  const kept = votersOf({ members: staying }).map(({ name }) => name);
+  const joining = new Set([...successors, ...(add ? [add] : [])].filter((name) => !kept.includes(name)));
   const refusal = podRefusal(change, model, size) ?? ("reason" in decided ? waitText(decided) : undefined);
   return {
     size,
     previousSize,
+    voters: kept.length + joining.size,
     removes: votersOf(facts).flatMap((voter) => (staying.includes(voter) ? [] : voter.name)),
     removesFirst: remove !== undefined && isExcluded(after.record, remove),
     down: downNames(staying, facts.isConnected),

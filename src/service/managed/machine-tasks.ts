@@ -26,7 +26,7 @@ export interface MachineTask {
 /** The members that stay, and the size after the change. */
 type Cluster = Omit<Growth, "count">;
 
-const install = "sudo keelson init systemd --install --";
+const install = "sudo keelson init systemd --install";
 const serviceDataDirectory = "/var/lib/keelson/data";
 
 /** The project of `keelson init compose` mounts the secret here. */
@@ -77,15 +77,16 @@ export function finishTasks(
   const flags = `--peers ${shellQuoted(peersOf(cluster))} --cluster-size ${size}`;
   const isUpToDate = (name: string) => name === added && size > 1 && peerUrlFor(name, cluster) !== undefined;
   const machines = members.flatMap(({ name }) => (isUpToDate(name) ? [] : name)).sort();
+  const needsDowntime = members.length < 3;
   const why = "Recovery from a total loss requires current settings.";
   tasks.push(
     isService
       ? {
-          text: `${why} Run this on ${machines.join(", ")}, one at a time:`,
-          command: `${install} ${flags}`,
+          text: `${why} ${needsDowntime ? "With fewer than 3 members, each restart interrupts writes. " : ""}Run this on ${machines.join(", ")}, one at a time:`,
+          command: `${install}${needsDowntime ? " --force" : ""} -- ${flags}`,
           machines,
         }
-      : { text: `${why} From their next restart, start all members with \`${flags}\`.` },
+      : { text: `${why} Use \`${flags}\` when you next restart each member.` },
     { text: "Update the endpoints of your clients." },
   );
   return tasks;
@@ -164,7 +165,7 @@ function onNewMachine(cluster: Cluster, name: string, isRepair: boolean): Machin
     ...(copies.size === 0 ? [] : [copying]),
     {
       text: `On ${name}, ${isService ? "install the service" : "start the member"} from your home directory:`,
-      command: isService ? command.replace("keelson", install) : command,
+      command: isService ? command.replace("keelson", `${install} --`) : command,
       machines: [name],
     },
   ];

@@ -25,6 +25,8 @@ export interface Model {
 
 export interface Growth extends Model {
   readonly members: readonly Pick<Member, "name" | "peerURLs" | "clientURLs">[];
+  /** Members that are being removed. They may still use their ports. */
+  readonly leaving?: Growth["members"];
   readonly size: number;
   /** The number of members to start. */
   readonly count: number;
@@ -158,14 +160,16 @@ const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
 
 /** Members on one machine need their own names, directories and ports. */
 export function onThisMachine(growth: Growth, chosenName?: string): NewMembers {
-  const { settings, members, count } = growth;
+  const { settings, members, count, leaving = [] } = growth;
   const names = new Set(members.map(({ name }) => name));
   const stem = /^(.*?)\d+$/.exec(valueOf(settings, "name")!)?.[1] ?? "m";
   const flags = [
     ...new Set([...listeners.slice(0, 2), ...givenAmong(settings, listeners).map(({ name }) => name)]),
   ];
   const used = new Set([
-    ...members.flatMap(({ clientURLs, peerURLs }) => [...clientURLs, ...peerURLs].map(portOf)),
+    ...[...members, ...leaving].flatMap(({ clientURLs, peerURLs }) =>
+      [...clientURLs, ...peerURLs].map(portOf),
+    ),
     ...flags.map((flag) => portOf(valueOf(settings, flag)!)),
   ]);
   let port = Math.max(2379, ...members.flatMap(({ clientURLs }) => clientURLs.map(portOf)));
