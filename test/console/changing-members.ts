@@ -1,12 +1,17 @@
 /** Adds, removes and replaces members of a managed cluster in a browser, and runs exactly the commands that it shows. */
 import type { Page } from "playwright-core";
+import { untilAnswered } from "../tools/until";
 import { clickThrough, says, visit } from "./navigation";
 import { follow, send } from "./signing-in";
 
 /** Runs a command in the home directory on a machine. For one that runs a server, it must not wait for the exit. */
 export type RunOn = (machine: string, command: string) => Promise<unknown>;
 
-const openMembers = (page: Page) => visit(page, new URL("/ui/members", page.url()).href);
+/** A navigation can be aborted just after the page's member has restarted. */
+async function openMembers(page: Page): Promise<void> {
+  const { href } = new URL("/ui/members", page.url());
+  await untilAnswered("the Members page opens", async () => (await visit(page, href)).ok());
+}
 
 async function clickInRow(page: Page, member: string, name: string): Promise<void> {
   await openMembers(page);

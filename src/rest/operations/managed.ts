@@ -87,8 +87,8 @@ export type ScaleJson = Static<typeof ScaleShape>;
 
 const TaskShape = named("MachineTask", {
   text: Type.String(),
-  command: Type.Optional(Type.String({ description: "Shell commands, one per line." })),
-  machines: Type.Optional(Type.Array(Type.String(), { description: "Where to run them, by member name." })),
+  command: Type.Optional(Type.String({ description: "A shell command." })),
+  machines: Type.Optional(Type.Array(Type.String(), { description: "Where to run it, by member name." })),
 });
 
 const ChangeShape = named("MemberChangePlan", {

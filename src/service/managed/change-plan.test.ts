@@ -41,7 +41,7 @@ const service = `${secure} /etc/keelson/secrets/cluster-secret --data-dir /var/l
 test("a new machine gets every key file, and the current members as its peers", () => {
   const { start } = plan({ add: "db-4", remove: "db-2" }, `${secure} a/key --encryption-key-file /b/key`);
   const [copy, run] = commandsOf(start);
-  expect(copy).toBe("db-1$ scp a/key db-4:\nscp /b/key db-4:key-2");
+  expect(copy).toBe("db-1$ scp a/key db-4: &&\nscp /b/key db-4:key-2");
   expect(run).toBe(
     "db-4$ keelson --peers db-1,db-3,db-4 --cluster-size 3 --name db-4 --cluster-secret-file key --encryption-key-file key-2 --secure",
   );
@@ -49,7 +49,9 @@ test("a new machine gets every key file, and the current members as its peers", 
 
 test("password files keep their place beside the setup file", () => {
   const [copy] = commandsOf(plan({ add: "db-4" }, `${secure} s --apply-file /setup/apply.yaml`).start);
-  expect(copy).toStartWith("db-1$ ssh db-4 mkdir -p secrets\nscp /setup/secrets/root db-4:secrets/root\n");
+  expect(copy).toStartWith(
+    "db-1$ ssh db-4 mkdir -p secrets &&\nscp /setup/secrets/root db-4:secrets/root &&\n",
+  );
   expect(copy).not.toContain("elsewhere");
 });
 

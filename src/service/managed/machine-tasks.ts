@@ -156,7 +156,8 @@ function onNewMachine(cluster: Cluster, name: string, isRepair: boolean): Machin
   ];
   const copying = {
     text: `On ${source}, copy the required files${isService ? "" : " from the member's working directory"}:`,
-    command: copyCommands.join("\n"),
+    // One list, so that a password prompt does not consume the following lines when they are pasted.
+    command: copyCommands.join(" &&\n"),
     machines: [source],
   };
   const command = commandOf({ ...cluster, settings: moved }, { peers, name, ...own }, shellQuoted(name));
