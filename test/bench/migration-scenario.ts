@@ -87,6 +87,7 @@ async function migrate(bench: Bench, isLive: boolean) {
 export const migrationScenario: Scenario = {
   name: "migration",
   heavy: true,
+  phases: ["copy", "pause"],
   rows: [
     {
       key: "migration",
@@ -103,16 +104,15 @@ export const migrationScenario: Scenario = {
     lower("migration-delay", "slowest write to the source before that", "ms"),
   ],
   async run(bench) {
-    const [idle, live] = [await migrate(bench, false), await migrate(bench, true)];
+    const idle = bench.runs("copy") ? await migrate(bench, false) : undefined;
+    const live = bench.runs("pause") ? await migrate(bench, true) : undefined;
     return {
       measures: {
-        migration: idle.total,
-        "migration-cpu": idle.cpu,
-        "migration-pause": live.pause,
-        "migration-delay": live.delay,
+        ...(idle && { migration: idle.total, "migration-cpu": idle.cpu }),
+        ...(live && { "migration-pause": live.pause, "migration-delay": live.delay }),
       },
       stallMs: 0,
-      failures: [...idle.failures, ...live.failures],
+      failures: [idle, live].flatMap((one) => one?.failures ?? []),
     };
   },
 };

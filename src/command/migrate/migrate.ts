@@ -28,6 +28,7 @@ import { withProgress } from "../framework/progress";
 import { printFacts, progressOf, reportFlags } from "../framework/report";
 import { keyFlags, masterKeysOf } from "../key-flags";
 import { memberFlags, newMemberOf } from "../snapshot/member-flags";
+import { checkVariables } from "../variable-conflicts";
 import { chooseTarget } from "./choose-target";
 import { migrateDirectory } from "./from-directory";
 import { releaseTarget } from "./keelson-target";
@@ -113,7 +114,7 @@ export const migrateCommand = command({
     "% --to-etcd --data-dir /var/lib/etcd",
   ],
   flags: migrateFlags,
-  run(call) {
+  async run(call) {
     const { flags, line } = call;
     const refuse = (names: readonly string[], problem: string): void => {
       const foreign = names.find((name) => line.given(name) !== undefined);
@@ -132,13 +133,15 @@ export const migrateCommand = command({
       return fromDirectory(flags);
     }
     refuse(stopped, "requires --from-data-dir; to migrate between running clusters, use --from and --to");
-    if (flags.release === true) {
-      refuse(["dry-run"], "cannot be used with --release");
-      return release(call);
-    }
-    if (flags.from === undefined && flags.to === undefined)
+    if (flags.release === true) refuse(["dry-run"], "cannot be used with --release");
+    else if (flags.from === undefined && flags.to === undefined)
       throw new BadUsage("specify --from, --to, --from-data-dir or --to-etcd; see --help");
-    return betweenClusters(call);
+    if (flags.to === undefined || (flags.from === undefined && flags.release !== true)) {
+      // Two logins are no conflict here, because there are two clusters.
+      const { KEELSON_ENDPOINTS, ETCDCTL_ENDPOINTS } = call.environment;
+      await checkVariables("keelson migrate", line, { KEELSON_ENDPOINTS, ETCDCTL_ENDPOINTS });
+    }
+    return flags.release === true ? release(call) : betweenClusters(call);
   },
 });
 

@@ -1,11 +1,13 @@
 /** What `keelson migrate` does before it copies: the report, the choice of credentials, and the reset of the target. */
 import { expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import { resetSourceId } from "../../../src/state/migration";
 import { checkSnapshot } from "../../../src/storage/snapshot-file";
 import { SmallDisk } from "../../faults/disks";
+import { ensureReleased } from "../../tools/released";
 import { newSecureCluster, quickFlags, urlOf } from "../../tools/secure-cluster";
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { Terminal } from "../../tools/terminal";
@@ -176,6 +178,41 @@ test("a reset needs a confirmation and a saved copy, and can be interrupted", as
   expect(await migrate(...resetting).refusal()).toContain("may already be complete");
   expect(readdirSync(folder)).toHaveLength(1);
 }, 240_000);
+
+test("release 0.4.0 is a source and a target, but is not reset", async () => {
+  await using stage = new Stage();
+  const [old, keelson] = await Promise.all([
+    stage.own(
+      startKeelson({ executable: ensureReleased("0.4.0"), flags: ["--quota-backend-bytes=1000000"] }),
+    ),
+    stage.own(startKeelson()),
+  ]);
+  const source = stage.client(keelson.url);
+  await put(source, "a");
+  const sides = ["--from", keelson.url, "--to", old.url];
+  expect(await stage.migrate(...sides, "--cut-over").result()).toMatchObject({ comparedBy: "hashkv" });
+  await source.call("put", { key: bytes("large"), value: randomBytes(1_200_000) });
+  const refused = stage.migrate(...sides, ...resetting);
+  expect(await refused.refusal()).toContain("requires Keelson 0.5.0");
+  expect(refused.said()).toContain("may not fit into the target's --quota-backend-bytes");
+  await put(stage.client(old.url), "still writable");
+
+  const variables = [`KEELSON_ENDPOINTS=${keelson.url}`, `ETCDCTL_ENDPOINTS=${old.url}`];
+  const preview = stage.start([
+    "env",
+    ...variables,
+    ...keelsonCommand(),
+    "migrate",
+    "--from",
+    old.url,
+    "--overwrite",
+    "--dry-run",
+  ]);
+  expect(await preview.output()).toMatch(
+    /^Not copied: any quotas, any protected prefixes, any issuers[^]*2 keys will be replaced/,
+  );
+  expect(preview.said()).toContain("overrides ETCDCTL_ENDPOINTS");
+});
 
 test("a Keelson source is reached with its secret, lists what is not copied first, and each side answers as documented", async () => {
   await using stage = new Stage();
