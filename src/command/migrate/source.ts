@@ -118,7 +118,7 @@ export async function hasSameAuth(source: Store, known: AuthContents | undefined
   return status?.authRevision === known.revision && status.enabled === known.enabled;
 }
 
-/** Calls `attached` with one key of each lease that has any. */
+/** Calls `attached` with one key of each lease that has keys. */
 export async function ttlsOf(
   source: Store,
   ids: Iterable<LeaseId>,

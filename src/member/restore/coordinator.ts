@@ -4,7 +4,6 @@ import { bytesOf, written } from "../../base/text/format";
 import { accountingLevel, hardeningLevel } from "../../base/feature-level";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";
-import { openStateDatabase } from "../../storage/sqlite";
 import { deleteRestore, type RestoreCaller, type RestoreHost, saveRestore } from "./host";
 import type { RestoreProgress } from "./progress";
 import type { StagedFiles } from "./staged-files";
@@ -91,15 +90,6 @@ export class RestoreCoordinator {
     } finally {
       this.#progress.coordinated.delete(id);
     }
-  }
-
-  /** Replaces the store with an empty one at revision 1. The caller has saved it, so members keep no copy. */
-  reset(reset: NonNullable<Restore["reset"]>, job: RestoreJob): Promise<DoneRestore> {
-    using empty = openStateDatabase(":memory:");
-    const file = empty.serialize();
-    const staged = { snapshotRevision: 1, bytes: file.length, sha256: Bun.SHA256.hash(file, "hex") };
-    const source = "an empty store, for a migration";
-    return this.replace(file, { ...staged, source, withUsers: false, reset, confirmed: true }, job);
   }
 
   /** Waits until all reachable members have the staged file. Fails if one of them cannot store it. */

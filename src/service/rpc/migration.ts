@@ -19,8 +19,14 @@ import { momentKind } from "../../state/safeguards/moments";
 import { protectedKind } from "../../state/safeguards/protected-prefixes";
 import { rollbackKind } from "../../state/safeguards/rollback-records";
 import { appliedFilesKind } from "../../state/setup";
+import { openStateDatabase } from "../../storage/sqlite";
 
 type Host = MemberWith<"requests" | "state" | "storage">;
+
+function emptyDatabaseFile(): Uint8Array {
+  using database = openStateDatabase(":memory:");
+  return database.serialize();
+}
 
 export class MigrationService {
   readonly #member: Host;
@@ -77,7 +83,18 @@ export class MigrationService {
     const reset = { source: hexId(source), step: Number(step), revision: Number(resetFromRevision) };
     try {
       if (!isAsSaved(member.state, reset)) throw refuse("moveOutOfStep");
-      await member.storage.restore.coordinator.reset(reset, {
+      const file = emptyDatabaseFile();
+      const restore = {
+        source: "an empty store, for a migration",
+        snapshotRevision: 1,
+        bytes: file.length,
+        sha256: Bun.SHA256.hash(file, "hex"),
+        withUsers: false,
+        reset,
+        // The caller has saved the store, so members keep no copy.
+        confirmed: true,
+      } as const;
+      await member.storage.restore.coordinator.replace(file, restore, {
         caller: call.caller,
         get canceled() {
           return call.canceled;

@@ -114,7 +114,7 @@ test("a secure, encrypted cluster with a writer, a watcher, backups, a setup fil
   expect(await valuesOf(target)).toEqual({ a: "v", b: "v", c: "v", d: "v" });
   await cluster.succeeds("restore --yes", "--file", result.savedTarget);
   expect(await valuesOf(target)).toEqual(own);
-}, 240_000);
+});
 
 test("a reset needs a confirmation and a saved copy, and can be interrupted", async () => {
   await using stage = new Stage();
@@ -177,7 +177,7 @@ test("a reset needs a confirmation and a saved copy, and can be interrupted", as
   await put(target, "in production");
   expect(await migrate(...resetting).refusal()).toContain("may already be complete");
   expect(readdirSync(folder)).toHaveLength(1);
-}, 240_000);
+});
 
 test("release 0.4.0 is a source and a target, but is not reset", async () => {
   await using stage = new Stage();
