@@ -200,7 +200,7 @@ test("the crawl reaches every page", async () => {
   await root.ended(await submit(copy, "/keys/write"));
   kept(await root.ended(await submit("/backups", "/backups/verify")));
   const links = await crawl(root, ["/", ...start]);
-  for (const path of ["scale?size=3", "pause", "resume"])
+  for (const path of ["scale?size=3", "pause", "resume", "add?name=m1", "cancel?name=m1", "progress?add=m0"])
     kept(await new Visitor(managed.url).get(`/ui/members/${path}`));
   const reached = new Set([...seen, ...links.map((url) => ({ url }))].map(routeOf));
   expect(pages.map(({ path }) => path).filter((path) => !reached.has(path))).toEqual([]);

@@ -20,6 +20,7 @@ import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { address } from "../query";
 import { lagOf, nameOf, plainText } from "../words";
+import { curl, keelson } from "./keys/commands";
 import { isManaged, PausedNotice, progressAddress, Waiting } from "./managed";
 import { Feed } from "./members";
 import { notManaged } from "./scale";
@@ -202,9 +203,14 @@ export const memberProgress: Page = {
       title: changeTitle(change),
       trail: [{ text: "Members", href: "/ui/members" }],
       body: (
-        <Live id="steps" as="div" class="narrow-page stack" still>
-          <Progress request={request} view={view} change={change} />
-        </Live>
+        <>
+          <Live id="steps" as="div" class="narrow-page stack" still>
+            <Progress request={request} view={view} change={change} />
+          </Live>
+          <div class="section">
+            <Commands of={[keelson(request, "managed status"), curl(request.origin, "/managed")]} />
+          </div>
+        </>
       ),
     };
   },

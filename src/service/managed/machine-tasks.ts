@@ -87,7 +87,7 @@ export function finishTasks(
           machines,
         }
       : { text: `${why} Use \`${flags}\` when you next restart each member.` },
-    { text: "Update the endpoints of your clients." },
+    { text: "Update the endpoints of your clients, including KEELSON_ENDPOINTS." },
   );
   return tasks;
 }
@@ -144,6 +144,7 @@ function onNewMachine(cluster: Cluster, name: string, isRepair: boolean): Machin
     isRepair &&
       `Stop the old ${name} if it is still running. If you reuse its machine, empty its data directory.`,
     `Install the same version of \`keelson\` on ${name}. The members must be able to reach ${url === undefined ? "its peer port" : `\`${url}\``}.`,
+    `If backups use a mounted directory or credentials from the environment, provide them on ${name} too.`,
     usesDns && `Add ${name} to the DNS records of ${peers}.`,
     ...certificateNotes(settings, name),
     valueOf(settings, "apply-file") &&
