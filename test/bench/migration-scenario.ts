@@ -1,8 +1,8 @@
 /** Migrates a million keys from a running etcd into the server that is measured, up to the compared hashes. */
 import { join } from "node:path";
-import { GrpcClient } from "../../src/client/grpc-client";
+import { GrpcClient, wasRefused } from "../../src/client/grpc-client";
 import { benchKey, benchValue } from "../../src/command/bench/requests";
-import { inParallel } from "../../src/command/migrate/store";
+import { inParallel, isTransient } from "../../src/command/migrate/store";
 import { keelsonCommand, startEtcd } from "../tools/server";
 import { processCpuMs } from "./load";
 import { type Bench, lower, type Scenario, serversOf } from "./scenario";
@@ -32,11 +32,17 @@ async function writeUntilFrozen(url: string, isOver: () => boolean) {
   const client = new GrpcClient({ endpoints: [url] });
   const seen = { writes: 0, lastAtMs: performance.now(), slowestMs: 0 };
   for (; !isOver(); await Bun.sleep(10)) {
-    const startedAtMs = performance.now();
-    if (!(await client.call("put", { key: Buffer.from(`live/${seen.writes}`) }).catch(() => false))) break;
+    try {
+      await client.call("put", { key: Buffer.from(`live/${seen.writes}`) });
+    } catch (error) {
+      if (wasRefused(error, "corrupt")) break;
+      // etcd applies no writes while it hashes, so they can time out.
+      if (isTransient(error)) continue;
+      throw error;
+    }
     seen.writes++;
+    seen.slowestMs = Math.max(seen.slowestMs, performance.now() - seen.lastAtMs);
     seen.lastAtMs = performance.now();
-    seen.slowestMs = Math.max(seen.slowestMs, seen.lastAtMs - startedAtMs);
   }
   client.close();
   return seen;
@@ -101,7 +107,7 @@ export const migrationScenario: Scenario = {
       ...lower("migration-pause", "write pause at the cut-over, 1 GB and 10,000 leases, 3 members", "ms"),
       ownGoal: 1_000,
     },
-    lower("migration-delay", "slowest write to the source before that", "ms"),
+    lower("migration-delay", "longest wait of a writer before that, as when etcd hashes", "ms"),
   ],
   async run(bench) {
     const idle = bench.runs("copy") ? await migrate(bench, false) : undefined;

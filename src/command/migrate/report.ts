@@ -9,6 +9,7 @@ import type { Store } from "./store";
 const labels = {
   notCopied: "Not copied",
   target: "Target",
+  source: "Source",
   space: "Space",
   tls: "TLS",
   logins: "Logins",
@@ -48,6 +49,7 @@ export async function reportOn(
   const report = {
     notCopied: notCopied(from),
     target: choice.summary,
+    source: hashDelay(from),
     space: space(from, to),
     tls: tls(from, to),
     logins: logins(from, to),
@@ -91,6 +93,12 @@ function notCopied({ keelson }: Side): string {
     .filter(([count]) => count !== 0)
     .map(([count, one, many]) => (count === undefined ? `any ${many}` : plural(count, one, many)));
   return [...present, "stored idempotent results", "the times and writers of revisions", always].join(", ");
+}
+
+function hashDelay({ keelson, status }: Side): string | undefined {
+  if (keelson !== undefined) return undefined;
+  const size = written(bytesOf(Number(status.dbSizeInUse)));
+  return `before the cut-over, one etcd member hashes ${size} and applies no writes meanwhile; for a large store, pass a follower as --from`;
 }
 
 function space({ status: { dbSizeInUse } }: Side, { status: { dbSizeQuota } }: Side): string | undefined {
