@@ -652,7 +652,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "migration-takes-late-step",
     what: "a step of a migration that arrives late is applied again, after later ones",
-    seed: 132,
+    seed: 10,
     needs: ({ migration }) => migration,
     patches: [
       { file: "src/state/migration.ts", find: "step !== stored.step + 1", replace: "step > stored.step + 1" },

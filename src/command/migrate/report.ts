@@ -98,7 +98,11 @@ function notCopied({ keelson }: Side): string {
 function hashDelay({ keelson, status }: Side): string | undefined {
   if (keelson !== undefined) return undefined;
   const size = written(bytesOf(Number(status.dbSizeInUse)));
-  return `before the cut-over, one etcd member hashes ${size} and applies no writes meanwhile; for a large store, pass a follower as --from`;
+  const effect =
+    status.leader === status.header!.memberId
+      ? "It is the leader; for a large store, pass only a follower as --from"
+      : "It is a follower, so only its own clients wait";
+  return `before the cut-over, this etcd member hashes ${size} and applies no writes meanwhile. ${effect}`;
 }
 
 function space({ status: { dbSizeInUse } }: Side, { status: { dbSizeQuota } }: Side): string | undefined {
