@@ -8,8 +8,7 @@ import { RestoreClient } from "../tools/restores";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { accessFindings, TestBrowser } from "./browser";
-import { clickThrough, reloadUntil, says, visit } from "./navigation";
-import { previewFromRow, restoreFromRow } from "./restoring";
+import { clickThrough, reloadUntil, visit } from "./navigation";
 import { startSteadyCluster } from "./steady-cluster";
 
 const old = { "app/<b>a": "old", "app/b": "old", "app/db/url": "old" };
@@ -159,27 +158,6 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
     "past/a": "old",
     other: "later",
   });
-  await page.context().close();
-});
-
-test("a snapshot is restored from its row; the preview has the differences first, and the safer way as its default", async () => {
-  await api.put({ changed: "old" });
-  await api.run("/snapshots");
-  const before = await api.values("");
-  await api.put({ changed: "new", newer: "new" });
-  const { page } = await newPage(true);
-  await previewFromRow(page);
-  expect(await page.locator("main h2").first().innerText()).toBe("Differences");
-  expect(await page.locator("#differences tbody th").allTextContents()).toEqual(["changed", "newer"]);
-  expect(await page.locator("main .primary").allTextContents()).toEqual(["Restore all keys"]);
-  expect(await page.locator(".restore-methods .button + p").count()).toBe(2);
-  await restoreFromRow(page);
-  expect(await api.values("")).toEqual({ ...before, newer: "new" });
-  await restoreFromRow(page, "store");
-  expect(await api.values("")).toEqual(before);
-  await visit(page, `${api.url}/ui/`);
-  await says(page, "#live-events", "Store replaced by a restore");
-  expect(await page.innerText("#live-events")).not.toContain("Compacted");
   await page.context().close();
 });
 

@@ -7,7 +7,8 @@ import type { Cluster } from "../tools/cluster";
 import { RestoreClient } from "../tools/restores";
 import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { TestBrowser } from "./browser";
-import { clickThrough, reloadUntil, visit } from "./navigation";
+import { clickThrough, reloadUntil, says, visit } from "./navigation";
+import { previewFromRow, restoreFromRow } from "./restoring";
 import { startSteadyCluster } from "./steady-cluster";
 
 let cluster: Cluster;
@@ -34,6 +35,29 @@ async function put(base: string, key: string, value: string | Uint8Array<ArrayBu
   const answer = await fetch(`${base}/api/v1/kv64/${coded}`, { method: "PUT", body: value });
   expect(answer.ok).toBe(true);
 }
+
+test("a snapshot is restored from its row; the preview has the differences first, and the safer way as its default", async () => {
+  const api = new RestoreClient(cluster.members[1]!.clientUrl);
+  await api.put({ changed: "old", same: "old" });
+  await api.run("/snapshots");
+  const before = await api.values("");
+  await api.put({ changed: "new", newer: "new" });
+  const page = await browser.page([api.url]);
+  await visit(page, api.url);
+  await previewFromRow(page);
+  expect(await page.locator("main h2").first().innerText()).toBe("Differences");
+  expect(await page.locator("#differences tbody th").allTextContents()).toEqual(["changed", "newer"]);
+  expect(await page.locator("main .primary").allTextContents()).toEqual(["Restore all keys"]);
+  expect(await page.locator(".restore-methods .button + p").count()).toBe(2);
+  await restoreFromRow(page);
+  expect(await api.values("")).toEqual({ ...before, newer: "new" });
+  await restoreFromRow(page, "store");
+  expect(await api.values("")).toEqual(before);
+  await visit(page, `${api.url}/ui/`);
+  await says(page, "#live-events", "Store replaced by a restore");
+  expect(await page.innerText("#live-events")).not.toContain("Compacted");
+  await page.context().close();
+});
 
 test.each([true, false])("a restored snapshot has the same data (scripts %p)", async (scripts) => {
   const [first, second] = cluster.members;
