@@ -134,8 +134,8 @@ isolatedTest(
     );
     expect(await greetingAt(22379)).toBe("hello\n");
 
-    const curl = 'curl -fsS --cacert "$ETCDCTL_CACERT" -u "root:$ETCDCTL_PASSWORD"';
-    await asRoot(`${curl} -X POST https://127.0.0.1:2379/api/v1/backups`);
+    const curl = 'curl -fsS --cacert secrets/certs/ca.crt -u "root:$(cat secrets/shared/root-password)"';
+    await runShell(`${curl} -X POST https://127.0.0.1:2379/api/v1/backups`, shell);
     await exported(/^keelson_snapshot_last_revision\S* 2$/m);
     const down = () => Promise.all(members.map((name) => project.remove(name)));
     await down();

@@ -1,31 +1,16 @@
 /** Follows the manual from page to page on one cluster, because recipes that work alone can fail in combination. */
 import { expect } from "bun:test";
-import {
-  appendFileSync,
-  chmodSync,
-  chownSync,
-  cpSync,
-  mkdirSync,
-  readFileSync,
-  writeFileSync,
-} from "node:fs";
+import { appendFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { deploymentFiles } from "../../../src/deploy/files";
-import { ensureDebianProgram } from "../../tools/install";
 import { manualBlock, markedBlocks, pageText } from "../../tools/manual";
-import { scratchDir } from "../../tools/server";
-import { until } from "../../tools/until";
-import { keelsonImage } from "../containers/image";
 import { isolatedTest } from "../containers/isolation";
-import { startMachines } from "../machines/network";
-import { runShell } from "../manual-shell";
-import { allowedSystemCalls, Machine } from "../systemd/machine";
+import { ensureSiteTools, type Site, startSite } from "../systemd/site";
 import { Application } from "./application";
+import { followProduction, followReadme, installOnEach, names, urlOf } from "./first-start";
 
-const names = ["keelson-1", "keelson-2", "keelson-3"];
-const addedNames = ["keelson-4", "keelson-5"];
+const addedNames = ["db-4", "db-5"];
 const webPassword = "the password of web";
-const urlOf = (name: string): string => `https://${name}:2379`;
+const install = "sudo keelson init systemd --install";
 
 /** Like `replace`, but fails if the manual no longer has the text. */
 function swap(text: string, from: string | RegExp, to: string): string {
@@ -39,142 +24,71 @@ function quoted(page: string, text: string): string {
   return text;
 }
 
-const linesOf = (block: string, pattern: RegExp): string =>
-  block
-    .split("\n")
-    .filter((line) => pattern.test(line))
-    .join("\n");
-
-/** A workstation with the directory of `keelson init`, and machines with systemd that share a backup directory. */
-async function startSite() {
-  const network = await startMachines();
-  const workstation = await network.add("workstation");
-  const backups = scratchDir("backups");
-  chmodSync(backups, 0o755);
-  mkdirSync(join(backups, "keelson"));
-  chownSync(join(backups, "keelson"), 2379, 2379);
-  const shared = {
-    "/usr/local/bin": join(keelsonImage().directory, "usr/local/bin"),
-    "/var/backups": backups,
-  };
-  const allowedCalls = allowedSystemCalls(deploymentFiles("systemd").get("keelson.service")!);
-  const machines = new Map<string, Machine>();
-  for (const name of [...names, ...addedNames])
-    machines.set(name, new Machine((await network.add(name)).host, shared));
-  await workstation.run(manualBlock("production systemd"));
-
-  const path = (file: string): string => join(workstation.home, file);
-  const variables = `${linesOf(manualBlock("production systemd client"), /^export /)}\nexport WEB_PASSWORD='${webPassword}'`;
-  const run = (script: string): Promise<string> => workstation.run(`${variables}\n${script}`);
-  const runOn = (name: string, script: string, cwd = "/"): Promise<string> =>
-    runShell(script, {
-      cwd,
-      path: "/usr/local/bin:/usr/bin:/bin",
-      wrapper: [...machines.get(name)!.enter(), "env", "-i"],
-    });
-
-  async function install(name: string): Promise<void> {
-    const copy = scratchDir("copy");
-    cpSync(path("keelson"), copy, { recursive: true });
-    await runOn(name, `systemctl() { :; }\n${manualBlock("production systemd install")}`, copy);
-  }
-
-  async function start(some: readonly string[]): Promise<void> {
-    for (const name of some) machines.get(name)!.start(allowedCalls);
-    await Promise.all(some.map((name) => machines.get(name)!.ready()));
-  }
-
-  /** Repeats a command that only reports, until it succeeds. */
-  async function untilSucceeds(script: string): Promise<void> {
-    let problem: unknown;
-    const succeeds = (): Promise<boolean> =>
-      run(script).then(
-        () => true,
-        (error: unknown) => ((problem = error), Bun.sleep(300).then(() => false)),
-      );
-    await until(script, succeeds, 120_000).catch(() => Promise.reject(problem as Error));
-  }
-
+/** An operator who works on db-1. */
+function operatorOf(site: Site) {
+  const on = (name: string) => site.machines.get(name)!;
+  const first = on("db-1");
   return {
-    machines,
-    path,
-    run,
-    runOn,
-    start,
-    untilSucceeds,
-    /** Sets a variable that `keelson.env` has, possibly as a comment. */
-    set(name: string, value: string): void {
-      const file = path("keelson/keelson.env");
-      writeFileSync(
-        file,
-        swap(readFileSync(file, "utf8"), new RegExp(`^#?${name}=.*`, "m"), `${name}=${value}`),
-      );
-    },
-    install,
-    async installAndStart(some: readonly string[]): Promise<void> {
-      for (const name of some) await install(name);
-      await start(some);
-    },
-    /** "Restart a member", with the current files of the workstation. */
-    async restart(name: string): Promise<void> {
-      await install(name);
-      await untilSucceeds(swap(manualBlock("safe to stop"), "db-2", name));
-      expect(await machines.get(name)!.stop()).toBe(0);
-      await start([name]);
-      await untilSucceeds(`curl -fsS http://${name}:2381${quoted("members", "/readyz/in_sync")}`);
-    },
+    site,
+    on,
+    run: (script: string) => first.run(script),
+    untilSucceeds: (script: string) => first.untilSucceeds(script),
+    copy: (files: string, hosts: readonly string[]) =>
+      first.run(hosts.map((host) => `scp ${files} ${host}:`).join("\n")),
     /** Adds to the setup file, and applies it. */
     async apply(section: string): Promise<void> {
-      appendFileSync(path("apply.yaml"), section);
-      await run(manualBlock("apply commands"));
+      appendFileSync(join(first.home, "apply.yaml"), section);
+      await first.run(manualBlock("apply commands"));
     },
-    [Symbol.dispose]: () => network[Symbol.dispose](),
   };
 }
 
-type Site = Awaited<ReturnType<typeof startSite>>;
+type Operator = ReturnType<typeof operatorOf>;
 
-async function scheduleBackups({ apply, run }: Site): Promise<void> {
+async function scheduleBackups({ site, apply, run }: Operator): Promise<void> {
+  await run(`install -d -o keelson ${quoted("production", "/var/backups/keelson")}`);
   // The test does not wait a minute for the archive.
   await apply(swap(manualBlock("setup: backups"), "logInterval: 1m", "logInterval: 1s"));
   await run(manualBlock("verify backups"));
+  await installOnEach(
+    site,
+    `${install} -- ${quoted("production", "--prevent-empty-start")} /var/backups/keelson`,
+  );
 }
 
-async function encrypt({ run, runOn, restart, untilSucceeds }: Site): Promise<void> {
+async function encrypt({ site, on, run, untilSucceeds }: Operator): Promise<void> {
   await run(manualBlock("encrypt backups"));
-  await run(linesOf(manualBlock("production systemd encryption"), /master-key/));
-  for (const name of names) await restart(name);
+  const flag = quoted("encryption", "--encryption-key-file /etc/master.key");
+  await installOnEach(site, `keelson keygen /etc/master.key; ${install} -- ${flag}`);
   for (const name of names) {
     await untilSucceeds(
       `curl -fsS http://${name}:2381/metrics | grep 'encryption_state{state="encrypted"} 1'`,
     );
-    expect(await runOn(name, "grep -rl 'plain value' /var/lib/keelson || [ $? = 1 ]")).toBe("");
+    expect(await on(name).run("grep -rl 'plain value' /var/lib/keelson || [ $? = 1 ]")).toBe("");
   }
   await untilSucceeds("keelson backup status");
   await run(quoted("encryption", "keelson backup verify --identity key.txt"));
 }
 
-async function scale(site: Site, application: Application): Promise<void> {
+async function scale({ site, on, run, copy }: Operator, application: Application): Promise<void> {
   const [grow, shrink] = manualBlock("managed scale").split("\n");
-  const listInSettings = (all: readonly string[]): void => {
-    site.set(quoted("members", "KEELSON_PEERS"), all.join());
-    site.set(quoted("members", "KEELSON_CLUSTER_SIZE"), String(all.length));
-  };
-  await application.writeDuring(async () => {
-    listInSettings([...names, ...addedNames]);
-    await Promise.all([site.run(grow!), site.installAndStart(addedNames)]);
-  });
+  for (const name of addedNames) await site.add(name);
+  await copy("cluster.secret /etc/master.key", addedNames);
+  const flags = `${[...names, ...addedNames].join()} --encryption-key-file master.key`;
+  const start = swap(manualBlock("production systemd"), names.join(), flags);
+  await application.writeDuring(() =>
+    Promise.all([run(grow!), ...addedNames.map((name) => on(name).answer(start))]),
+  );
   await application.check(addedNames.map(urlOf));
   await application.writeDuring(async () => {
-    await site.run(shrink!);
-    for (const name of addedNames) await site.machines.get(name)!.stop();
-    listInSettings(names);
+    await run(shrink!);
+    for (const name of addedNames) await on(name).run("systemctl disable --now keelson");
   });
-  expect((await site.run("keelson ctl member list")).match(/(?<=, )keelson-\d/g)?.toSorted()).toEqual(names);
+  expect((await run("keelson ctl member list")).match(/(?<=, )db-\d/g)?.toSorted()).toEqual(names);
 }
 
 /** Returns to a point in time after a mistake: first from the history, and after a compaction from the backups. */
-async function restore({ run, untilSucceeds }: Site, application: Application): Promise<void> {
+async function restore({ run, untilSucceeds }: Operator, application: Application): Promise<void> {
   const command = `${manualBlock("restore to five minutes ago").trim()} --yes`;
   for (const isCompacted of [false, true]) {
     // Times are accurate to a second.
@@ -199,39 +113,42 @@ function archivedUntilNow(): string {
   return `archived=${archived}; [[ $archived > ${new Date(Date.now() + 1_000).toISOString()} ]]`;
 }
 
-/** The executable stays the same, because `--secure` is new. `test/compat/upgrade.test.ts` starts from each release. */
-async function upgrade({ run, runOn, restart }: Site): Promise<void> {
+/** The executable only gets another byte. `test/compat/upgrade.test.ts` starts from each release. */
+async function upgrade({ site, run }: Operator): Promise<void> {
   await run(markedBlocks("web/docs/backups.md").find(({ text }) => text.includes("snapshot save"))!.text);
-  await run(manualBlock("production systemd"));
-  for (const name of names) await runOn(name, manualBlock("production systemd check"));
-  const isLeader = async (name: string): Promise<boolean> =>
-    /^etcd_server_is_leader 1/m.test(await (await fetch(`http://${name}:2381/metrics`)).text());
-  const last: string[] = [];
-  for (const name of names) {
-    if (await isLeader(name)) last.push(name);
-    else await restart(name);
-  }
-  for (const name of last) await restart(name);
+  await installOnEach(
+    site,
+    `cp /usr/local/bin/keelson .; echo >> keelson
+    ${swap(install, "keelson", "./keelson")}
+    cmp keelson /proc/$(systemctl show --value -p MainPID keelson)/exe`,
+  );
 }
 
-async function recoverFromTotalLoss(site: Site): Promise<void> {
-  await site.untilSucceeds(archivedUntilNow());
-  await Promise.all(names.map((name) => site.machines.get(name)!.stop("SIGKILL")));
-  for (const name of names) await site.runOn(name, "rm -r /var/lib/keelson /etc/keelson");
-  cpSync(site.path("key.txt"), site.path("keelson/secrets/identity"));
-  site.set(quoted("restore", "KEELSON_RESTORE_FROM"), "/var/backups/keelson");
-  site.set(quoted("restore", "KEELSON_RESTORE_IDENTITY_FILE"), "/etc/keelson/secrets/identity");
-  await site.installAndStart(names);
+async function recoverFromTotalLoss({ on, run, copy, untilSucceeds }: Operator): Promise<void> {
+  await untilSucceeds(archivedUntilNow());
+  for (const name of names) expect(on(name).log()).not.toMatch(/EROFS|EACCES|EPERM|Scheduled restart/);
+  await Promise.all(names.map((name) => on(name).powerOff()));
+  for (const name of names) {
+    rmSync(join(on(name).root, "var/lib/keelson"), { recursive: true });
+    await on(name).boot();
+  }
+  await untilSucceeds("curl -s http://db-1:2381/readyz | grep /var/backups/keelson");
+  await copy("key.txt", names.slice(1));
+  const flags = `--restore-from /var/backups/keelson ${quoted("restore", "--restore-identity-file key.txt")}`;
+  for (const name of names) await on(name).answer(`${install} -- ${flags}`);
+  await run(swap(manualBlock("production connect"), "keelson status", ""));
 }
 
 isolatedTest(
   import.meta.path,
   "one cluster keeps its data through setup, users, backups, encryption, quotas, scaling, restores, an upgrade and a total loss",
   async () => {
-    using site = await startSite();
+    await using site = await startSite();
+    const first = await followReadme(site);
+    const operator = operatorOf(site);
     using application = new Application({
       endpoints: names.map(urlOf),
-      tls: { caFile: site.path("keelson/secrets/ca.crt") },
+      tls: { caFile: join(first.home, "credentials/ca.crt") },
       login: { name: "web", password: webPassword },
     });
     const step = async (name: string, action: () => Promise<unknown>): Promise<void> => {
@@ -241,30 +158,28 @@ isolatedTest(
         throw new Error(`the step "${name}" failed`, { cause: error });
       });
     };
-    const whileWriting = (name: string, action: (site: Site) => Promise<unknown>): Promise<void> =>
-      step(name, () => application.writeDuring(() => action(site)));
+    const whileWriting = (name: string, action: (operator: Operator) => Promise<unknown>): Promise<void> =>
+      step(name, () => application.writeDuring(() => action(operator)));
     const settings = async () => ({
-      role: await site.run("keelson ctl role get web"),
-      recipient: /age1\w+/.exec(await site.run("keelson backup schedule show"))![0],
-      quotas: (await site.run(`${quoted("space", "keelson quota list")} -w json`)).match(
+      role: await first.run("keelson ctl role get web"),
+      recipient: /age1\w+/.exec(await first.run("keelson backup schedule show"))![0],
+      quotas: (await first.run(`${quoted("space", "keelson quota list")} -w json`)).match(
         /"limits":\{.*?\}|"keys":\d+/g,
       )!,
     });
 
-    await step("production setup", async () => {
-      await site.installAndStart(names);
-      expect(await site.run(manualBlock("production systemd client"))).toStartWith("OK\n");
-    });
-    await step("users", () => site.apply(manualBlock("apply file")));
+    await step("production setup", () => followProduction(site));
+    await first.run(`export WEB_PASSWORD='${webPassword}'`);
+    await step("users", () => operator.apply(manualBlock("apply file")));
     await whileWriting("backups", scheduleBackups);
     await whileWriting("encryption", encrypt);
     await whileWriting("quotas", ({ apply }) => apply(manualBlock("setup: quotas")));
-    await step("scaling", () => scale(site, application));
-    await step("restore", () => restore(site, application));
+    await step("scaling", () => scale(operator, application));
+    await step("restore", () => restore(operator, application));
     await whileWriting("upgrade", upgrade);
     const before = await settings();
     expect(before.quotas).toContain(`"keys":${Object.keys(application.expected).length}`);
-    await step("total loss", () => recoverFromTotalLoss(site).then(() => application.check()));
+    await step("total loss", () => recoverFromTotalLoss(operator).then(() => application.check()));
     expect(await settings()).toEqual(before);
     await whileWriting("backups of the recovered cluster", async ({ run, untilSucceeds }) => {
       await untilSucceeds("keelson backup status");
@@ -272,10 +187,8 @@ isolatedTest(
       await untilSucceeds("keelson status");
       expect(await run("keelson ctl get greeting")).toBe("greeting\nhello\n");
     });
-    for (const machine of site.machines.values()) expect(machine.log()).not.toMatch(/EROFS|EACCES|EPERM/);
-    expect(names.flatMap((name) => site.machines.get(name)!.exitCodes)).toEqual([]);
+    for (const machine of site.machines.values())
+      expect(machine.log()).not.toMatch(/EROFS|EACCES|EPERM|Scheduled restart/);
   },
-  () => {
-    for (const program of ["curl", "strace", "systemd-analyze"] as const) ensureDebianProgram(program);
-  },
+  ensureSiteTools,
 );
