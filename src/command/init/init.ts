@@ -5,6 +5,7 @@ import { BadValue, boolean, custom } from "../../config/flag-types";
 import { shownArgument } from "../../config/secret-settings";
 import { type DeploymentKind, deploymentFiles, deploymentKinds } from "../../deploy/files";
 import type { TlsSetup } from "../../deploy/tls-lines";
+import { connectionFlags, tokenFileFlag } from "../connection-flags";
 import { command } from "../framework/command-line";
 import { confirmFlags } from "../framework/confirm";
 import { flag } from "../framework/flag";
@@ -33,15 +34,17 @@ const origin = custom("url", (text) => {
 });
 
 export const initCommand = command({
-  usage: "<helm|compose|systemd|local|monitoring> [directory] [server-flags...]",
+  usage: "<helm|compose|systemd|local|monitoring> [args...]",
   details:
     "Writes a Helm chart, a Compose project, a systemd unit, a three-member cluster for this machine (local), or " +
-    "alert rules and a dashboard. Secrets are generated for compose, systemd and local. Run the command again after " +
+    "alert rules and a dashboard, into the given directory. Secrets are generated for compose, systemd and local. Run the command again after " +
     "an upgrade to update the files. Files that you have modified are kept. " +
     "With --install, systemd takes no directory: the member that runs in the current directory, or a new one, becomes " +
-    'a service with the server flags after "--". Run it again to apply changed settings or a new executable.',
+    'a service with the server flags after "--". Run it again to apply changed settings or a new executable. ' +
+    "Without --force, the exit code is 3 if a member that has data starts, but is not in sync yet.",
   examples: [
-    "% systemd --install -- --peers db-1,db-2,db-3 --cluster-secret-file cluster.secret --secure",
+    "% systemd --install",
+    "% systemd --install -- --auto-compaction-retention 1h",
     "% compose keelson",
     "% local cluster",
     "% monitoring rules --console-url https://db-1:2379",
@@ -53,6 +56,8 @@ export const initCommand = command({
       conflicts: ["console-url"],
     }),
     force: flag(boolean, "restart the member even if it is not safe to stop"),
+    user: flag(connectionFlags.user.type, "user for that check, if the cluster does not use --secure"),
+    "token-file": tokenFileFlag,
     ...confirmFlags,
     "write-out": writeOutFlag,
   },
@@ -64,7 +69,9 @@ export const initCommand = command({
         throw new BadUsage('expected "keelson init systemd --install [-- SERVER FLAGS]"');
       return (await import("./service/install")).installService(rest, flags);
     }
-    const misplaced = ["force", "yes", "dry-run"].find((name) => line.isOn(name));
+    const misplaced = ["force", "yes", "dry-run", "user", "token-file"].find(
+      (name) => line.given(name) !== undefined,
+    );
     if (misplaced !== undefined) throw new BadUsage(`--${misplaced} requires --install`);
     const [path, extra] = rest;
     if (path === undefined) throw new BadUsage("missing argument <directory>");

@@ -12,6 +12,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { shellQuoted } from "../../../src/base/text/shell-words";
 import { buildExecutable } from "../../tools/executable";
 import { ensureDebianProgram, runToEnd } from "../../tools/install";
 import { scratchDir } from "../../tools/server";
@@ -140,12 +141,28 @@ export class SystemdMachine {
     );
   }
 
-  /** Runs commands on a terminal, on which `answers` is typed. */
-  answer(script: string, answers = "y\n"): Promise<string> {
-    const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
-    // The input stays open, because `script` would pass its end on.
-    const input = `<(printf %s ${quoted(answers)}; sleep 600)`;
-    return this.run(`SHELL=/bin/bash script -qec ${quoted(`set -e\n${script}`)} /dev/null < ${input}`);
+  /** Runs commands on a terminal, and types each answer when its prompt appears. */
+  async answer(
+    script: string,
+    answers: Readonly<Record<string, string>> = { "[y/N]": "y" },
+  ): Promise<string> {
+    const keys = join(this.root, "var/keys");
+    await this.run("rm -f /var/keys; mkfifo /var/keys");
+    let isDone = false;
+    const onTerminal = `SHELL=/bin/bash script -qfec ${shellQuoted(`set -e\n${script}`)} /dev/null <>/var/keys`;
+    const type = async (): Promise<void> => {
+      for (const [prompt, text] of Object.entries(answers)) {
+        await until(
+          prompt,
+          () => isDone || readFileSync(join(this.root, "var/out"), "utf8").includes(prompt),
+          patienceMs,
+        );
+        // `keelson migrate` ignores a key that may have been pressed before its prompt.
+        await Bun.sleep(500);
+        writeFileSync(keys, `${text}\n`, { flag: "a+" });
+      }
+    };
+    return (await Promise.all([this.run(onTerminal).finally(() => (isDone = true)), type()]))[0];
   }
 
   /** Runs a command that does not return, as if in another terminal. */

@@ -33,17 +33,19 @@ export function located({ dataDirectory, walDirectory }: Directories, workingDir
 
 /** A directory that the service can reach stays where it is, because it may be on a disk that was chosen for it. */
 export function targetsOf(given: Directories, present: Directories): Directories {
-  const dataDirectory = isVisibleToService(given.dataDirectory)
-    ? resolve(given.dataDirectory)
-    : `${paths.state}/data`;
+  const targetOf = (path: string, real: string, name: string): string => {
+    if (isVisibleToService(path)) return resolve(path);
+    const isLink = real !== resolve(path);
+    return isLink && isVisibleToService(real) ? real : join(paths.state, name);
+  };
+  const dataDirectory = targetOf(given.dataDirectory, present.dataDirectory, "data");
   if (present.walDirectory === undefined) return { dataDirectory, walDirectory: undefined };
   if (isWithin(present.dataDirectory, present.walDirectory))
     return {
       dataDirectory,
       walDirectory: join(dataDirectory, relative(present.dataDirectory, present.walDirectory)),
     };
-  const stays = isVisibleToService(given.walDirectory!);
-  return { dataDirectory, walDirectory: stays ? resolve(given.walDirectory!) : `${paths.state}/wal` };
+  return { dataDirectory, walDirectory: targetOf(given.walDirectory!, present.walDirectory, "wal") };
 }
 
 /** Throws if a directory must not be moved, or be given to the service's user. `keptPaths` must stay as they are. */

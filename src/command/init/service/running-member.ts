@@ -5,6 +5,7 @@ import { join, resolve } from "node:path";
 import { readRandomSecrets } from "../../../base/crypto/random-secrets";
 import { connectionProblem } from "../../../client/connection-problem";
 import { fetchMember } from "../../../client/direct-fetch";
+import type { ClientOptions } from "../../../client/grpc-client";
 import type { ServerOptions } from "../../../config/server-options";
 import { isLocked, lockFileName } from "../../../storage/lock";
 import { endpointOf, tlsToItself } from "../../health";
@@ -65,7 +66,10 @@ export function memberIn(directory: string): RunningMember | undefined {
   return member;
 }
 
-function remoteOf(options: ServerOptions): Remote {
+/** For a cluster with authentication, but without `--secure`. */
+export type Credentials = Pick<ClientOptions, "login" | "token">;
+
+function remoteOf(options: ServerOptions, credentials: Credentials): Remote {
   const { managed, adminTokenFile } = options;
   const secrets =
     managed?.isSecure === true ? { secrets: readRandomSecrets(managed.secretFile!) } : undefined;
@@ -75,26 +79,37 @@ function remoteOf(options: ServerOptions): Remote {
     token:
       adminTokenFile === undefined ? undefined : () => readTokenFile(adminTokenFile, "--admin-token-file"),
   };
-  return new Remote(connection, timeoutMs, false);
+  return new Remote(
+    { ...connection, ...((credentials.login ?? credentials.token) && credentials) },
+    timeoutMs,
+    false,
+  );
 }
 
 /** Why the cluster might not tolerate a restart of the member. Undefined if it would. */
-export async function stopProblemOf({ options }: RunningMember): Promise<string | undefined> {
+export async function stopProblemOf(
+  { options }: RunningMember,
+  credentials: Credentials,
+): Promise<string | undefined> {
   for (let attempt = 1; ; attempt++) {
-    const { safe, message } = await askSafeToStop(remoteOf(options), options.name);
+    const { safe, message } = await askSafeToStop(remoteOf(options, credentials), options.name);
     if (safe) return undefined;
     if (attempt === stopCheckAttempts) return message;
     await Bun.sleep(1_000);
   }
 }
 
-/** The destinations of the cluster's backup schedule. Empty if the member does not tell. */
-export async function backupDestinationsOf({ options }: RunningMember): Promise<readonly string[]> {
-  const remote = remoteOf(options);
+/** The destinations of the cluster's backup schedule. Undefined if the member does not return it. */
+export async function backupDestinationsOf(
+  { options }: RunningMember,
+  credentials: Credentials,
+): Promise<readonly string[] | undefined> {
+  const remote = remoteOf(options, credentials);
   const asked = remote
     .clientOf(remote.options.endpoints[0]!)
     .request<{ to: string[] }>("GET", "/backups/schedule");
-  return (await asked.catch(() => undefined))?.body?.to ?? [];
+  const response = await asked.catch(() => undefined);
+  return response?.status === 404 ? [] : response?.body?.to;
 }
 
 export interface Readiness {
@@ -128,12 +143,14 @@ export async function requireFreePorts(
 ): Promise<void> {
   const released = new Set(running && listenersOf(running.options).map(({ port }) => port));
   for (const { host, port, url } of listenersOf(options)) {
-    if (port === undefined || released.has(port)) continue;
+    if (!port) continue;
+    if (port < Number(readFileSync("/proc/sys/net/ipv4/ip_unprivileged_port_start", "utf8")))
+      throw new Error(`cannot listen on ${url}: the service cannot use a privileged port`);
     const code = await new Promise<string | undefined>((done) => {
       const server = createServer().once("error", (error: NodeJS.ErrnoException) => done(error.code));
       server.listen(port, host, () => server.close(() => done(undefined)));
     });
-    if (code === undefined) continue;
+    if (code === undefined || (code === "EADDRINUSE" && released.has(port))) continue;
     const hint =
       "; if a member is running here, run this command in its working directory, or pass its --data-dir";
     throw new Error(`cannot listen on ${url} (${code})${code === "EADDRINUSE" && !running ? hint : ""}`);

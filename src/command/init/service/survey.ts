@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { BadUsage } from "../../../config/bad-usage";
 import type { ServerOptions } from "../../../config/server-options";
 import { startProblemsOf } from "../../check";
+import { dataInWorkingDirectory, requireMasterKey, requireSameMember } from "./continuity";
 import { type Copies, planCopies } from "./copies";
 import {
   type Directories,
@@ -17,6 +18,7 @@ import { readVariablesFile, type Variables, withVariable } from "./environment-f
 import type { Move } from "./move-directory";
 import {
   backupDestinationsOf,
+  type Credentials,
   memberIn,
   readMember,
   requireFreePorts,
@@ -51,7 +53,10 @@ export const textIn = (path: string): string | undefined =>
   existsSync(path) ? readFileSync(path, "utf8") : undefined;
 
 /** Throws if the service could not start with the member's data. */
-export async function surveyMachine(serverFlags: readonly string[]): Promise<Survey> {
+export async function surveyMachine(
+  serverFlags: readonly string[],
+  credentials: Credentials,
+): Promise<Survey> {
   const unfinished = JSON.parse(textIn(paths.unfinished) ?? "null") as Unfinished | null;
   const installedText = unfinished?.text ?? textIn(paths.environment);
   const installed = readVariablesFile(installedText ?? "", paths.environment);
@@ -64,9 +69,11 @@ export async function surveyMachine(serverFlags: readonly string[]): Promise<Sur
       : [named, unfinished?.moves[0]?.from, installed["KEELSON_DATA_DIR"]]
           .map((path) => (path ? memberIn(path) : undefined))
           .find(Boolean);
-  const adopted = servicePid > 0 || unfinished ? undefined : running;
+  const adopted = servicePid > 0 ? undefined : running;
   if (installedText === undefined && adopted === undefined && serverFlags.length === 0)
-    throw new BadUsage(`no member is running in ${process.cwd()}; pass the server flags after "--"`);
+    throw new BadUsage(
+      `no member is running with the data directory ${named}; pass the server flags after "--"`,
+    );
 
   const given = { ...adopted?.variables, ...flags };
   const environment = { ...(process.env as Variables), ...adopted?.environment, ...installed };
@@ -76,6 +83,8 @@ export async function surveyMachine(serverFlags: readonly string[]): Promise<Sur
   const current = hasData(present) ? present : directories;
   const { problem, warnings } = startProblemsOf({ ...options, ...current }, environment);
   if (problem !== undefined) throw new BadUsage(problem);
+  if (hasData(current)) await requireMasterKey(options, current.dataDirectory);
+  if (running !== undefined && hasData(current)) requireSameMember(running.options, options);
   const setup = setupInputsOf(options, environment);
   const copies = planCopies(given, installed, options, setup);
   const moves =
@@ -93,16 +102,20 @@ export async function surveyMachine(serverFlags: readonly string[]): Promise<Sur
         { dataDirectory: installed["KEELSON_DATA_DIR"] ?? named, walDirectory: undefined },
         process.cwd(),
       );
+  const isUsed = hasData(current) || (unfinished !== null && moves.length > 0);
+  const ignored = dataInWorkingDirectory().filter((path) => !kept.has(path));
   const abandoned =
     listOf(earlier).find((path) => !kept.has(path) && (running || hasData(earlier))) ??
-    moves.find(({ to }) => !kept.has(to))?.to;
+    moves.find(({ to }) => !kept.has(to))?.to ??
+    (isUsed ? undefined : ignored[0]);
   if (abandoned !== undefined)
     throw new Error(
-      `the member's data is in ${abandoned}, which the service would not use; check --data-dir and --wal-dir`,
+      `${abandoned} belongs to a member, but the service would use ${listOf(directories).join(" and ")}; pass that member's --data-dir and --wal-dir, or stop it and move the directory away`,
     );
 
   await requireFreePorts(options, running);
-  const destinations = [...setup.backupDestinations, ...(adopted ? await backupDestinationsOf(adopted) : [])];
+  const scheduled = adopted && isUsed ? await backupDestinationsOf(adopted, credentials) : [];
+  const destinations = [...setup.backupDestinations, ...(scheduled ?? [])];
   const variables = {
     ...copies.variables,
     ...setup.passwordVariables,
@@ -117,16 +130,27 @@ export async function surveyMachine(serverFlags: readonly string[]): Promise<Sur
     options,
     running,
     isService: servicePid > 0,
-    hasData: hasData(current) || (unfinished !== null && moves.length > 0),
+    hasData: isUsed,
     directories,
     outputDirectories: outputDirectoriesOf(options, destinations),
     copies,
-    warnings: [...warnings, ...warningsAbout(given, installed, copies)],
+    warnings: [
+      ...warnings,
+      ...warningsAbout(given, installed, copies),
+      ...ignored.map((path) => `${path} contains data that the service does not use`),
+      ...(scheduled
+        ? []
+        : [
+            `cannot read the backup schedule, so backups outside ${paths.backups} may fail; if authentication is enabled, pass --user`,
+          ]),
+    ],
   };
 }
 
 function warningsAbout(given: Variables, installed: Variables, { inputs }: Copies): string[] {
+  // An old master key may still be needed for copies of the data.
   const unused = Object.keys(given)
+    .filter((name) => !name.startsWith("KEELSON_ENCRYPTION_"))
     .map((name) => installed[name] ?? "")
     .filter((path) => isWithin(`${paths.configuration}/secrets`, path) && !inputs.includes(path));
   return [
