@@ -28,8 +28,3 @@ export async function installOnEach(site: Site, command: string): Promise<void> 
       `${name} is running as keelson.service, and is in sync.`,
     );
 }
-
-export async function followProduction(site: Site): Promise<void> {
-  for (const mark of ["production systemd", "production settings"])
-    await installOnEach(site, manualBlock(mark));
-}

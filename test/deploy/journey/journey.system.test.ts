@@ -6,7 +6,7 @@ import { manualBlock, markedBlocks, pageText } from "../../tools/manual";
 import { isolatedTest } from "../containers/isolation";
 import { ensureSiteTools, type Site, startSite } from "../systemd/site";
 import { Application } from "./application";
-import { followProduction, followReadme, installOnEach, names, urlOf } from "./first-start";
+import { followReadme, installOnEach, names, urlOf } from "./first-start";
 
 const addedNames = ["db-4", "db-5"];
 const webPassword = "the password of web";
@@ -168,7 +168,8 @@ isolatedTest(
       )!,
     });
 
-    await step("production setup", () => followProduction(site));
+    for (const mark of ["production systemd", "production settings"])
+      await installOnEach(site, manualBlock(mark));
     await first.run(`export WEB_PASSWORD='${webPassword}'`);
     await step("users", () => operator.apply(manualBlock("apply file")));
     await whileWriting("backups", scheduleBackups);
