@@ -70,7 +70,13 @@ async function migrate(bench: Bench, isLive: boolean) {
       source.url,
       () => !isLive || (child.exitCode ?? child.signalCode) !== null,
     );
-    const [out, said, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
+    let said = "";
+    let completedAtMs: number | undefined;
+    for await (const piece of child.stderr) {
+      said += Buffer.from(piece).toString();
+      if (said.includes("migration complete")) completedAtMs ??= performance.now();
+    }
+    const [out, code] = await Promise.all([child.stdout.text(), child.exited]);
     const endedAtMs = performance.now();
     const { writes, lastAtMs, slowestMs } = await writing;
     const isWhole = code === 0 && (JSON.parse(out) as { keys: number }).keys === keys + writes;
@@ -81,7 +87,7 @@ async function migrate(bench: Bench, isLive: boolean) {
       },
       cpu: { value: Number(child.resourceUsage()!.cpuTime.total) / 1e6 },
       // From the last write that the source has acknowledged until a script can switch the clients.
-      pause: { value: endedAtMs - lastAtMs },
+      pause: { value: (completedAtMs ?? endedAtMs) - lastAtMs },
       delay: { value: slowestMs },
       failures: isWhole ? [] : [`the migration failed: ${out}${said}`],
     };

@@ -2,6 +2,7 @@
  * Compares source and target: all data once, at a fixed revision, and from then on only the later changes. So the
  * comparison at the cut-over does not depend on the size of the store.
  */
+import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import { wasRefused } from "../../client/grpc-client";
 import { hashOfChanges } from "./hash-changes";
@@ -12,9 +13,6 @@ import type { Display, Target } from "./target";
 export interface Comparison {
   /** "hashkv": etcd's HashKV, which includes history. "keys": the SHA-256 that `hashOfKeys` computes. */
   readonly comparedBy: "hashkv" | "keys";
-  readonly hash: string;
-  /** The source's revision that `hash` refers to. Later revisions were compared by their changes. */
-  readonly hashRevision: Revision;
 }
 
 /** Thrown when source and target differ. */
@@ -39,11 +37,25 @@ export async function hashOfKeys(
   return hash.digest("hex");
 }
 
+/** Returns undefined if the store has moved on and can no longer hash `revision`. */
+async function hashKvAt(store: Store, revision: Revision) {
+  // For the compacted revision, etcd returns an error or the hash from before the compaction. Only a request for the
+  // current revision avoids that.
+  const asked = (await store.canRead(revision - 1)) ? BigInt(revision) : 0n;
+  const answer = await store.call("hashKV", { revision: asked }, hashTimeoutMs);
+  if (asked === 0n && Number(answer.header!.revision) !== revision) return undefined;
+  return { hash: answer.hash, compactedRevision: Math.max(0, Number(answer.compactRevision)) };
+}
+
 /** The source at `revision` is known to equal the target at `ownRevision`. */
 interface Proof {
   readonly comparison: Comparison;
   readonly revision: Revision;
   readonly ownRevision: Revision;
+  /** The hash of all data at `revision`. Undefined once later revisions were compared by their changes. */
+  readonly hash: string | undefined;
+  /** Where the history in a HashKV starts. */
+  readonly compactedRevision?: Revision;
   /** The members of the target for which this holds. Empty if the keys were read from any member. */
   readonly members: readonly string[];
 }
@@ -109,7 +121,38 @@ export class Comparer {
     const equal = hashes.filter((hash) => hash !== undefined && hash === wanted).length;
     // An older etcd's watch omits the deletes of a compacted revision.
     if (equal >= Math.max(1, members.length) && (await source.canRead(proof.revision)))
-      this.#proof = { ...proof, revision, ownRevision, members };
+      this.#proof = { ...proof, revision, ownRevision, members, hash: undefined };
+  }
+
+  /**
+   * The hash of all data as of the last comparison, when the target was compacted to `copiedCompaction`. This may read
+   * a whole store, and clients may use both clusters meanwhile. Returns undefined if neither can provide the hash.
+   */
+  async lastHash(copiedCompaction: Revision): Promise<string | undefined> {
+    const { source, store, display } = this;
+    const proof = this.#proof!;
+    const byKeys = proof.comparison.comparedBy === "keys";
+    const compactedRevision = Math.max(copiedCompaction, proof.compactedRevision ?? 0);
+    if (proof.hash !== undefined && (byKeys || proof.compactedRevision === compactedRevision))
+      return proof.hash;
+    const hashAt = async (side: Store, revision: Revision) => {
+      if (byKeys) return hashOfKeys(side, revision, false);
+      // An etcd member applies no writes while it hashes, and the target is in use by now.
+      if (side === store && (await store.callIfKnown("moveIn", {})) === undefined) return undefined;
+      const answer = await hashKvAt(side, revision);
+      return answer?.compactedRevision === compactedRevision ? String(answer.hash) : undefined;
+    };
+    display.say(
+      `hashing revision ${proof.revision} for the result; clients need not wait, and Ctrl+C skips it`,
+    );
+    let reason = "the history was compacted after the cut-over";
+    const failed = (error: unknown) => void (reason = messageOf(error));
+    const hash =
+      (await hashAt(source, proof.revision).catch(failed)) ??
+      (await hashAt(store, proof.ownRevision).catch(failed));
+    if (hash === undefined)
+      display.say(`warning: the migration succeeded, but its result has no hash: ${reason}`);
+    return hash;
   }
 
   async #compareAll(): Promise<Proof | undefined> {
@@ -123,23 +166,27 @@ export class Comparer {
     this.#unreachable.clear();
     if (target.isExact) {
       display.say(`comparing hashkv at revision ${revision}`);
-      // For the compacted revision, etcd returns an error or the hash from before the compaction. Only a request for
-      // the current revision avoids that.
-      const asked = (await source.canRead(revision - 1)) ? BigInt(revision) : 0n;
-      const { hash, compactRevision, header } = await source.call(
-        "hashKV",
-        { revision: asked },
-        hashTimeoutMs,
-      );
-      if (asked === 0n && Number(header!.revision) !== revision) return undefined;
-      if (compactRevision > 0n) await target.compact(Number(compactRevision));
+      const wanted = await hashKvAt(source, revision);
+      if (wanted === undefined) return undefined;
+      const { hash, compactedRevision } = wanted;
+      if (compactedRevision > 0) await target.compact(compactedRevision);
       // Skips target members that have compacted further than the source, because their HashKV covers less history.
-      const hashes = (await this.#hashesOfMembers()).filter((own) => own.compactRevision <= compactRevision);
+      const hashes = (await this.#hashesOfMembers()).filter(
+        (own) => own.compactRevision <= compactedRevision,
+      );
       const other = hashes.find((own) => own.hash !== hash);
       if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
-      const comparison = { comparedBy: "hashkv", hash: String(hash), hashRevision: revision } as const;
+      const comparison = { comparedBy: "hashkv" } as const;
       const members = hashes.map(({ endpoint }) => endpoint);
-      if (members.length > 0) return { comparison, revision, ownRevision: revision, members };
+      if (members.length > 0)
+        return {
+          comparison,
+          revision,
+          ownRevision: revision,
+          members,
+          hash: String(hash),
+          compactedRevision,
+        };
     }
     const [total, ownRevision] = [await store.count(), await store.revision()];
     const [hash, own] = await display.during(
@@ -153,7 +200,8 @@ export class Comparer {
     );
     if (own !== hash) throw differ("the target", own, hash);
     return {
-      comparison: { comparedBy: "keys", hash, hashRevision: revision },
+      comparison: { comparedBy: "keys" },
+      hash,
       revision,
       ownRevision,
       members: [],

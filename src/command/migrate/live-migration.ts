@@ -107,6 +107,11 @@ export class LiveMigration {
     }
   }
 
+  /** The hash at the revision that {@link run} has returned. It is separate, because clients need not wait for it. */
+  finalHash(): Promise<string | undefined> {
+    return this.#comparer.lastHash(this.#compactedRevision);
+  }
+
   #nowMs(): number {
     return this.source.clock.monotonicMs();
   }

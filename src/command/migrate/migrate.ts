@@ -301,7 +301,8 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   // Until here there is nothing to undo, and Ctrl+C must end the prompt.
   for (const signal of ["SIGINT", "SIGTERM"])
     process.once(signal, () => ended.abort(new Error("interrupted")));
-  using target = await choice.open();
+  using opened = new DisposableStack();
+  const target = opened.use(await choice.open());
   using cleanUp = new DisposableStack();
   cleanUp.defer(() => ended.abort());
   const freezesSource = flags.freezeSource === true;
@@ -319,8 +320,11 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
       );
     },
   });
-  printFacts(flags, { ...(await migration.run()), savedTarget });
+  const { sourceFrozen, ...result } = await migration.run();
+  // This stops renewing the leases of an etcd target.
+  opened.dispose();
   say("migration complete: the hashes match. Point the clients at the target");
+  printFacts(flags, { ...result, hash: await migration.finalHash(), sourceFrozen, savedTarget });
 }
 
 /** For this long after the cut-over prompt, terminal input is ignored. This discards earlier keystrokes. */

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { chooseTarget } from "../../../src/command/migrate/choose-target";
-import { Comparer, HashesDiffer } from "../../../src/command/migrate/compare";
+import { Comparer, HashesDiffer, hashOfKeys } from "../../../src/command/migrate/compare";
 import { LiveMigration } from "../../../src/command/migrate/live-migration";
 import { takeSnapshot } from "../../../src/command/migrate/source";
 import { Store } from "../../../src/command/migrate/store";
@@ -46,25 +46,52 @@ test.concurrent.each([
       asked.length = 0;
     };
     using target = await (await chooseTarget(source, store, { display })).open();
-    const result = await new LiveMigration(source, store, target, {
+    const migration = new LiveMigration(source, store, target, {
       display,
       freezesSource: true,
       takeSnapshot: (of, progress) => takeSnapshot(of, scratchDir("snapshot"), progress),
       following() {},
       isToldToCutOver: () => true,
-    }).run();
-    expect(result).toMatchObject({ comparedBy, hashRevision: 10, revision: 15, leases: 10 });
+    });
+    expect(await migration.run()).toMatchObject({ comparedBy, revision: 15, leases: 10 });
     expect(asked.filter((name) => /hashKV|all keys|TimeToLive/.test(name))).toEqual([
       "leaseTimeToLive",
       "leaseTimeToLive",
     ]);
     await freeze(false);
     expect(await valuesOf(copy)).toEqual(await valuesOf(client));
-    if (comparedBy === "keys") return;
-    expect(await hashOf(copy)).toEqual(await hashOf(client));
-    for (const ID of [1n, 2n]) expect((await copy.call("leaseTimeToLive", { ID })).grantedTTL).toBe(900n);
+    if (comparedBy === "hashkv") {
+      expect(await hashOf(copy)).toEqual(await hashOf(client));
+      for (const ID of [1n, 2n]) expect((await copy.call("leaseTimeToLive", { ID })).grantedTTL).toBe(900n);
+    }
+
+    // Later writes do not change the final hash. It is available until both sides are compacted.
+    const hash =
+      comparedBy === "keys" ? await hashOfKeys(source, 15, false) : String((await hashOf(copy)).hash);
+    for (const side of [client, copy]) {
+      const { revision } = (await put(side, "later")).header!;
+      expect(await migration.finalHash()).toBe(hash);
+      await side.call("compact", { revision: comparedBy === "keys" ? revision : 14n });
+    }
+    expect(await migration.finalHash()).toBeUndefined();
   },
 );
+
+test.concurrent.each([
+  ["a write", (client: GrpcClient) => put(client, "b")],
+  ["a compaction", (client: GrpcClient) => client.call("compact", { revision: 3n, physical: true })],
+])("the result has the hash of the last revision if %s follows the bulk", async (_what, change) => {
+  await using stage = new Stage();
+  const [from, to] = await Promise.all([stage.own(quickEtcd()), stage.own(startKeelson())]);
+  const client = stage.client(from.url);
+  for (const value of ["1", "2"]) await put(client, "a", value);
+  const migration = stage.migrate("--from", from.url, "--to", to.url, "--freeze-source");
+  await migration.says("following");
+  await change(client);
+  migration.child.kill("SIGUSR2");
+  expect(await migration.result()).toMatchObject({ hash: String((await hashOf(stage.client(to.url))).hash) });
+  expect(migration.said()).toMatch(/migration complete[^]*hashing revision/);
+});
 
 /** Each writes two revisions, which differ on the last member of the target. */
 const differences: readonly [
@@ -103,7 +130,7 @@ test.concurrent.each(differences)(
     using store = storeOf(...urls.slice(1));
     const target = { revision: 2, isExact, async compact(_revision: number) {} };
     const comparer = new Comparer(source, store, target as Target, display);
-    expect(await comparer.compare()).toMatchObject({ hashRevision: 2 });
+    expect(await comparer.compare()).toMatchObject({ comparedBy: isExact ? "hashkv" : "keys" });
     for (const url of urls) await write(stage.client(url), url === urls.at(-1));
     target.revision = 4;
     expect(await comparer.compare().catch((error: unknown) => error)).toBeInstanceOf(HashesDiffer);

@@ -171,7 +171,7 @@ test("a reset needs a confirmation and a saved copy, and can be interrupted", as
   await terminal.shows(/resuming[^]*press Enter/);
   await Bun.sleep(500);
   terminal.press("Enter");
-  await terminal.shows(/migration complete.*\nexit 0/);
+  await terminal.shows(/migration complete[^]*\nexit 0/);
   expect(await hashOf(target)).toEqual(await hashOf(source));
 
   await put(target, "in production");
