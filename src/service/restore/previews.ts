@@ -70,6 +70,8 @@ interface PreviewsParts {
 interface Held {
   preview: Preview;
   readonly snapshot: OpenedSnapshot;
+  /** `StateMachine.resetIndex` when the preview was opened. */
+  readonly resetIndex: number;
   usedAtMs: number;
   /** The number of jobs and requests that are using the preview. */
   users: number;
@@ -167,7 +169,7 @@ export class Previews {
     );
     const snapshot = new OpenedSnapshot(join(this.#folder, id, "state.db"), member.storage.encryption.keys);
     const preview: Preview = { id, source, origin, job: job.id, ...(requiresAuth && { keepsAuth: true }) };
-    const held = { preview, snapshot, usedAtMs: 0, users: 1 };
+    const held = { preview, snapshot, resetIndex: member.state.resetIndex, usedAtMs: 0, users: 1 };
     this.#held.set(id, held);
     begun.resolve(held);
     void this.#closeWhenUnused(held);
@@ -322,6 +324,12 @@ export class Previews {
     // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored
     // after `seenRevision`, because restored keys keep their old mod revisions.
     const { resetIndex } = member.state;
+    if (held.resetIndex !== resetIndex) {
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        "the store was reset for a migration after the snapshot was opened; close the snapshot and open it again",
+      );
+    }
     if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,

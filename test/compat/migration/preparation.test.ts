@@ -8,6 +8,7 @@ import { resetSourceId } from "../../../src/state/migration";
 import { checkSnapshot } from "../../../src/storage/snapshot-file";
 import { SmallDisk } from "../../faults/disks";
 import { ensureReleased } from "../../tools/released";
+import { RestoreClient } from "../../tools/restores";
 import { newSecureCluster, quickFlags, urlOf } from "../../tools/secure-cluster";
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { Terminal } from "../../tools/terminal";
@@ -264,4 +265,37 @@ test("a Keelson source is reached with its secret, lists what is not copied firs
   expect(await put(source, "key").catch(String)).toContain("corrupt");
   await source.call("roleAdd", { name: "late" });
   expect((await cluster.run("status")).out).toContain("reads do not include writes to the target");
+});
+
+test("a new cluster from a saved target accepts writes once it is released", async () => {
+  await using stage = new Stage();
+  const [etcd, keelson] = await Promise.all([stage.own(startEtcd()), stage.own(startKeelson())]);
+  await put(stage.client(keelson.url), "own");
+  const folder = scratchDir("reset");
+  const migration = migrateIn(stage, folder, "--from", etcd.url, "--to", keelson.url, ...resetting);
+  const { savedTarget } = (await migration.result()) as { savedTarget: string };
+  const dataDir = join(folder, "data");
+  await stage
+    .start([...keelsonCommand(), "snapshot", "restore", savedTarget, "--data-dir", dataDir])
+    .output();
+  const { url } = await stage.own(startKeelson({ dataDir }));
+  await stage.migrate("--release", "--to", url).result();
+  await put(stage.client(url), "new");
+  expect(await valuesOf(stage.client(url))).toEqual({ own: "v", new: "v" });
+});
+
+test("a comparison from before a reset cannot delete migrated keys", async () => {
+  await using stage = new Stage();
+  const [etcd, keelson] = await Promise.all([stage.own(startEtcd()), stage.own(startKeelson())]);
+  const api = new RestoreClient(keelson.url);
+  await put(stage.client(etcd.url), "migrated");
+  await api.put({ own: "v" });
+  await api.run("/snapshots");
+  const preview = await api.open();
+  const { revision } = await api.ok("GET", `${preview}/keys`);
+  await migrateIn(stage, scratchDir("reset"), "--from", etcd.url, "--to", keelson.url, ...resetting).result();
+  const outcome = await api.run(`${preview}/copy`, { prefix: "", deleteAdded: true, revision }).catch(String);
+  expect(await api.values("")).toEqual({ migrated: "v" });
+  expect(outcome).toContain("open it again");
+  expect(await api.run(`${await api.open()}/copy`, { prefix: "" })).toMatchObject({ written: 1 });
 });
