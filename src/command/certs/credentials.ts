@@ -180,7 +180,7 @@ function linesOf({ endpoints, caFile, passwordFile, clients }: Written, secretFi
   const { certFile = "NAME.crt", keyFile = "NAME.key" } = clients[0] ?? {};
   return [
     `CA certificate: ${caFile}`,
-    `Root password:  ${passwordFile ?? "unchanged, so no file was written; --reset-password generates a new one"}`,
+    `Root password:  ${passwordFile ?? "unchanged, so no file was written, and an existing one may be outdated; --reset-password generates a new one"}`,
     ...clients.map(
       ({ name, certFile: file, until }) => `Client ${name}: ${file}, valid until ${until.slice(0, 10)}`,
     ),

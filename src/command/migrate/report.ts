@@ -126,18 +126,24 @@ function tls({ tls: from }: Side, { tls: to }: Side): string {
   );
 }
 
+const listed = (names: readonly string[]): string =>
+  shortened(names.map((name) => JSON.stringify(name)).join(", "), 300);
+
 function logins(from: Side, to: Side): string {
   const deleted = [...new Set(to.users).difference(new Set(from.users))].filter(
     (name) => name !== rootName || !to.hasAuth,
   );
   const users = from.hasAccounts
     ? `the source's users (${from.users.length}), passwords and roles replace the target's` +
-      (deleted.length > 0
-        ? `, which deletes ${shortened(deleted.map((name) => JSON.stringify(name)).join(", "), 300)}`
-        : "")
+      (deleted.length > 0 ? `, which deletes ${listed(deleted)}` : "")
     : "the source has no users, so the target keeps its own";
   if (!to.hasAuth || from.hasAuth) return users;
-  return `${users}. Authentication stays enabled on the target, so every client needs a login, even if it has none today`;
+  const activated = from.users.filter((name) => name !== rootName);
+  const review =
+    activated.length > 0
+      ? `. Review the passwords and roles of ${listed(activated)}, which will be able to log in`
+      : "";
+  return `${users}${review}. Authentication stays enabled on the target, so every client needs a login, even if it has none today`;
 }
 
 function rootPassword(from: Side, to: Side): string | undefined {

@@ -138,10 +138,10 @@ export class SpaceService {
     return remembered;
   }
 
-  /** Returns a tag that changes whenever a compaction begins or ends. Cached results with another tag are invalid. */
+  /** Changes when a compaction begins or ends, or the store is reset. Cached results with another tag are invalid. */
   #stamp(): string {
-    const { compactedRevision, compactionPending } = this.#member.state;
-    return `${compactedRevision} ${compactionPending}`;
+    const { compactedRevision, compactionPending, resetIndex } = this.#member.state;
+    return `${compactedRevision} ${compactionPending} ${resetIndex}`;
   }
 
   async #run(

@@ -288,7 +288,9 @@ export class OwnStatus {
         compactedRevision: state.compactedRevision,
         restoredRevision: Math.max(
           0,
-          ...storedRestores(state.namedRecords).map(({ restore }) => restore.done?.revision ?? 0),
+          ...storedRestores(state.namedRecords).map(({ restore: { done } }) =>
+            done && done.index >= state.resetIndex ? done.revision : 0,
+          ),
         ),
         snapshotsInstalled: this.#member.storage.transfers.receiver.succeeded,
         snapshotsTaken: this.#measures.snapshotsTaken(),

@@ -76,7 +76,7 @@ test("a secure, encrypted cluster with a writer, a watcher, backups, a setup fil
   const result = (await migration.result()) as { savedTarget: string };
   expect(result).toMatchObject({ comparedBy: "hashkv", revision: 4, keys: 3 });
   expect(migration.said()).toMatch(
-    /https:\/\/ endpoints[^]*every client needs a login[^]*Root password: the target keeps[^]*keelson apply[^]*new series[^]*saving/,
+    /https:\/\/ endpoints[^]*"alice", which will be able to log in[^]*every client needs a login[^]*Root password: the target keeps[^]*keelson apply[^]*new series[^]*saving/,
   );
   expect(await writer).toContain("after the cut-over");
   expect(checkSnapshot(result.savedTarget, () => {}).revision).toBe(acknowledged);

@@ -46,7 +46,7 @@ function operatorOf(site: Site) {
 type Operator = ReturnType<typeof operatorOf>;
 
 async function scheduleBackups({ site, apply, run }: Operator): Promise<void> {
-  await run(`install -d -o keelson ${quoted("production", "/var/backups/keelson")}`);
+  await run(quoted("production", "sudo install -d -o keelson /var/backups/keelson"));
   // The test does not wait a minute for the archive.
   await apply(swap(manualBlock("setup: backups"), "logInterval: 1m", "logInterval: 1s"));
   await run(manualBlock("verify backups"));
@@ -59,7 +59,7 @@ async function scheduleBackups({ site, apply, run }: Operator): Promise<void> {
 async function encrypt({ site, on, run, untilSucceeds }: Operator): Promise<void> {
   await run(manualBlock("encrypt backups"));
   const flag = quoted("encryption", "--encryption-key-file /etc/master.key");
-  await installOnEach(site, `keelson keygen /etc/master.key; ${install} -- ${flag}`);
+  await installOnEach(site, `keelson keygen /etc/master.key; ${quoted("encryption", "sudo chown keelson /etc/master.key")}; ${install} -- ${flag}`);
   for (const name of names) {
     await untilSucceeds(
       `curl -fsS http://${name}:2381/metrics | grep 'encryption_state{state="encrypted"} 1'`,
@@ -116,6 +116,7 @@ function archivedUntilNow(): string {
 /** The executable only gets another byte. `test/compat/upgrade.test.ts` starts from each release. */
 async function upgrade({ site, run }: Operator): Promise<void> {
   await run(markedBlocks("web/docs/backups.md").find(({ text }) => text.includes("snapshot save"))!.text);
+  await run(manualBlock("safe to stop"));
   await installOnEach(
     site,
     `cp /usr/local/bin/keelson .; echo >> keelson
