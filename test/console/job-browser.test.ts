@@ -16,6 +16,7 @@ test("the button and the command that cancel a job disappear when it ends", asyn
     const job = await (await fetch(`${member.url}/api/v1/snapshots`, { method: "POST" })).json();
     const page = await browser.page([member.url]);
     await visit(page, `${member.url}/ui/jobs/${at(job, "id")}`);
+    await page.locator("summary", { hasText: "CLI equivalent" }).click();
     const shown = async () =>
       (await page.locator("main").innerText()).match(/Cancel job|job cancel|job wait/g);
     expect(await shown()).toEqual(["Cancel job", "job wait", "job cancel"]);
