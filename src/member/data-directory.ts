@@ -392,6 +392,7 @@ async function forceNewCluster(
     lastIndex: recovered.lastIndex,
     unapplied: entriesBetween(log, state.appliedIndex + 1, recovered.lastIndex + 1),
   });
+  if (rewritten === "removed") throw removedMemberError(self, options);
   if (rewritten === undefined) {
     options.report("--force-new-cluster has no effect because this is the only member; remove the flag", {});
   } else if (done) {

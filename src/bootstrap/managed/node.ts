@@ -41,6 +41,13 @@ import { newVolumeId, Volume, type VolumeNote } from "./volume";
 /** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
 export type ManagedStart = Required<Pick<MemberOptions, "managed" | "initialClusterState">>;
 
+/** The cluster may be healthy on other machines, so the remedies for a lost quorum would start a second one. */
+const leftBehind: Waiting = {
+  reason: "removed",
+  message:
+    "this member was removed, and none of its --peers runs a member; stop it, or list the current members in --peers",
+};
+
 const surveyTimeoutMs = 3_000;
 /** A member with data waits at most twice this long for its peers: once for DNS, once for their answers. */
 const startCheckMs = 1_000;
@@ -457,7 +464,7 @@ export class ManagedNode {
     const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
     const waiting = isRunning
       ? await this.#joining.advance(found, reason, hasDiverged)
-      : (incompleteness(found) ?? lostQuorum);
+      : (incompleteness(found) ?? (this.#trouble?.cause === "removed" ? leftBehind : lostQuorum));
     if (waiting?.reason === "removed") return waiting;
     return (
       waiting && { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` }

@@ -118,7 +118,9 @@ export class Controller {
 
   /** Warns about members whose `--cluster-size` would let them form a second cluster after losing their data. */
   staleFlags(): Waiting[] {
-    const size = this.#record.read()?.size ?? 0;
+    const { size: places = 0, expected = [] } = this.#record.read() ?? {};
+    // A pending replacement holds a place only until it votes.
+    const size = places - expected.filter(({ replaces }) => replaces !== undefined).length;
     const stale = this.#parts.state.cluster
       .members()
       .filter(({ ID }) => (this.#probes.answerOf(ID)?.size ?? size) < size);

@@ -13,6 +13,12 @@ const founders = [
   { name: "infra2", peerUrls: ["http://10.0.1.12:2380"] },
 ];
 
+function forced(...args: Parameters<typeof standAlone>) {
+  const result = standAlone(...args);
+  if (result === "removed") throw new Error("not a member");
+  return result;
+}
+
 test("all founding members bootstrap with the same entries", () => {
   const logs = founders.map(({ name }) => foundCluster(name, founders, "etcd-cluster-1"));
   for (const { first, identity } of logs) {
@@ -42,7 +48,7 @@ describe("a surviving member forms a single-member cluster", () => {
 
   test("as a voter of three with a learner", () => {
     const applied = { voters: [1n, 2n, 3n], learners: [9n] };
-    const { entries, hardState: written } = standAlone(2n, applied, {
+    const { entries, hardState: written } = forced(2n, applied, {
       hardState,
       lastIndex: 10,
       unapplied: [],
@@ -58,14 +64,14 @@ describe("a surviving member forms a single-member cluster", () => {
 
   test("as a learner, which becomes the voter first", () => {
     const applied = { voters: [1n], learners: [2n] };
-    const { entries } = standAlone(2n, applied, { hardState, lastIndex: 10, unapplied: [] })!;
+    const { entries } = forced(2n, applied, { hardState, lastIndex: 10, unapplied: [] })!;
     expect(after(applied, entries)).toEqual(alone);
   });
 
   test("with changes in the log that were not applied, committed or not", () => {
     const applied = { voters: [1n], learners: [] };
     const unapplied = [change(9, "add-voter", 2n), change(10, "add-learner", 3n)];
-    const { entries } = standAlone(2n, applied, { hardState, lastIndex: 10, unapplied })!;
+    const { entries } = forced(2n, applied, { hardState, lastIndex: 10, unapplied })!;
     expect(after(after(applied, unapplied), entries)).toEqual(alone);
   });
 

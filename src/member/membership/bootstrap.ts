@@ -3,7 +3,6 @@
  * entries that remove all other members.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { assert } from "../../base/assert";
 import { changed } from "../../consensus/configuration";
 import { decodeConfigurationChange, encodeConfigurationChange } from "../../consensus/configuration-change";
 import type { Configuration, ConfigurationChange, Entry, HardState } from "../../consensus/types";
@@ -98,13 +97,13 @@ interface LogEnd {
 /**
  * For --force-new-cluster: returns log entries that remove all members except `self`, or undefined if there are no
  * others. The caller appends these entries, which have a new term. This also commits all earlier entries. They must be
- * kept, because the old leader may have acknowledged them to clients.
+ * kept, because the old leader may have acknowledged them to clients. Returns "removed" if `self` is no longer a member.
  */
 export function standAlone(
   self: MemberId,
   applied: Configuration,
   { hardState, lastIndex, unapplied }: LogEnd,
-): { readonly entries: readonly Entry[]; readonly hardState: HardState } | undefined {
+): { readonly entries: readonly Entry[]; readonly hardState: HardState } | "removed" | undefined {
   let configuration = applied;
   let hasUncommittedChange = false;
   for (const entry of unapplied) {
@@ -118,7 +117,7 @@ export function standAlone(
   };
   const { voters, learners } = configuration;
   if (!voters.includes(self)) {
-    assert(learners.includes(self), "only an existing member can force a new cluster");
+    if (!learners.includes(self)) return "removed";
     step("add-voter", self);
   }
   for (const id of [...voters, ...learners]) if (id !== self) step("remove", id);

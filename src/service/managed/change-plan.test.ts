@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { readArguments } from "../../config/arguments";
 import { buildOptions } from "../../config/complete-options";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
-import { planChange } from "./change-plan";
+import { nameProblem, planChange } from "./change-plan";
 import type { MachineTask } from "./machine-tasks";
 import { type NamedChange, planScale } from "./state";
 
@@ -109,4 +109,17 @@ test("scaling names the members that are down and stay, and a removal by name ta
   expect(plan({ add: "db-3", remove: "db-2" }, service, facts).refusal).toStartWith(
     "db-3 is already a member",
   );
+});
+
+test("a new name must not differ only in case from a member's", () => {
+  const facts = factsOf(["db-1", "db-2"]);
+  expect(nameProblem("DB-2", facts)).toContain("db-2");
+  expect(nameProblem("db-2", facts)).toBeUndefined();
+});
+
+test("the preview of scaling mentions a pending replacement", () => {
+  const facts = factsOf(["db-1", "db-2", "db-3"]);
+  const record = { ...facts.record, size: 4, expected: [{ name: "db-5", replaces: "db-3" }] };
+  expect(planScale(3, { ...facts, record }).warnings.join()).toContain("cancels the replacement of db-3");
+  expect(planScale(4, { ...facts, record }).warnings.join()).toContain("decreases by one");
 });

@@ -33,6 +33,9 @@ export interface ChangePlan {
 /** A new name becomes part of a peer URL. A name that the cluster already knows may have any form. */
 export function nameProblem(name: string, facts: Membership): string | undefined {
   const isKnown = isExcluded(facts.record, name) || intendedNames(facts).includes(name);
+  const similar = intendedNames(facts).find((other) => other.toLowerCase() === name.toLowerCase());
+  if (!isKnown && similar !== undefined)
+    return `Invalid name: it differs only in case from the member ${similar}.`;
   if (isKnown || /^[a-z\d][\w-]{0,62}$/i.test(name)) return undefined;
   return "Invalid name: use the machine's host name without its domain, such as db-4.";
 }

@@ -71,6 +71,9 @@ export function finishTasks(
         command: `docker compose rm --stop --force ${shellQuoted(removed)}`,
       });
     else tasks.push({ text: `Stop ${removed} if it is still running.` });
+    tasks.push({
+      text: `Erase the data, secrets and settings on ${removed}. With their old settings and no data, removed members could form a new cluster.`,
+    });
     if (usesDns)
       tasks.push({ text: `Delete ${removed} from the DNS records of ${valueOf(settings, "peers")}.` });
   }

@@ -199,7 +199,13 @@ export function sizeWarnings(size: number, previousSize: number): string[] {
 
 export function planScale(size: number, facts: Pick<Facts, "record" | "members" | "isConnected">): ScalePlan {
   const { size: previousSize, isPaused } = facts.record;
-  const warnings = sizeWarnings(size, previousSize);
+  const pending = (facts.record.expected ?? []).flatMap(({ name, replaces }) => {
+    if (replaces === undefined) return [];
+    return size === previousSize
+      ? `The size decreases by one when ${name} has replaced ${replaces}.`
+      : `This cancels the replacement of ${replaces} by ${name}.`;
+  });
+  const warnings = [...sizeWarnings(size, previousSize), ...pending];
   const removes = surplusOf({ ...facts, record: resized(size, facts) }).map(nameOf);
   const staying = placesOf(facts).length - removes.length;
   const down = downNames(facts.members, facts.isConnected).filter((name) => !removes.includes(name));

@@ -59,7 +59,10 @@ async function scheduleBackups({ site, apply, run }: Operator): Promise<void> {
 async function encrypt({ site, on, run, untilSucceeds }: Operator): Promise<void> {
   await run(manualBlock("encrypt backups"));
   const flag = quoted("encryption", "--encryption-key-file /etc/master.key");
-  await installOnEach(site, `keelson keygen /etc/master.key; ${quoted("encryption", "sudo chown keelson /etc/master.key")}; ${install} -- ${flag}`);
+  await installOnEach(
+    site,
+    `keelson keygen /etc/master.key; ${quoted("encryption", "sudo chown keelson /etc/master.key")}; ${install} -- ${flag}`,
+  );
   for (const name of names) {
     await untilSucceeds(
       `curl -fsS http://${name}:2381/metrics | grep 'encryption_state{state="encrypted"} 1'`,

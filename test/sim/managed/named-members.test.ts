@@ -121,6 +121,22 @@ test("a member restarts and is repaired although its --peers lists only removed 
   });
 });
 
+test("a removed member that finds no current member suggests no recovery, and cannot be forced", () => {
+  play({ size: 1 }, (story, simulation, machines) => {
+    const [m0, m1] = machines as Five;
+    changeTo(story, [m1], { add: "m1", remove: "m0" });
+    story.settles();
+    story.waits(m0, "removed");
+    simulation.network.dnsFaults.set(m0, (urls) => urls.slice(0, 1));
+    story.start(m0);
+    simulation.pass(8_000);
+    expect(m0.node!.waiting!.message).toContain("none of its --peers runs a member");
+    m0.isForced = true;
+    story.start(m0);
+    story.waits(m0, "configuration");
+  });
+});
+
 test("a single member cannot be removed, but can be replaced", () => {
   play({ size: 1 }, (story, _simulation, machines) => {
     expect(request(story, { remove: "m0" })).toEndWith("add another member first");
