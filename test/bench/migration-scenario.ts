@@ -36,7 +36,7 @@ async function writeUntilFrozen(url: string, isOver: () => boolean) {
       await client.call("put", { key: Buffer.from(`live/${seen.writes}`) });
     } catch (error) {
       if (wasRefused(error, "corrupt")) break;
-      // etcd applies no writes while it hashes, so they can time out.
+      // A timeout counts as waiting.
       if (isTransient(error)) continue;
       throw error;
     }
@@ -113,7 +113,7 @@ export const migrationScenario: Scenario = {
       ...lower("migration-pause", "write pause at the cut-over, 1 GB and 10,000 leases, 3 members", "ms"),
       ownGoal: 1_000,
     },
-    lower("migration-delay", "longest wait of a writer before that, as when etcd hashes", "ms"),
+    lower("migration-delay", "longest wait of a writer during the copy", "ms"),
   ],
   async run(bench) {
     const idle = bench.runs("copy") ? await migrate(bench, false) : undefined;

@@ -6,9 +6,10 @@ import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import { wasRefused } from "../../client/grpc-client";
 import { hashOfChanges } from "./hash-changes";
-import type { Member } from "./ports";
+import { hashOfSnapshot } from "./hash-snapshot";
+import { type Member, sleep } from "./ports";
 import { allKeys, answerOf, callTimeoutMs, hashTimeoutMs, isTransient, type Store } from "./store";
-import type { Display, Target } from "./target";
+import type { Display, SourceSnapshot, Target } from "./target";
 
 export interface Comparison {
   /** "hashkv": etcd's HashKV, which includes history. "keys": the SHA-256 that `hashOfKeys` computes. */
@@ -18,6 +19,13 @@ export interface Comparison {
 /** Thrown when source and target differ. */
 export class HashesDiffer extends Error {
   override readonly name = "HashesDiffer";
+
+  constructor(revision: Revision, wanted: unknown, own: unknown, where = "the target") {
+    super(
+      `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
+        "target. Migrate again to a new target, and make sure that no other client writes to it",
+    );
+  }
 }
 
 /** Computes one SHA-256 over all keys, with their values and leases. `withRevisions` also includes their revisions. */
@@ -52,7 +60,7 @@ interface Proof {
   readonly comparison: Comparison;
   readonly revision: Revision;
   readonly ownRevision: Revision;
-  /** The hash of all data at `revision`. Undefined once later revisions were compared by their changes. */
+  /** The hash of all data at `revision`, if the source itself has provided it. */
   readonly hash: string | undefined;
   /** Where the history in a HashKV starts. */
   readonly compactedRevision?: Revision;
@@ -87,6 +95,33 @@ export class Comparer {
       if (!wasRefused(answerOf(error), "compacted", "futureRev")) throw error;
     }
     return this.#proof?.comparison;
+  }
+
+  /** Compares the target with the snapshot that it was filled from. In any doubt, the next {@link compare} asks the source. */
+  async compareSnapshot(snapshot: SourceSnapshot): Promise<void> {
+    const { source, display } = this;
+    const { revision } = this.target;
+    const { bolt } = snapshot;
+    const before = bolt.readBytes;
+    const wanted = await display.during(`comparing the snapshot at revision ${revision}`, (progress) =>
+      hashOfSnapshot(snapshot, () => {
+        progress((bolt.readBytes - before) / 2, bolt.bytes);
+        return sleep(source.clock, 0, source.signal);
+      }),
+    );
+    this.#unreachable.clear();
+    const hashes = await this.#hashesOfMembers();
+    if (hashes.length === 0 || hashes.some(({ hash }) => hash !== wanted.hash)) return;
+    // The source's own count does not depend on how the snapshot was read.
+    if ((await source.count(revision)) !== wanted.keys) return;
+    const members = hashes.map(({ endpoint }) => endpoint);
+    this.#proof = {
+      comparison: { comparedBy: "hashkv" },
+      revision,
+      ownRevision: revision,
+      members,
+      hash: undefined,
+    };
   }
 
   /** Makes the next {@link compare} start over. */
@@ -126,7 +161,8 @@ export class Comparer {
 
   /**
    * The hash of all data as of the last comparison, when the target was compacted to `copiedCompaction`. This may read
-   * a whole store, and clients may use both clusters meanwhile. Returns undefined if neither can provide the hash.
+   * a whole store, and clients may use both clusters meanwhile. Returns undefined if neither can provide the hash, and
+   * rejects with {@link HashesDiffer} if they provide different ones.
    */
   async lastHash(copiedCompaction: Revision): Promise<string | undefined> {
     const { source, store, display } = this;
@@ -147,9 +183,11 @@ export class Comparer {
     );
     let reason = "the history was compacted after the cut-over";
     const failed = (error: unknown) => void (reason = messageOf(error));
-    const hash =
-      (await hashAt(source, proof.revision).catch(failed)) ??
-      (await hashAt(store, proof.ownRevision).catch(failed));
+    const wanted = await hashAt(source, proof.revision).catch(failed);
+    const own =
+      byKeys && wanted !== undefined ? wanted : await hashAt(store, proof.ownRevision).catch(failed);
+    const hash = wanted ?? own;
+    if (own !== undefined && own !== hash) throw new HashesDiffer(proof.revision, wanted, own);
     if (hash === undefined)
       display.say(`warning: the migration succeeded, but its result has no hash: ${reason}`);
     return hash;
@@ -158,11 +196,6 @@ export class Comparer {
   async #compareAll(): Promise<Proof | undefined> {
     const { source, store, target, display } = this;
     const { revision } = target;
-    const differ = (where: string, own: unknown, wanted: unknown) =>
-      new HashesDiffer(
-        `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
-          "target. Migrate again to a new target, and make sure that no other client writes to it",
-      );
     this.#unreachable.clear();
     if (target.isExact) {
       display.say(`comparing hashkv at revision ${revision}`);
@@ -175,7 +208,7 @@ export class Comparer {
         (own) => own.compactRevision <= compactedRevision,
       );
       const other = hashes.find((own) => own.hash !== hash);
-      if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
+      if (other !== undefined) throw new HashesDiffer(revision, hash, other.hash, other.endpoint);
       const comparison = { comparedBy: "hashkv" } as const;
       const members = hashes.map(({ endpoint }) => endpoint);
       if (members.length > 0)
@@ -198,7 +231,7 @@ export class Comparer {
         ]),
       "keys",
     );
-    if (own !== hash) throw differ("the target", own, hash);
+    if (own !== hash) throw new HashesDiffer(revision, hash, own);
     return {
       comparison: { comparedBy: "keys" },
       hash,

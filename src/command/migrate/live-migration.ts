@@ -139,9 +139,11 @@ export class LiveMigration {
     // Users and roles are copied first, so that the keys are never on the target without access control.
     await this.#copyAuth(snapshot);
     await this.target.begin();
-    await this.target.copy(snapshot);
+    let copied: SourceSnapshot | undefined;
+    await this.target.copy(async () => (copied = await snapshot()));
     this.#leases.forget();
     this.#comparer.forget();
+    if (copied !== undefined) await this.#comparer.compareSnapshot(copied);
     this.#hasCompared = false;
     this.#rehearsals = 0;
     this.#upkeep = { atMs: this.#nowMs(), revision: this.target.revision };

@@ -9,7 +9,6 @@ import type { Store } from "./store";
 const labels = {
   notCopied: "Not copied",
   target: "Target",
-  source: "Source",
   space: "Space",
   tls: "TLS",
   logins: "Logins",
@@ -49,7 +48,6 @@ export async function reportOn(
   const report = {
     notCopied: notCopied(from),
     target: choice.summary,
-    source: hashDelay(from),
     space: space(from, to),
     tls: tls(from, to),
     logins: logins(from, to),
@@ -93,16 +91,6 @@ function notCopied({ keelson }: Side): string {
     .filter(([count]) => count !== 0)
     .map(([count, one, many]) => (count === undefined ? `any ${many}` : plural(count, one, many)));
   return [...present, "stored idempotent results", "the times and writers of revisions", always].join(", ");
-}
-
-function hashDelay({ keelson, status }: Side): string | undefined {
-  if (keelson !== undefined) return undefined;
-  const size = written(bytesOf(Number(status.dbSizeInUse)));
-  const effect =
-    status.leader === status.header!.memberId
-      ? "It is the leader; for a large store, pass only a follower as --from"
-      : "It is a follower, so only its own clients wait";
-  return `before the cut-over, this etcd member hashes ${size} and applies no writes meanwhile. ${effect}`;
 }
 
 function space({ status: { dbSizeInUse } }: Side, { status: { dbSizeQuota } }: Side): string | undefined {

@@ -174,8 +174,10 @@ export class Store {
     );
   }
 
-  async count(): Promise<number> {
-    return Number((await this.call("range", { ...allKeys, countOnly: true })).count);
+  async count(revision: Revision = 0): Promise<number> {
+    return Number(
+      (await this.call("range", { ...allKeys, countOnly: true, revision: BigInt(revision) })).count,
+    );
   }
 
   /** All keys at a revision, in order. */

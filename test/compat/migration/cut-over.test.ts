@@ -3,10 +3,12 @@ import { expect, test } from "bun:test";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { chooseTarget } from "../../../src/command/migrate/choose-target";
 import { Comparer, HashesDiffer, hashOfKeys } from "../../../src/command/migrate/compare";
+import { hashOfSnapshot } from "../../../src/command/migrate/hash-snapshot";
 import { LiveMigration } from "../../../src/command/migrate/live-migration";
 import { takeSnapshot } from "../../../src/command/migrate/source";
 import { Store } from "../../../src/command/migrate/store";
 import type { Display, Target } from "../../../src/command/migrate/target";
+import type { EtcdRow } from "../../../src/storage/etcd-files/database";
 import { scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { bytes, hashOf, put, Stage, valuesOf } from "./support";
 
@@ -43,6 +45,7 @@ test.concurrent.each([
       for (const key of ["last", "last", "brief"]) await put(client, key);
       await client.call("deleteRange", { key: bytes("brief") });
       await freeze(on);
+      expect(asked).not.toContain("hashKV");
       asked.length = 0;
     };
     using target = await (await chooseTarget(source, store, { display })).open();
@@ -91,6 +94,63 @@ test.concurrent.each([
   migration.child.kill("SIGUSR2");
   expect(await migration.result()).toMatchObject({ hash: String((await hashOf(stage.client(to.url))).hash) });
   expect(migration.said()).toMatch(/migration complete[^]*hashing revision/);
+});
+
+test.concurrent("a snapshot has etcd's hash and key count, also after deletes and compactions", async () => {
+  await using stage = new Stage();
+  const { url } = await stage.own(quickEtcd());
+  const client = stage.client(url);
+  using source = storeOf(url);
+  for (const step of "+a +b +a +c -b compact +c +b -a compact +a -a -b -c compact +a".split(" ")) {
+    if (step === "compact")
+      await client.call("compact", { revision: BigInt(await source.revision()), physical: true });
+    else if (step[0] === "+") await put(client, step[1]!);
+    else await client.call("deleteRange", { key: bytes(step[1]!) });
+    using snapshot = await takeSnapshot(source, scratchDir("snapshot"), () => {});
+    expect(await hashOfSnapshot(snapshot, async () => {}), step).toEqual({
+      hash: (await hashOf(client)).hash,
+      keys: await source.count(),
+    });
+  }
+});
+
+const withOtherValue = (row: EtcdRow) => ({
+  ...row,
+  record: Buffer.from(row.record).fill("?", row.record.length - 1),
+});
+
+test.concurrent.each<[string, (rows: EtcdRow[], pass: number) => EtcdRow[], isCutOver: boolean]>([
+  ["a value that is copied wrongly", (rows, pass) => (pass === 0 ? rows.map(withOtherValue) : rows), false],
+  ["a key that the snapshot lacks", (rows) => rows.slice(1), false],
+  ["a wrong value in the snapshot", (rows) => rows.map(withOtherValue), true],
+])("%s fails the migration", async (_what, change, isCutOver) => {
+  await using stage = new Stage();
+  const [from, to] = await Promise.all([stage.own(quickEtcd()), stage.own(startKeelson())]);
+  const client = stage.client(from.url);
+  for (const key of ["a", "b"]) await put(client, key, "value");
+  await client.call("compact", { revision: 3n, physical: true });
+  using source = storeOf(from.url);
+  using store = storeOf(to.url);
+  using target = await (await chooseTarget(source, store, { display })).open();
+  const migration = new LiveMigration(source, store, target, {
+    display,
+    freezesSource: true,
+    async takeSnapshot(of, progress) {
+      const snapshot = await takeSnapshot(of, scratchDir("snapshot"), progress);
+      const rows = [...snapshot.rows()];
+      let pass = 0;
+      return Object.assign(snapshot, { rows: () => change(rows, pass++) });
+    },
+    following() {},
+    isToldToCutOver: () => true,
+  });
+  expect(
+    await migration
+      .run()
+      .then(() => migration.finalHash())
+      .catch(String),
+  ).toContain("the hashes differ");
+  expect(await source.isFrozen()).toBe(isCutOver);
 });
 
 /** Each writes two revisions, which differ on the last member of the target. */
