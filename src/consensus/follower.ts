@@ -52,7 +52,9 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
     answerAppend(core, message.from, true, log.commit, 0, 0);
     return;
   }
-  if (previousIndex > log.commit && log.term(previousIndex) !== previousTerm) {
+  // Even a committed entry can differ, if the disks of a majority were rolled back. Its term may be unknown after a start.
+  const ownTerm = log.term(previousIndex) ?? (previousIndex === log.commit ? previousTerm : undefined);
+  if (ownTerm !== previousTerm) {
     refuseAppend(core, message);
     return;
   }

@@ -56,6 +56,12 @@ describe("a commit notice", () => {
     expect(member.hear(notice)).toMatchObject([{ kind: "append-answer", accepted: true, index: 1 }]);
   });
 
+  test("from a leader that has lost a committed entry is refused", () => {
+    const member = follower();
+    member.hear(notice);
+    expect(member.hear({ ...notice, term: 2, previousTerm: 2 })).toMatchObject([{ accepted: false }]);
+  });
+
   test("from a new leader is acknowledged", () => {
     expect(follower().hear({ ...notice, from: 3n, term: 2 })).toMatchObject([{ accepted: true, index: 1 }]);
   });

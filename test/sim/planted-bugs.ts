@@ -112,8 +112,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     patches: [
       {
         file: "src/consensus/follower.ts",
-        find: "if (previousIndex > log.commit && log.term(previousIndex) !== previousTerm) {",
-        replace: "if (previousIndex > log.commit && log.term(previousIndex) === undefined) {",
+        find: "if (ownTerm !== previousTerm) {",
+        replace: "if (ownTerm === undefined) {",
       },
     ],
   },

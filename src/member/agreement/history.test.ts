@@ -182,3 +182,56 @@ describe("a member whose peers were rolled back keeps its writes", () => {
     expect([lines(newest, installed), member.state.keys.range(everything)]).toEqual([0, keys]);
   });
 });
+
+test("a member that kept running answers nothing through a leader that was rolled back", () => {
+  const cluster = clusterOf(3);
+  const { clock, network } = cluster;
+  const kept = cluster.followers()[0]!;
+  const older = cluster.nodes.filter(({ member }) => member !== kept);
+  const copies = older.map(({ world }) => world.copy());
+  for (let i = 0; i < 20; i++) clock.settle(kept.write(put(`only here ${i}`)));
+  for (const [at, node] of older.entries()) {
+    cluster.crash(node);
+    node.world = copies[at]!;
+  }
+  network.filter = ({ from, to }) => from !== kept.id && to !== kept.id;
+  clock.settle(Promise.all(older.map((node) => cluster.open(node).ready())));
+  // Prolongs the moment in which the leader's digest does not show the fork yet.
+  network.filter = (message) =>
+    message.to !== kept.id || (message.kind !== "append" && delete message.history);
+  const leader = cluster.leader();
+  const { revision } = leader.state;
+  cluster.until(() => kept.view.leader === leader.id);
+  expect(() => clock.settle(kept.linearizable())).toThrow("timed out");
+  expect(() => clock.settle(kept.write(put("k")))).toThrow("timed out");
+  expect(leader.state.revision).toBe(revision);
+});
+
+test("a new leader takes the proposal of a follower that is ahead once it has caught up", () => {
+  const cluster = clusterOf(3);
+  const { clock, network } = cluster;
+  const node = cluster.node(cluster.leader().id);
+  cluster.crash(node);
+  cluster.leader();
+  const follower = cluster.followers()[0]!;
+  let mark: { index: number } | undefined;
+  network.filter = (message) => {
+    if (message.from !== follower.id) return true;
+    if (message.kind !== "propose") return delete message.history;
+    message.history = structuredClone(message.history!);
+    mark = message.history.mark;
+    mark.index += 1_000;
+    return true;
+  };
+  const leader = cluster.open(node);
+  clock.settle(leader.ready());
+  clock.settle(cluster.leader().priority.moveForOperator(leader.id));
+  cluster.until(() => follower.view.leader === leader.id);
+  const { revision } = leader.state;
+  const written = follower.write(put("held"));
+  clock.run(500);
+  expect(leader.state.revision).toBe(revision);
+  mark!.index -= 1_000;
+  clock.settle(Promise.all([leader.write(put("k")), written]));
+  expect(leader.state.revision).toBe(revision + 2);
+});

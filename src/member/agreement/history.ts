@@ -40,6 +40,8 @@ class Evidence {
 
 /** Matches and differences are forgotten after this many election timeouts, unless they are seen again. */
 const evidenceTimeouts = 3;
+/** Further requests are dropped, as if the network had lost them. */
+const heldMax = 256;
 
 export class History {
   /** The members whose history was recently seen to differ from this one. */
@@ -48,6 +50,7 @@ export class History {
   agreedAtMs: number | undefined;
   readonly #parts: HistoryParts;
   readonly #evidence = new Map<MemberId, Evidence>();
+  readonly #held: PeerMessage[] = [];
   #agreedIndex: LogIndex = 0;
   /**
    * A quorum must match up to this index before clients are answered. Undefined once it has. At a start, this is the
@@ -98,12 +101,32 @@ export class History {
    * Compares the digest on a message, and returns whether the message may be processed. Raft assumes that committed
    * entries are equal, so it would mix two forked logs. The member that is ahead notices the fork at once.
    */
-  accepts({ kind, from, history }: PeerMessage): boolean {
+  accepts(message: PeerMessage): boolean {
+    const { kind, from, history } = message;
     if (kind === "call" || kind === "call-answer") return true;
     if (this.#parts.fence.reason !== undefined) return false;
     if (history === undefined) return true;
     const comparison = this.compare(from, history);
-    return (comparison === "unknown" ? this.differences.get(from)?.kind : comparison) !== "forked";
+    if (comparison !== "unknown") return comparison !== "forked";
+    if (this.differences.get(from)?.kind === "forked") return false;
+    if ((kind !== "read-index" && kind !== "propose") || !this.#mayLack(from, history.mark)) return true;
+    if (this.#held.length < heldMax) this.#held.push(message);
+    return false;
+  }
+
+  /**
+   * Whether this is a leader that may have been rolled back to before the peer's state. Neither can see that fork yet,
+   * and a peer that kept running would answer its clients from its own history.
+   */
+  #mayLack(id: MemberId, { index }: HistoryMark): boolean {
+    const { state, raft } = this.#parts;
+    const hasMatched = this.#evidenceOf(id).matchedAtMs > -Infinity;
+    return !hasMatched && index > state.appliedIndex && raft.briefStatus().role === "leader";
+  }
+
+  /** Removes the requests that wait for a comparison. They must be received again after entries were applied. */
+  takeHeld(): PeerMessage[] {
+    return this.#held.splice(0);
   }
 
   /** Compares and records a peer's history. If the peer is ahead, the result is "unknown" and is recorded later. */

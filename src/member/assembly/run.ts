@@ -50,7 +50,8 @@ export function startParts(member: ConnectedMember, core: Core, parts: MemberPar
   core.loop.wake();
 }
 
-function loopHostOf({ raft, loop, history, fatal }: Core, parts: MemberParts): LoopHost {
+function loopHostOf(core: Core, parts: MemberParts): LoopHost {
+  const { raft, loop, history, fatal } = core;
   const { router, applier, hub, reads, proposals, housekeeping, transfers, restore } = parts;
   return {
     submitQueued: () => router.submitQueued(),
@@ -60,6 +61,7 @@ function loopHostOf({ raft, loop, history, fatal }: Core, parts: MemberParts): L
     },
     applied(index) {
       history.applied();
+      for (const request of history.takeHeld()) receive(core, parts, request);
       hub.flush();
       reads.applied(index);
       if (proposals.sendable) loop.wake();
