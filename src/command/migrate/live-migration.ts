@@ -220,7 +220,9 @@ export class LiveMigration {
       else if (options.freezesSource && !this.#isFrozen && this.#rehearsals < rehearsalsMax)
         await this.#rehearse();
       else if (options.freezesSource && !this.#isFrozen) {
-        options.display.say("freezing the source: it rejects writes from now on");
+        options.display.say(
+          'freezing the source: it rejects writes from now on, with the error "corrupt cluster"',
+        );
         this.#isFrozen = true;
         await source.freeze(true);
       } else if (this.#isFrozen || askedAtMs >= changedAtMs + quietMs) {

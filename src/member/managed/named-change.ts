@@ -46,7 +46,9 @@ export function decideChange(change: NamedChange, facts: ChangeFacts): Update | 
   if (next.size > Math.max(record.size, clusterSizeMax))
     return { reason: "no-place", message: `the limit is ${clusterSizeMax} members; remove one first` };
   const reason =
-    add !== undefined && remove !== undefined ? `it replaces ${remove}` : `the intended size is ${next.size}`;
+    add !== undefined && remove !== undefined
+      ? `it replaces ${remove}`
+      : `an operator changed the intended size to ${next.size}`;
   return {
     record: shrinkingIfNeeded({ record: next, members }),
     step: {

@@ -78,9 +78,7 @@ export function unreachableVoters(facts: Facts): Waiting | undefined {
   );
   if (silent.length === 0) return undefined;
   const names = silent.map(({ ID, name }) => name || hexId(ID)).sort(compareNames);
-  const message =
-    `unreachable: ${names.join(", ")}. Start these members, or replace them with members of the same ` +
-    "name; to shrink the cluster instead, run `keelson managed remove` or `keelson scale`";
+  const message = `unreachable: ${names.join(", ")}. Start, replace or remove these members`;
   return { reason: "unreachable", message };
 }
 

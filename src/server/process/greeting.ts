@@ -54,7 +54,8 @@ function access(options: ServerOptions, hasUsers: boolean): string[] {
   const endpoints = [...options.listenClientEndpoints, ...options.listenClientHttpEndpoints];
   const open = endpoints.filter((endpoint) => !isLoopback(endpoint));
   const where = open.some(isUnspecified) ? "this machine" : open.map(({ url }) => url).join(" or ");
-  const someone = open.length === 0 ? "local programs only" : `anyone who can reach ${where}`;
+  const someone =
+    open.length === 0 ? "local programs only" : `${hasUsers ? "users" : "anyone"} who can reach ${where}`;
   const { clientTls } = options;
   const isLocked = clientTls?.needsClientCertificate === true && endpoints.every(hasTls);
   const isSecure = options.managed?.isSecure === true;

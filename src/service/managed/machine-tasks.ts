@@ -54,7 +54,7 @@ export function finishTasks(
   removed: string | undefined,
   added: string | undefined,
 ): MachineTask[] {
-  const { settings, members, size, usesDns } = cluster;
+  const { settings, members, size, usesDns, alike = [] } = cluster;
   const isService = deploymentOf(settings) === "systemd";
   const tasks: MachineTask[] = [];
   if (removed !== undefined) {
@@ -71,28 +71,33 @@ export function finishTasks(
         command: `docker compose rm --stop --force ${shellQuoted(removed)}`,
       });
     else tasks.push({ text: `Stop ${removed} if it is still running.` });
+    const paths = isService ? `, by default in \`${serviceDataDirectory}\` and \`/etc/keelson\`` : "";
     tasks.push({
-      text: `Erase the data, secrets and settings on ${removed}. With their old settings and no data, removed members could form a new cluster.`,
+      text: `Erase the data, secrets and settings on ${removed}${paths}. With their old settings and no data, removed members could form a new cluster.`,
     });
     if (usesDns)
       tasks.push({ text: `Delete ${removed} from the DNS records of ${valueOf(settings, "peers")}.` });
   }
   const flags = `--peers ${shellQuoted(peersOf(cluster))} --cluster-size ${size}`;
-  const isUpToDate = (name: string) => name === added && size > 1 && peerUrlFor(name, cluster) !== undefined;
+  const hasFlags =
+    valueOf(settings, "peers") === peersOf(cluster) && valueOf(settings, "cluster-size") === String(size);
+  const isUpToDate = (name: string) =>
+    (hasFlags && alike.includes(name)) ||
+    (name === added && size > 1 && peerUrlFor(name, cluster) !== undefined);
   const machines = members.flatMap(({ name }) => (isUpToDate(name) ? [] : name)).sort();
   const needsDowntime = members.length < 3;
   const why = "Recovery from a total loss requires current settings.";
-  tasks.push(
-    isService
-      ? {
-          text: `${why} ${needsDowntime ? "With fewer than 3 members, each restart interrupts writes. " : ""}Run this on ${machines.join(", ")}, one at a time:`,
-          command: `${install}${needsDowntime ? " --force" : ""} -- ${flags}`,
-          machines,
-        }
-      : { text: `${why} Use \`${flags}\` when you next restart each member.` },
-    { text: "Update the endpoints of your clients, including KEELSON_ENDPOINTS." },
-  );
-  return tasks;
+  if (machines.length > 0)
+    tasks.push(
+      isService
+        ? {
+            text: `${why} ${needsDowntime ? "With fewer than 3 members, each restart interrupts writes. " : ""}Run this on ${machines.join(", ")}, one at a time:`,
+            command: `${install}${needsDowntime ? " --force" : ""} -- ${flags}`,
+            machines,
+          }
+        : { text: `${why} Use \`${flags}\` when you next restart each member.` },
+    );
+  return [...tasks, { text: "Update the endpoints of your clients, including KEELSON_ENDPOINTS." }];
 }
 
 /** Undefined unless the members' peer URLs differ only in their names. The new member then finds its own address. */

@@ -17,6 +17,8 @@ export interface NewMembers {
 /** How this member was started. */
 export interface Model {
   readonly settings: readonly Setting[];
+  /** The members that are known to run with the same settings. */
+  readonly alike?: readonly string[];
   /** Whether `--peers` has a name that stands for several members. */
   readonly usesDns: boolean;
   /** The password files that `--apply-file` names. */

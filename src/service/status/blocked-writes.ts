@@ -19,7 +19,7 @@ const migrating: Obstacle = {
   sentence:
     "Read-only until cut-over. This cluster lags behind the source, so even linearizable reads may be stale.",
   reasons: [
-    "Complete the migration with keelson migrate --cut-over. If the source is lost, run: keelson migrate --release",
+    "Cut over in the running migration command, or repeat that command if it was interrupted. If the source is lost, run: keelson migrate --release",
   ],
 };
 

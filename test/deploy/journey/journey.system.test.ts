@@ -57,7 +57,7 @@ async function scheduleBackups({ site, apply, run }: Operator): Promise<void> {
 }
 
 async function encrypt({ site, on, run, untilSucceeds }: Operator): Promise<void> {
-  await run(manualBlock("encrypt backups"));
+  await run(manualBlock("backup identity") + manualBlock("encrypt backups"));
   const flag = quoted("encryption", "--encryption-key-file /etc/master.key");
   await installOnEach(
     site,

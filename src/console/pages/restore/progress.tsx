@@ -24,7 +24,7 @@ const words: Readonly<
     next: "Show preview",
   },
   "copy back": {
-    title: "Restoring keys",
+    title: "Key restore",
     failed: "The restore stopped. Some keys may have been written; run it again to restore the rest",
     next: "Compare again",
   },

@@ -85,7 +85,10 @@ async function replaceContent(
             </li>
             <li>Members, the backup schedule and protected prefixes are unchanged. Moments are deleted.</li>
           </ul>
-          <p>The current state is retained, so you can undo the restore until you confirm it.</p>
+          <p>
+            The current state is retained, so you can undo the restore afterward, until you confirm its
+            result.
+          </p>
         </Section>
         <div class="section">
           <Holdings request={request} facts={facts} counts={counts} />
