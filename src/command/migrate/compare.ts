@@ -19,13 +19,6 @@ export interface Comparison {
 /** Thrown when source and target differ. */
 export class HashesDiffer extends Error {
   override readonly name = "HashesDiffer";
-
-  constructor(revision: Revision, wanted: unknown, own: unknown, where = "the target") {
-    super(
-      `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
-        "target. Migrate again to a new target, and make sure that no other client writes to it",
-    );
-  }
 }
 
 /** Computes one SHA-256 over all keys, with their values and leases. `withRevisions` also includes their revisions. */
@@ -64,6 +57,8 @@ interface Proof {
   readonly hash: string | undefined;
   /** Where the history in a HashKV starts. */
   readonly compactedRevision?: Revision;
+  /** The bulk was compared with the source's snapshot only. */
+  readonly isFromSnapshot?: boolean;
   /** The members of the target for which this holds. Empty if the keys were read from any member. */
   readonly members: readonly string[];
 }
@@ -121,6 +116,8 @@ export class Comparer {
       ownRevision: revision,
       members,
       hash: undefined,
+      compactedRevision: snapshot.compactedRevision,
+      isFromSnapshot: true,
     };
   }
 
@@ -179,23 +176,40 @@ export class Comparer {
       return answer?.compactedRevision === compactedRevision ? String(answer.hash) : undefined;
     };
     display.say(
-      `hashing revision ${proof.revision} for the result; clients need not wait, and Ctrl+C skips it`,
+      `hashing revision ${proof.revision} as a final check; clients need not wait, but keep the source running`,
     );
     let reason = "the history was compacted after the cut-over";
     const failed = (error: unknown) => void (reason = messageOf(error));
-    const wanted = await hashAt(source, proof.revision).catch(failed);
-    const own =
-      byKeys && wanted !== undefined ? wanted : await hashAt(store, proof.ownRevision).catch(failed);
-    const hash = wanted ?? own;
-    if (own !== undefined && own !== hash) throw new HashesDiffer(proof.revision, wanted, own);
+    const fromSource = hashAt(source, proof.revision).catch(failed);
+    const isEnough = !proof.isFromSnapshot && (await fromSource) !== undefined;
+    const own = await (isEnough ? fromSource : hashAt(store, proof.ownRevision).catch(failed));
+    const wanted = await fromSource;
+    const hash = own ?? wanted;
+    if (wanted !== undefined && wanted !== hash) {
+      if ((await source.count(proof.revision).catch(failed)) !== 0)
+        throw new HashesDiffer(
+          `the hashes differ at revision ${proof.revision}: ${wanted} at the source, ${own} at the target. Stop the ` +
+            "clients and keep both clusters: the source is right up to that revision, and only the target has any later writes",
+        );
+      reason = "the hash of an etcd without keys changes while it compacts";
+    }
     if (hash === undefined)
       display.say(`warning: the migration succeeded, but its result has no hash: ${reason}`);
+    else if (proof.isFromSnapshot && wanted !== own)
+      display.say(
+        `warning: the target matches the source's snapshot and later writes, but the final check was skipped: ${reason}`,
+      );
     return hash;
   }
 
   async #compareAll(): Promise<Proof | undefined> {
     const { source, store, target, display } = this;
     const { revision } = target;
+    const differ = (where: string, own: unknown, wanted: unknown) =>
+      new HashesDiffer(
+        `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
+          "target. Migrate again to a new target, and make sure that no other client writes to it",
+      );
     this.#unreachable.clear();
     if (target.isExact) {
       display.say(`comparing hashkv at revision ${revision}`);
@@ -208,7 +222,7 @@ export class Comparer {
         (own) => own.compactRevision <= compactedRevision,
       );
       const other = hashes.find((own) => own.hash !== hash);
-      if (other !== undefined) throw new HashesDiffer(revision, hash, other.hash, other.endpoint);
+      if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
       const comparison = { comparedBy: "hashkv" } as const;
       const members = hashes.map(({ endpoint }) => endpoint);
       if (members.length > 0)
@@ -231,7 +245,7 @@ export class Comparer {
         ]),
       "keys",
     );
-    if (own !== hash) throw new HashesDiffer(revision, hash, own);
+    if (own !== hash) throw differ("the target", own, hash);
     return {
       comparison: { comparedBy: "keys" },
       hash,

@@ -4,7 +4,7 @@ import type { GrpcClient } from "../../../src/client/grpc-client";
 import { chooseTarget } from "../../../src/command/migrate/choose-target";
 import { Comparer, HashesDiffer, hashOfKeys } from "../../../src/command/migrate/compare";
 import { hashOfSnapshot } from "../../../src/command/migrate/hash-snapshot";
-import { LiveMigration } from "../../../src/command/migrate/live-migration";
+import { LiveMigration, type LiveMigrationOptions } from "../../../src/command/migrate/live-migration";
 import { takeSnapshot } from "../../../src/command/migrate/source";
 import { Store } from "../../../src/command/migrate/store";
 import type { Display, Target } from "../../../src/command/migrate/target";
@@ -13,6 +13,13 @@ import { scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { bytes, hashOf, put, Stage, valuesOf } from "./support";
 
 const display: Display = { say() {}, during: (_line, work) => work(() => {}) };
+const options: LiveMigrationOptions = {
+  display,
+  freezesSource: true,
+  takeSnapshot: (of, progress) => takeSnapshot(of, scratchDir("snapshot"), progress),
+  following() {},
+  isToldToCutOver: () => true,
+};
 const storeOf = (...endpoints: string[]) => new Store("--from", { endpoints }, new AbortController().signal);
 const quickEtcd = () => startEtcd({ flags: ["--heartbeat-interval=10", "--election-timeout=100"] });
 
@@ -49,12 +56,10 @@ test.concurrent.each([
       asked.length = 0;
     };
     using target = await (await chooseTarget(source, store, { display })).open();
+    const said: string[] = [];
     const migration = new LiveMigration(source, store, target, {
-      display,
-      freezesSource: true,
-      takeSnapshot: (of, progress) => takeSnapshot(of, scratchDir("snapshot"), progress),
-      following() {},
-      isToldToCutOver: () => true,
+      ...options,
+      display: { ...display, say: (line) => void said.push(line) },
     });
     expect(await migration.run()).toMatchObject({ comparedBy, revision: 15, leases: 10 });
     expect(asked.filter((name) => /hashKV|all keys|TimeToLive/.test(name))).toEqual([
@@ -74,6 +79,7 @@ test.concurrent.each([
     for (const side of [client, copy]) {
       const { revision } = (await put(side, "later")).header!;
       expect(await migration.finalHash()).toBe(hash);
+      expect(said.at(-1)!.includes("final check was skipped")).toBe(comparedBy === "hashkv" && side === copy);
       await side.call("compact", { revision: comparedBy === "keys" ? revision : 14n });
     }
     expect(await migration.finalHash()).toBeUndefined();
@@ -114,6 +120,23 @@ test.concurrent("a snapshot has etcd's hash and key count, also after deletes an
   }
 });
 
+test.concurrent("the unsettled hash of a source without keys is no difference", async () => {
+  await using stage = new Stage();
+  const [from, to] = await Promise.all([stage.own(quickEtcd()), stage.own(startKeelson())]);
+  const client = stage.client(from.url);
+  await put(client, "a");
+  await client.call("deleteRange", { key: bytes("a") });
+  await client.call("compact", { revision: 1n, physical: true });
+  using source = storeOf(from.url);
+  using store = storeOf(to.url);
+  using target = await (await chooseTarget(source, store, { display })).open();
+  const migration = new LiveMigration(source, store, target, options);
+  await migration.run();
+  const call = source.call.bind(source);
+  source.call = async (name, request) => ({ ...(await call(name, request)), hash: 1 });
+  expect(await migration.finalHash()).toBe(String((await hashOf(stage.client(to.url))).hash));
+});
+
 const withOtherValue = (row: EtcdRow) => ({
   ...row,
   record: Buffer.from(row.record).fill("?", row.record.length - 1),
@@ -133,16 +156,13 @@ test.concurrent.each<[string, (rows: EtcdRow[], pass: number) => EtcdRow[], isCu
   using store = storeOf(to.url);
   using target = await (await chooseTarget(source, store, { display })).open();
   const migration = new LiveMigration(source, store, target, {
-    display,
-    freezesSource: true,
+    ...options,
     async takeSnapshot(of, progress) {
       const snapshot = await takeSnapshot(of, scratchDir("snapshot"), progress);
       const rows = [...snapshot.rows()];
       let pass = 0;
       return Object.assign(snapshot, { rows: () => change(rows, pass++) });
     },
-    following() {},
-    isToldToCutOver: () => true,
   });
   expect(
     await migration
