@@ -31,6 +31,7 @@ export const fullOnlyPaths: readonly string[] = [
 
   // axe, and long sessions in a browser
   "test/console/activity",
+  "test/console/backups",
   "test/console/every-page",
   "test/console/executable",
   "test/console/growth",
@@ -38,6 +39,9 @@ export const fullOnlyPaths: readonly string[] = [
   "test/console/key-tools",
   "test/console/keys-browser",
   "test/console/member-changes",
+  "test/console/membership",
+  "test/console/partial-updates",
+  "test/console/quotas",
   "test/console/snapshot-browser",
   "test/console/space",
   "test/console/users",
@@ -54,6 +58,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/faults/overload",
   "test/faults/restore.",
   "test/faults/trial-restore",
+  "test/rest/backup-commands",
   "test/terminal/demo",
   "test/terminal/etcdctl",
   "test/terminal/variables",
