@@ -189,7 +189,7 @@ export class Comparer {
       if ((await source.count(proof.revision).catch(failed)) !== 0)
         throw new HashesDiffer(
           `the hashes differ at revision ${proof.revision}: ${wanted} at the source, ${own} at the target. Stop the ` +
-            "clients and keep both clusters: the source is right up to that revision, and only the target has any later writes",
+            "clients and keep both clusters: the source is right up to that revision, and later writes exist only on the target",
         );
       reason = "the hash of an etcd without keys changes while it compacts";
     }

@@ -48,7 +48,7 @@ export function decideChange(change: NamedChange, facts: ChangeFacts): Update | 
   const reason =
     add !== undefined && remove !== undefined
       ? `it replaces ${remove}`
-      : `an operator changed the intended size to ${next.size}`;
+      : `the intended size becomes ${next.size}`;
   return {
     record: shrinkingIfNeeded({ record: next, members }),
     step: {

@@ -67,6 +67,12 @@ test("under systemd, the commands install, stop and update the service", () => {
   ]);
 });
 
+test("the last step names the secrets that are left on the old and the new machine", () => {
+  const removal = plan({ remove: "db-2" }, `${secure} s --encryption-key-file /key`);
+  expect(removal.finish[1]!.text).toContain("master key");
+  expect(plan({ add: "db-3" }, service).finish[0]!.text).toContain("home directory on db-3");
+});
+
 test.each([
   [["db-1.example"], "db-1.example,db-4.example --cluster-size 2"],
   [["10.0.0.1"], "https://10.0.0.1:2380 --cluster-size 2"],

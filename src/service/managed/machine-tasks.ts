@@ -72,12 +72,17 @@ export function finishTasks(
       });
     else tasks.push({ text: `Stop ${removed} if it is still running.` });
     const paths = isService ? `, by default in \`${serviceDataDirectory}\` and \`/etc/keelson\`` : "";
+    const key = valueOf(settings, "encryption-key-file") ? ", and its master key file" : "";
     tasks.push({
-      text: `Erase the data, secrets and settings on ${removed}${paths}. With their old settings and no data, removed members could form a new cluster.`,
+      text: `Erase the data, secrets and settings on ${removed}${paths}${key}. With their old settings and no data, removed members could form a new cluster.`,
     });
     if (usesDns)
       tasks.push({ text: `Delete ${removed} from the DNS records of ${valueOf(settings, "peers")}.` });
   }
+  if (isService && added !== undefined)
+    tasks.push({
+      text: `In your home directory on ${added}, delete the secrets that the installation has copied to \`/etc/keelson\`.`,
+    });
   const flags = `--peers ${shellQuoted(peersOf(cluster))} --cluster-size ${size}`;
   const hasFlags =
     valueOf(settings, "peers") === peersOf(cluster) && valueOf(settings, "cluster-size") === String(size);
