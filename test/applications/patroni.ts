@@ -81,7 +81,9 @@ export async function startPatroni(
   async function replicates(): Promise<void> {
     await eventually("there is a primary and a replica", async () => {
       if (await replica.is("primary")) [primary, replica] = [replica, primary];
-      return (await primary.is("primary")) && replica.is("replica");
+      if (!(await primary.is("primary")) || !(await replica.is("replica"))) return false;
+      // Patroni reports a primary before PostgreSQL has finished its promotion.
+      return primary.sql("select pg_is_in_recovery()") === "f";
     });
     primary.sql("insert into writes default values");
     rows++;
