@@ -52,7 +52,8 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
     answerAppend(core, message.from, true, log.commit, 0, 0);
     return;
   }
-  // Even a committed entry can differ, if the disks of a majority were rolled back. Its term may be unknown after a start.
+  // Check the term at the commit index too: it can differ if a majority's disks were rolled back. After a restart, that
+  // term may not be loaded, and is assumed to match.
   const ownTerm = log.term(previousIndex) ?? (previousIndex === log.commit ? previousTerm : undefined);
   if (ownTerm !== previousTerm) {
     refuseAppend(core, message);

@@ -57,7 +57,7 @@ interface Proof {
   readonly hash: string | undefined;
   /** Where the history in a HashKV starts. */
   readonly compactedRevision?: Revision;
-  /** The bulk was compared with the source's snapshot only. */
+  /** True if the initial copy was verified against a snapshot instead of the source's HashKV. */
   readonly isFromSnapshot?: boolean;
   /** The members of the target for which this holds. Empty if the keys were read from any member. */
   readonly members: readonly string[];
@@ -92,7 +92,7 @@ export class Comparer {
     return this.#proof?.comparison;
   }
 
-  /** Compares the target with the snapshot that it was filled from. In any doubt, the next {@link compare} asks the source. */
+  /** Compares the target with the snapshot that it was filled from. On a mismatch, {@link compare} uses the source's HashKV. */
   async compareSnapshot(snapshot: SourceSnapshot): Promise<void> {
     const { source, display } = this;
     const { revision } = this.target;
@@ -107,7 +107,7 @@ export class Comparer {
     this.#unreachable.clear();
     const hashes = await this.#hashesOfMembers();
     if (hashes.length === 0 || hashes.some(({ hash }) => hash !== wanted.hash)) return;
-    // The source's own count does not depend on how the snapshot was read.
+    // The copy and the hash use the same snapshot reader. The source's key count detects keys that it skipped.
     if ((await source.count(revision)) !== wanted.keys) return;
     const members = hashes.map(({ endpoint }) => endpoint);
     this.#proof = {
@@ -176,7 +176,7 @@ export class Comparer {
       return answer?.compactedRevision === compactedRevision ? String(answer.hash) : undefined;
     };
     display.say(
-      `hashing revision ${proof.revision} as a final check; clients need not wait, but keep the source running`,
+      `hashing revision ${proof.revision} as a final check; keep the source running until it completes`,
     );
     let reason = "the history was compacted after the cut-over";
     const failed = (error: unknown) => void (reason = messageOf(error));
@@ -189,9 +189,9 @@ export class Comparer {
       if ((await source.count(proof.revision).catch(failed)) !== 0)
         throw new HashesDiffer(
           `the hashes differ at revision ${proof.revision}: ${wanted} at the source, ${own} at the target. Stop the ` +
-            "clients and keep both clusters: the source is right up to that revision, and later writes exist only on the target",
+            "clients and keep both clusters: writes after the cut-over exist only on the target",
         );
-      reason = "the hash of an etcd without keys changes while it compacts";
+      reason = "the source has no keys, so its hash is unreliable during compaction";
     }
     if (hash === undefined)
       display.say(`warning: the migration succeeded, but its result has no hash: ${reason}`);

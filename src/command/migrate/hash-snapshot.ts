@@ -8,7 +8,7 @@ import type { SourceSnapshot } from "./target";
 
 const sliceRows = 2_000;
 
-/** Reads the snapshot twice, and awaits `pause` between slices. See `HashRun` for the rules. */
+/** Reads the snapshot twice, and awaits `pause` between slices. It must hash the same rows as `HashRun`. */
 export async function hashOfSnapshot(
   snapshot: SourceSnapshot,
   pause: () => Promise<void>,

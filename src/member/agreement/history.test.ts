@@ -196,7 +196,7 @@ test("a member that kept running answers nothing through a leader that was rolle
   }
   network.filter = ({ from, to }) => from !== kept.id && to !== kept.id;
   clock.settle(Promise.all(older.map((node) => cluster.open(node).ready())));
-  // Prolongs the moment in which the leader's digest does not show the fork yet.
+  // Hide the leader's digests and entries, so that the follower cannot detect the fork itself.
   network.filter = (message) =>
     message.to !== kept.id || (message.kind !== "append" && delete message.history);
   const leader = cluster.leader();

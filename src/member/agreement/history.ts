@@ -40,7 +40,7 @@ class Evidence {
 
 /** Matches and differences are forgotten after this many election timeouts, unless they are seen again. */
 const evidenceTimeouts = 3;
-/** Further requests are dropped, as if the network had lost them. */
+/** The maximum number of requests that are held until histories are compared. Excess requests are dropped. */
 const heldMax = 256;
 
 export class History {
@@ -115,8 +115,8 @@ export class History {
   }
 
   /**
-   * Whether this is a leader that may have been rolled back to before the peer's state. Neither can see that fork yet,
-   * and a peer that kept running would answer its clients from its own history.
+   * True if this member is the leader and cannot yet verify that its log contains the peer's applied entries. If the
+   * leader's disk was rolled back, answering would let the peer serve clients from a diverged history.
    */
   #mayLack(id: MemberId, { index }: HistoryMark): boolean {
     const { state, raft } = this.#parts;
@@ -124,7 +124,7 @@ export class History {
     return !hasMatched && index > state.appliedIndex && raft.briefStatus().role === "leader";
   }
 
-  /** Removes the requests that wait for a comparison. They must be received again after entries were applied. */
+  /** Returns and clears the requests that {@link accepts} has held. The caller redelivers them after applying entries. */
   takeHeld(): PeerMessage[] {
     return this.#held.splice(0);
   }

@@ -17,7 +17,7 @@ export interface NewMembers {
 /** How this member was started. */
 export interface Model {
   readonly settings: readonly Setting[];
-  /** The members that are known to run with the same settings. */
+  /** The names of the members whose settings match this member's. */
   readonly alike?: readonly string[];
   /** Whether `--peers` has a name that stands for several members. */
   readonly usesDns: boolean;

@@ -19,7 +19,7 @@ const migrating: Obstacle = {
   sentence:
     "Read-only until cut-over. This cluster lags behind the source, so even linearizable reads may be stale.",
   reasons: [
-    "Cut over in the running migration command, or repeat that command if it was interrupted. If the source is lost, run: keelson migrate --release",
+    "Complete the migration. If its command was interrupted, run it again. If the source is lost, run: keelson migrate --release",
   ],
 };
 
