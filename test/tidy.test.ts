@@ -154,6 +154,13 @@ test("only the client folder connects to servers", () => {
   expect(found.map(({ path }) => path)).toEqual([]);
 });
 
+/** Why: a copy that is off by one reports a quorum that Raft does not have. */
+test("only base/domain/majority.ts computes a majority", () => {
+  const counted = String.raw`\b(?:voter|member|initialCluster|founder)\w*(?:\.length)?`;
+  const halves = new RegExp(String.raw`${counted}(?: - 1\))? / 2\b|\b2 \* .* [<>]=? ${counted}`, "i");
+  expect(product.filter(({ text }) => halves.test(text)).map(({ path }) => path)).toEqual([]);
+});
+
 /** Why: unfinished work belongs into an issue, and a silenced checker checks nothing. */
 test("no markers of unfinished work, no silenced checks", () => {
   const marker =

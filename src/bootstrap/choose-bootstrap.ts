@@ -5,6 +5,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
+import { isMajority } from "../base/domain/majority";
 import { type ClusterId, hexId } from "../base/ids";
 import { foundCluster, type Founding, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, scratchName } from "../member/data-directory";
@@ -415,7 +416,7 @@ async function awaitFounders(options: BootstrapOptions, io: BootstrapIo): Promis
     const elsewhere = others.filter(({ peerUrls }) =>
       foreign.some(({ peerUrl }) => peerUrls.includes(peerUrl)),
     );
-    if (elsewhere.length < initialCluster.length / 2) return;
+    if (isMajority(initialCluster.length - elsewhere.length, initialCluster.length)) return;
     io.waiting(
       "waiting for the other initial members, which belong to a different cluster; --initial-cluster and " +
         "--initial-cluster-token must be the same on all members. To add a member to a running cluster, " +

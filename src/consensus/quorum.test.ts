@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { majorityOf } from "../base/domain/majority";
 import type { MemberId } from "../base/ids";
-import { isAlone, majority, quorumHolds, quorumIndex, voteResult, type Voters } from "./quorum";
+import { isAlone, quorumHolds, quorumIndex, voteResult, type Voters } from "./quorum";
 
 // Slow second implementations to compare with, written as the definitions say.
 
@@ -60,7 +61,7 @@ describe("quorum", () => {
 
   test("majorities of sets that differ by one member share a member", () => {
     for (let count = 1; count < 50; count++)
-      expect(majority(count) + majority(count + 1)).toBeGreaterThan(count + 1);
+      expect(majorityOf(count) + majorityOf(count + 1)).toBeGreaterThan(count + 1);
   });
 
   test("an empty voter set wins no election and commits nothing", () => {

@@ -1,14 +1,10 @@
 /** Computes quorums. Members are added and removed one at a time, so a quorum is a majority of one set of voters. */
+import { majorityOf } from "../base/domain/majority";
 import type { LogIndex, MemberId } from "../base/ids";
 
 export type Voters = readonly MemberId[];
 
 type VoteResult = "won" | "lost" | "pending";
-
-/** How many of `count` make a majority. */
-export function majority(count: number): number {
-  return Math.floor(count / 2) + 1;
-}
 
 /** Whether `id` is the only voter. */
 export function isAlone(voters: Voters, id: MemberId): boolean {
@@ -24,7 +20,7 @@ export function quorumIndex(voters: Voters, matchOf: (id: MemberId) => LogIndex)
   if (voters.length === 0) return 0;
   if (voters.length === 1) return matchOf(voters[0]!);
   const matches = voters.map(matchOf).sort((a, b) => b - a);
-  return matches[majority(voters.length) - 1]!;
+  return matches[majorityOf(voters.length) - 1]!;
 }
 
 /**
@@ -32,7 +28,7 @@ export function quorumIndex(voters: Voters, matchOf: (id: MemberId) => LogIndex)
  * election is lost.
  */
 export function voteResult(voters: Voters, voteOf: (id: MemberId) => boolean | undefined): VoteResult {
-  const needed = majority(voters.length);
+  const needed = majorityOf(voters.length);
   let granted = 0;
   let refused = 0;
   for (const id of voters) {

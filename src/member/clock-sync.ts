@@ -4,6 +4,7 @@
  * records its times as uncertain. Members ask each other only after a leader change, and while there is a disagreement.
  */
 import { Type } from "@sinclair/typebox";
+import { isMajority, majorityOf } from "../base/domain/majority";
 import type { BriefStatus } from "../consensus/raft";
 import { recordsLevel } from "../base/feature-level";
 import { type MemberId, noMember } from "../base/ids";
@@ -168,14 +169,14 @@ export class ClockSync {
     const others = readings.flatMap((reading) => (typeof reading === "object" ? reading.wallOffsetMs : []));
     const ownMs = logClock.offsetMs();
     const all = [ownMs, ...others];
-    const quorum = Math.max(2, Math.floor(voters.length / 2) + 1);
+    const quorum = Math.max(2, majorityOf(voters.length));
     const majorityMs = [0, ...all].find((one) => all.filter((other) => isNear(one, other)).length >= quorum);
     const isBacked = majorityMs === undefined ? all.some((one) => isNear(one, 0)) : majorityMs === 0;
     if (isBacked) {
       // Older members count as agreeing. Otherwise no time could be restored during a rolling upgrade.
       const agreeing = all.filter((one) => isNear(one, 0)).length;
       const older = readings.filter((reading) => reading === "unsupported").length;
-      if (2 * (agreeing + older) > voters.length) this.#confirmedTerm = term;
+      if (isMajority(agreeing + older, voters.length)) this.#confirmedTerm = term;
       if (this.#confirmedTerm !== term) return this.#doubt(all.filter((one) => !isNear(one, 0)));
       this.#close();
       this.#agreedAtMs = logClock.nowMs();

@@ -8,6 +8,7 @@
  * revision. A hash does not depend on how far physical compaction has progressed.
  */
 import { Type } from "@sinclair/typebox";
+import { isMajority } from "../base/domain/majority";
 import { isRefusal, refuse } from "../base/errors";
 import { digestLevel } from "../base/feature-level";
 import { hexId, type MemberId, type Revision } from "../base/ids";
@@ -113,7 +114,7 @@ export function compareHashes(hashes: readonly MemberHash[], members: number): V
   for (const history of new Set(hashes.map(historyOf))) {
     const alike = [...groups].filter(([name]) => name.startsWith(`${history} `)).map(([, ids]) => ids);
     if (alike.length === 1) continue;
-    const majority = alike.find((ids) => ids.length > members / 2);
+    const majority = alike.find((ids) => isMajority(ids.length, members));
     const others = alike.filter((ids) => ids !== majority).flat();
     if (majority !== undefined) return { kind: "deviants", ids: others };
     differing.push(...others);
@@ -125,7 +126,7 @@ export function compareHashes(hashes: readonly MemberHash[], members: number): V
 function majorityAgrees(hashes: readonly MemberHash[], members: number): boolean {
   return hashes.some((one) => {
     const alike = hashes.filter((other) => other.hash === one.hash && historyOf(other) === historyOf(one));
-    return alike.length > members / 2;
+    return isMajority(alike.length, members);
   });
 }
 

@@ -1,4 +1,5 @@
 /** Decides whether `--force-new-cluster-on` may take effect, and whose writes a forced recovery has left behind. */
+import { isMajority } from "../../base/domain/majority";
 import type { Waiting } from "../../member/managed/protocol";
 import type { Fork } from "../../state/managed-record";
 import type { Hello, LogEnd } from "./messages";
@@ -29,7 +30,7 @@ export function forceRefusal(clusterId: string, end: LogEnd, { answers }: Survey
     );
   }
   const voters = peers.filter(({ peerUrls, voterUrls }) => voterUrls.some((url) => peerUrls.includes(url)));
-  if (voters.some(({ voterUrls }) => voters.length > voterUrls.length / 2)) {
+  if (voters.some(({ voterUrls }) => isMajority(voters.length, voterUrls.length))) {
     return refusal(
       `would split the cluster, which had a quorum (${voters.map(({ name }) => name).join(", ")}) when this ` +
         "member started; remove the flag and restart",

@@ -2,6 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { isMajority } from "../../base/domain/majority";
 import type { Environment } from "../../config/parse";
 import { DemoMember, type MemberListener } from "./member";
 
@@ -109,7 +110,7 @@ export class DemoCluster {
   }
 
   get hasQuorum(): boolean {
-    return this.running.length > this.members.length / 2;
+    return isMajority(this.running.length, this.members.length);
   }
 
   async start(members = this.members): Promise<void> {

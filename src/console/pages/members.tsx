@@ -1,5 +1,6 @@
 /** @jsxImportSource #console */
 /** The list of all members with their replication state, and a link to add one. */
+import { majorityOf } from "../../base/domain/majority";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { followerOf, isFresh, stateLabels, stateOf, stateTones } from "../../service/status/member-state";
 import { Section } from "../components/boxes";
@@ -159,7 +160,7 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
   const voters = view.members.filter(({ learner }) => !learner);
   const learners = view.members.length - voters.length;
   const answering = voters.filter(isFresh).length;
-  const quorum = Math.floor(voters.length / 2) + 1;
+  const quorum = majorityOf(voters.length);
   const newest = Math.max(...view.members.map(({ newestLevel }) => newestLevel ?? 0));
   const pending = view.members.filter(({ newestLevel }) => (newestLevel ?? newest) < newest);
   return (

@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** Pages that change the membership. Each first shows how the change affects the quorum. */
 import { create } from "@bufbuild/protobuf";
+import { majorityOf } from "../../base/domain/majority";
 import {
   MemberAddRequestSchema,
   MemberPromoteRequestSchema,
@@ -553,7 +554,7 @@ const doMoveLeader: Action = {
  */
 function votersNow(members: readonly { readonly isLearner: boolean }[]): string {
   const voters = members.filter(({ isLearner }) => !isLearner).length;
-  return `The cluster has ${plural(voters, "voting member")}; quorum is ${Math.floor(voters / 2) + 1}.`;
+  return `The cluster has ${plural(voters, "voting member")}; quorum is ${majorityOf(voters)}.`;
 }
 
 export const membershipPages: readonly Page[] = [

@@ -1,5 +1,6 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
+import { majorityOf } from "../../base/domain/majority";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import { replaceAdvice } from "../../service/status/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
@@ -418,7 +419,7 @@ function ClusterFacts({
           <Live id="counts">
             {plural(voters, "voting member")}
             {learners > 0 && `, ${plural(learners, "learner")}`}
-            <span class="muted">{`, quorum ${Math.floor(voters / 2) + 1}`}</span>
+            <span class="muted">{`, quorum ${majorityOf(voters)}`}</span>
           </Live>
         </Fact>
         <Fact label="Version">

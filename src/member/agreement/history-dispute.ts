@@ -5,6 +5,7 @@
  */
 import { type Static, Type } from "@sinclair/typebox";
 import { type Condition, failed, notChecked, overdue, verified } from "../../base/domain/condition";
+import { isMajority } from "../../base/domain/majority";
 import { hexId, type MemberId } from "../../base/ids";
 import type { Clock } from "../../base/ports";
 import type { Raft } from "../../consensus/raft";
@@ -101,7 +102,7 @@ export class HistoryDispute {
     );
     const marks = voters.map((id, at) => (id === self ? history.own : responses[at]?.history)?.mark);
     const rounds = this.#rounds;
-    rounds.outvoted = against.length > voters.length / 2 ? rounds.outvoted + 1 : 0;
+    rounds.outvoted = isMajority(against.length, voters.length) ? rounds.outvoted + 1 : 0;
     rounds.split = isSplit(marks) ? rounds.split + 1 : 0;
     rounds.unconfirmed = history.isConfirmed() ? 0 : rounds.unconfirmed + 1;
     if (rounds.outvoted >= repetitions) fence.raise(reasonOf(against[0]!));
@@ -171,7 +172,7 @@ export class HistoryDispute {
 function isSplit(marks: readonly (HistoryMark | undefined)[]): boolean {
   if (marks.some((mark) => mark === undefined || mark.index !== marks[0]!.index)) return false;
   const groups = Map.groupBy(marks, (mark) => `${mark!.entries} ${mark!.outcomes}`);
-  return groups.size > 1 && groups.values().every(({ length }) => length <= marks.length / 2);
+  return groups.size > 1 && groups.values().every(({ length }) => !isMajority(length, marks.length));
 }
 
 function reasonOf({ kind, index }: Difference): string {

@@ -2,6 +2,7 @@
  * Collects evidence that this member has applied the same entries as a quorum, with the same outcomes. Every message
  * except calls carries the digest of its sender, and the receiver compares it once it has applied the same index.
  */
+import { majorityOf } from "../../base/domain/majority";
 import type { LogIndex, MemberId } from "../../base/ids";
 import type { Clock } from "../../base/ports";
 import type { Raft } from "../../consensus/raft";
@@ -192,7 +193,7 @@ export class History {
     const matched = voters
       .map((id) => (id === self ? state.appliedIndex : (this.#evidence.get(id)?.matchedIndex ?? 0)))
       .sort((a, b) => b - a);
-    this.#agreedIndex = matched[Math.floor(voters.length / 2)] ?? 0;
+    this.#agreedIndex = matched[majorityOf(voters.length) - 1] ?? 0;
     // A follower hears only from the leader, so it relies on the leader's comparisons with the others.
     for (const { matchedIndex, agreedIndex } of this.#evidence.values())
       this.#agreedIndex = Math.max(this.#agreedIndex, Math.min(matchedIndex, agreedIndex));

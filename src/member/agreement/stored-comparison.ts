@@ -2,6 +2,7 @@
  * On the leader: collects the hashes of all members' stored state at one applied index, and sends each member its
  * verdict. The index is the leader's last one, which no member has passed yet, so a comparison needs no log entry.
  */
+import { isMajority } from "../../base/domain/majority";
 import { isRefusal, messageOf } from "../../base/errors";
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import { OncePerMinute } from "../../base/log";
@@ -45,8 +46,8 @@ export function verdictsOf(
   voters: readonly MemberId[],
 ): Map<MemberId, StoredVerdict> {
   const votes = voters.map((id) => responses.get(id)).filter((hashes) => hashes !== undefined);
-  const majority = votes.find(
-    (one) => votes.filter((other) => differingParts(one, other).length === 0).length > voters.length / 2,
+  const majority = votes.find((one) =>
+    isMajority(votes.filter((other) => differingParts(one, other).length === 0).length, voters.length),
   );
   const verdicts = new Map<MemberId, StoredVerdict>();
   for (const [id, hashes] of responses) {

@@ -1,4 +1,5 @@
 /** What the leader knows when it decides a step, and the questions that several decisions ask. */
+import { isMajority } from "../../base/domain/majority";
 import { hexId, type MemberId } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
@@ -117,11 +118,11 @@ export function namesakesOf(
   );
 }
 
-export function isMajority(voters: readonly MemberRecord[], counts: (id: MemberId) => boolean): boolean {
-  return voters.filter(({ ID }) => counts(ID)).length > voters.length / 2;
+export function hasQuorum(voters: readonly MemberRecord[], counts: (id: MemberId) => boolean): boolean {
+  return isMajority(voters.filter(({ ID }) => counts(ID)).length, voters.length);
 }
 
 /** Whether a majority of all voters, not counting `id`, has just answered. */
 export function hasQuorumWithout(facts: Facts, id: MemberId | undefined): boolean {
-  return isMajority(votersOf(facts), (voter) => voter !== id && facts.isResponsive(voter));
+  return hasQuorum(votersOf(facts), (voter) => voter !== id && facts.isResponsive(voter));
 }

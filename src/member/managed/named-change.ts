@@ -4,7 +4,7 @@ import {
   awaitedNames,
   type Facts,
   isExcluded,
-  isMajority,
+  hasQuorum,
   placesOf,
   surplusOf,
   type Update,
@@ -118,7 +118,7 @@ function quorumLoss({ add, remove }: NamedChange, facts: ChangeFacts): Waiting |
     return undefined;
   const rest = voters.filter((voter) => voter !== old);
   // A member that is stopped for a repair counts for the quorum until its removal is committed.
-  if (isMajority(add === remove ? voters : rest, (id) => id !== old.ID && facts.isResponsive(id)))
+  if (hasQuorum(add === remove ? voters : rest, (id) => id !== old.ID && facts.isResponsive(id)))
     return undefined;
   const down = rest.flatMap(({ ID, name }) => (facts.isResponsive(ID) ? [] : name));
   const fix = down.length === 0 ? "add another member" : `start or remove ${down.join(", ")}`;

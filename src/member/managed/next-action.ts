@@ -15,7 +15,7 @@ import {
   hasQuorumWithout,
   idOf,
   isExcluded,
-  isMajority,
+  hasQuorum,
   memberOf,
   namesakesOf,
   type Place,
@@ -166,7 +166,7 @@ function advanceLearner(join: Join, facts: Facts): Action {
   const id = learner.ID;
   // Peers recognise a member that has lost its data only once it has published itself (`member/connect.ts`).
   const isReady = learner.name !== "" && facts.isInSync(id);
-  if (isReady && isMajority([...votersOf(facts), learner], facts.isResponsive))
+  if (isReady && hasQuorum([...votersOf(facts), learner], facts.isResponsive))
     return { kind: "change", change: { type: "promote", id } };
   const isSilent = facts.silentMs(id) >= silentLearnerMs;
   if (!join.isSuspended && (isSilent || facts.stalledMs(id) >= stalledLearnerMs)) {
@@ -216,7 +216,7 @@ function shrink(surplus: readonly Place[], facts: Facts): Action {
   // Members that do not help the quorum go first.
   const next = surplus.findLast(({ member }) => !facts.isInSync(member!.ID)) ?? surplus.at(-1)!;
   const rest = voters.filter((voter) => voter !== next.member);
-  if (!isMajority(rest, facts.isInSync)) return blocked(`the cluster would lose quorum without ${next.name}`);
+  if (!hasQuorum(rest, facts.isInSync)) return blocked(`the cluster would lose quorum without ${next.name}`);
   return remove(next, record);
 }
 

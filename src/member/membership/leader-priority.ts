@@ -3,6 +3,7 @@
  * itself to the leader, which decides. While all priorities are 0, no message is sent.
  */
 import { type Static, Type } from "@sinclair/typebox";
+import { isMajority } from "../../base/domain/majority";
 import { messageOf, StoreError } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { hexId, type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
@@ -210,7 +211,7 @@ export class LeaderPriority {
   #claimFromOlder(leader: MemberId, isFit: boolean): void {
     const { self, raft, calls, priority, electionTimeoutMs, linearizable } = this.#parts;
     const { voters } = raft.briefStatus().configuration;
-    const isEligible = isFit && voters.includes(self) && this.#reaches() > voters.length / 2;
+    const isEligible = isFit && voters.includes(self) && isMajority(this.#reaches(), voters.length);
     this.#noteEligible(isEligible ? [self] : []);
     if (!this.#isDue(self)) return;
     void this.#move(self, priority, 0, async () => {

@@ -2,6 +2,7 @@
  * Decides which membership changes are refused. The order of the checks and the errors match etcd (E16). The leader
  * runs the checks, because it knows best which members are connected and how much of the log they have.
  */
+import { majorityOf } from "../../base/domain/majority";
 import type { ProgressStatus } from "../../consensus/raft";
 import type { RefusalName } from "../../base/errors";
 import type { LogIndex, MemberId } from "../../base/ids";
@@ -70,10 +71,6 @@ function isStarted({ name }: MemberRecord): boolean {
   return name !== "";
 }
 
-function quorumOf(voters: number): number {
-  return Math.floor(voters / 2) + 1;
-}
-
 /** Counts the `members` that have been connected for at least `healthIntervalMs`. This member counts as connected. */
 function connected(members: readonly MemberRecord[], view: MembershipView): number {
   return members.filter(({ ID }) => {
@@ -93,8 +90,8 @@ function additionRefusal(
     // Adding a voter can raise the quorum while that voter is not running yet. So the voters that have started must
     // form the new quorum by themselves. A cluster with one voter is exempt, or it could never grow.
     const lone = voters.length === 1 && started === 1;
-    if (!isLearner && !lone && started < quorumOf(voters.length + 1)) return "memberNotEnoughStarted";
-    if (voters.length > 1 && connected(voters, view) < quorumOf(voters.length + 1)) return "unhealthy";
+    if (!isLearner && !lone && started < majorityOf(voters.length + 1)) return "memberNotEnoughStarted";
+    if (voters.length > 1 && connected(voters, view) < majorityOf(voters.length + 1)) return "unhealthy";
   }
   if (view.isRemoved(id)) return "memberNotFound";
   if (view.members.some(({ ID }) => ID === id)) return "memberExist";
@@ -117,7 +114,7 @@ function promotionRefusal(
     return "learnerNotReady";
   const voters = votersOf(view);
   // The learner itself counts as started.
-  if (strict && voters.filter(isStarted).length + 1 < quorumOf(voters.length + 1)) {
+  if (strict && voters.filter(isStarted).length + 1 < majorityOf(voters.length + 1)) {
     return "memberNotEnoughStarted";
   }
   return undefined;
@@ -132,10 +129,10 @@ function removalRefusal(
   if (strict && member?.isLearner !== true) {
     const voters = votersOf(view);
     const rest = voters.filter(({ ID }) => ID !== id);
-    if (rest.filter(isStarted).length < quorumOf(rest.length)) return "memberNotEnoughStarted";
+    if (rest.filter(isStarted).length < majorityOf(rest.length)) return "memberNotEnoughStarted";
     // A member that is down does not help the quorum, so it may be removed.
     const isDown = id !== view.self && view.activeSinceMs(id) === undefined;
-    if (!isDown && connected(voters, view) - 1 < 1 + Math.floor((voters.length - 1) / 2)) return "unhealthy";
+    if (!isDown && connected(voters, view) - 1 < majorityOf(voters.length - 1)) return "unhealthy";
   }
   // The last voter can never be removed, not even with --strict-reconfig-check=false.
   if (member !== undefined && !member.isLearner && votersOf(view).length === 1)

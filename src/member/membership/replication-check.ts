@@ -5,6 +5,7 @@
  * Resigning helps only if the others can elect a leader and commit without this one. So the leader first asks them
  * whether their disks are idle. If their disks are what holds up the commit, it stays and keeps serving reads.
  */
+import { isMajority } from "../../base/domain/majority";
 import type { Raft, Status } from "../../consensus/raft";
 import { messageOf } from "../../base/errors";
 import { hexId, noMember } from "../../base/ids";
@@ -100,7 +101,9 @@ export class ReplicationCheck {
     );
     const idle = asked.filter((_, at) => answers[at]!.status === "fulfilled" && answers[at]!.value);
     if (this.#currentStall() !== stall) return;
-    stall.confirmations = idle.length > status.configuration.voters.length / 2 ? stall.confirmations + 1 : 0;
+    stall.confirmations = isMajority(idle.length, status.configuration.voters.length)
+      ? stall.confirmations + 1
+      : 0;
     if (stall.confirmations < confirmationsNeeded) return;
     const nowMs = clock.monotonicMs();
     warn(

@@ -1,4 +1,5 @@
 /** etcd has three error messages for a proposal that timed out. This module chooses one by etcd's rules. */
+import { isMajority } from "../../base/domain/majority";
 import { type MemberId, noMember } from "../../base/ids";
 import type { Peers } from "../ports";
 import type { TimeoutReason } from "./proposals";
@@ -30,6 +31,7 @@ export function timeoutReason(submittedAtMs: number, facts: TimeoutFacts): Timeo
     return id === self || (sinceMs !== undefined && sinceMs <= submittedAtMs);
   };
   if (leader === noMember) return "timeout";
-  const heard = leader === self ? voters.filter(connected).length > voters.length / 2 : connected(leader);
+  const heard =
+    leader === self ? isMajority(voters.filter(connected).length, voters.length) : connected(leader);
   return heard ? "timeout" : "timeoutDueToConnectionLost";
 }

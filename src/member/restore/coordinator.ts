@@ -1,4 +1,5 @@
 /** Leads a restore through its steps, on the member that has the snapshot. `README.md` describes the steps. */
+import { isMajority } from "../../base/domain/majority";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
 import { accountingLevel, hardeningLevel } from "../../base/feature-level";
@@ -110,7 +111,7 @@ export class RestoreCoordinator {
       }
       const voters = members.filter(({ isLearner }) => !isLearner);
       const unreachable = voters.filter(({ progress }) => progress === undefined).map(({ name }) => name);
-      if (2 * unreachable.length >= voters.length)
+      if (!isMajority(voters.length - unreachable.length, voters.length))
         throw new Error(`no response from ${unreachable.join(", ")}`);
       const answers = members.flatMap(({ progress }) => progress ?? []);
       // Staging counts as the first half of the job, and applying the restore as the second.

@@ -8,6 +8,7 @@
  */
 import { Type } from "@sinclair/typebox";
 import { create } from "@bufbuild/protobuf";
+import { isMajority } from "../../base/domain/majority";
 import type { Raft } from "../../consensus/raft";
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import { type AlarmMember, AlarmMemberSchema, AlarmType } from "../../proto/gen/etcd/rpc_pb";
@@ -99,7 +100,7 @@ export class Shortage {
     const reachable = voters.filter((id) => id === self || this.#isReachable(id));
     const withSpace = reachable.filter((id) => !short.includes(id));
     const refused = this.#refusedFor.length > 0;
-    const suffice = withSpace.length > voters.length / 2;
+    const suffice = isMajority(withSpace.length, voters.length);
     this.#refuseFor(suffice ? [] : short);
     if (refused || this.#refusedFor.length > 0) this.#broadcast();
     if (suffice && isShort()) void this.stepDown();

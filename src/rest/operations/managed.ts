@@ -1,6 +1,7 @@
 /** Operations of managed mode: its state, its members, the intended size, pause and resume. */
 import { type Static, Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
+import { majorityOf } from "../../base/domain/majority";
 import { Cluster } from "../../proto/gen/etcd/rpc_pb";
 import type { ChangePlan } from "../../service/managed/change-plan";
 import { clusterSizeMax, managedSummaryOf, placeStates } from "../../service/managed/state";
@@ -109,7 +110,7 @@ export type ChangeJson = Static<typeof ChangeShape>;
 
 function changeAnswer(plan: ChangePlan, dryRun: boolean): Answer {
   const { size, previousSize, voters, down, isPaused: paused, warnings, start, finish } = plan;
-  const quorum = Math.floor(voters / 2) + 1;
+  const quorum = majorityOf(voters);
   return json(200, { dryRun, size, previousSize, voters, quorum, down, paused, warnings, start, finish });
 }
 

@@ -3,6 +3,7 @@
  * and whether all members have the same data.
  */
 import { emptyBytes } from "../../base/bytes";
+import { majorityOf } from "../../base/domain/majority";
 import { messageOf, type RefusalName, refusals, refuse } from "../../base/errors";
 import { hex16, type MemberId, noMember } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
@@ -178,7 +179,7 @@ export function adviceFor(
 }
 
 export function quorumView(voters: readonly string[], reachable: readonly string[]): QuorumView {
-  const quorum = Math.floor(voters.length / 2) + 1;
+  const quorum = majorityOf(voters.length);
   return { voters, quorum, reachable, spare: reachable.length - quorum };
 }
 

@@ -2,6 +2,7 @@
  * Sums up the state of the cluster in one word and one sentence. The result depends only on the members' status reports
  * and the other arguments. A report that is older than three seconds counts as missing.
  */
+import { majorityOf } from "../../base/domain/majority";
 import { plural, spanOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { ManagedState } from "../managed/state";
@@ -258,7 +259,7 @@ function judgeStarted({
   // Members that run in another cluster must be neither started nor given up as lost. The condition has the remedy.
   const hasForeignPeers = foreignPeersIn(conditions) !== undefined;
   const silent = members.filter((member) => !isFresh(member));
-  const quorum = Math.floor(voters.length / 2) + 1;
+  const quorum = majorityOf(voters.length);
   const spare = answering.length - quorum;
   const absences = silent.map((member) => `${unreachable([member])}.`);
   if (fenced.length > 0) absences.unshift(`${outOfService([], fenced)}.`);

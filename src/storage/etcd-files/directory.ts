@@ -3,6 +3,7 @@ import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
 import { crc32c } from "../../base/checksum";
+import { isMajority } from "../../base/domain/majority";
 import { hex16, hexId, type LogIndex, type MemberId } from "../../base/ids";
 import {
   MembershipChange_Type as ChangeType,
@@ -166,9 +167,9 @@ export function newestOf(directories: readonly EtcdDirectory[]): {
     throw new BadSnapshot(`${a} and ${b} belong to different clusters`);
   }
   const present = new Set(directories.map(({ log }) => log.memberId));
-  const isMajority = ({ voters }: Membership) =>
-    2 * voters.filter((id) => present.has(id)).length > voters.length;
-  return { newest, isCertain: newest.memberships.every(isMajority) };
+  const isCovered = ({ voters }: Membership) =>
+    isMajority(voters.filter((id) => present.has(id)).length, voters.length);
+  return { newest, isCertain: newest.memberships.every(isCovered) };
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Examines a running cluster, using the status that its members report. */
+import { spareOf } from "../../../base/domain/majority";
 import { plural } from "../../../base/text/format";
 import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/loopback";
 import { type Deployment, recoveryAdvice } from "../advice";
@@ -32,7 +33,7 @@ function quorum(
   const voters = members.filter(({ learner }) => !learner);
   const silent = members.filter(({ figures }) => figures === null);
   const answering = voters.filter((voter) => voter.figures !== null && voter.fenced !== true).length;
-  const spare = answering - Math.floor(voters.length / 2) - 1;
+  const spare = spareOf(answering, voters.length);
   const text = `${outOfService(silent, fenced)}, leaving ${answering} of ${plural(voters.length, "voting member")}`;
   if (spare < 0)
     return fail(

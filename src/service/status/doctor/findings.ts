@@ -1,5 +1,6 @@
 /** Checks of `keelson doctor` that are used for both running clusters and data directories. */
 import { backupProblemTexts } from "../../../backup/health";
+import { spareOf } from "../../../base/domain/majority";
 import {
   bytesOf,
   countOf,
@@ -168,7 +169,7 @@ export function judgeVoters(voters: number, deployment: Deployment): Finding {
   const text =
     voters === 1
       ? "Single member: no redundancy."
-      : `Can lose ${Math.floor((voters - 1) / 2)} of ${voters} voting members.`;
+      : `Can lose ${spareOf(voters, voters)} of ${voters} voting members.`;
   if (voters < 3) return warn("quorum", text, growAdvice(deployment, voters));
   const fix = oddSizeAdvice(deployment);
   return voters % 2 === 0
