@@ -2,6 +2,7 @@
 import { refuse, StoreError } from "../../base/errors";
 import { hex16, hexId } from "../../base/ids";
 import { idIn, membersCalled } from "../../base/domain/member-names";
+import { urlFormProblemOf } from "../../base/net/peer-url";
 import type { Member, MemberListResponse, ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
 import { badArguments } from "./failure";
 import { listOrNull } from "./go-json";
@@ -46,11 +47,8 @@ function peerUrlsOf({ line }: Session): string[] {
   if (line.text("peer-urls") === "") throw badArguments("member peer urls not provided");
   const urls = line.text("peer-urls").split(",");
   for (const url of urls.map((one) => one.trim())) {
-    if (/^unixs?:/i.test(url)) continue;
-    const [, address, path] = /^https?:\/\/([^/]*)(.*)$/is.exec(url) ?? [];
-    if (address === undefined) throw new Error(`URL scheme must be http, https, unix, or unixs: ${url}`);
-    if (!/:\d*$/.test(address)) throw new Error(`URL address does not have the form "host:port": ${url}`);
-    if (path !== "") throw new Error(`URL must not contain a path: ${url}`);
+    const problem = urlFormProblemOf(url);
+    if (problem !== undefined) throw new Error(`${problem}: ${url}`);
   }
   return urls;
 }

@@ -9,6 +9,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { hex16 } from "../../base/ids";
+import { isPeerUrl } from "../../base/net/peer-url";
 import { Problem } from "../../api/http/problem";
 import { NoticeBox, Panel, Section } from "../components/boxes";
 import { Button } from "../components/button";
@@ -56,20 +57,16 @@ export function peerUrlsOf(text: string): {
   readonly urls: readonly string[];
   readonly problem: string | undefined;
 } {
-  const urls = text.split(/[\s,]+/).filter((url) => url !== "");
+  // The server's flags accept a final slash and any case in the scheme, but MemberAdd does not.
+  const urls = (text.match(/[^\s,]+/g) ?? []).map((url) =>
+    url.replace(
+      /^(https?)(:\/\/[^/]+)\/?$/i,
+      (_, scheme: string, rest: string) => scheme.toLowerCase() + rest,
+    ),
+  );
   if (urls.length === 0) return { urls, problem: "Enter the new member's peer URL." };
-  for (const url of urls) {
-    const parsed = URL.canParse(url) ? new URL(url) : undefined;
-    if (
-      parsed === undefined ||
-      !/^https?:$/.test(parsed.protocol) ||
-      parsed.port === "" ||
-      parsed.pathname !== "/"
-    ) {
-      return { urls, problem: `Invalid URL “${url}”: expected http://ADDRESS:PORT.` };
-    }
-  }
-  return { urls, problem: undefined };
+  const invalid = urls.find((url) => !isPeerUrl(url));
+  return { urls, problem: invalid && `Invalid URL “${invalid}”: expected http://ADDRESS:PORT.` };
 }
 
 /** The name and client URL of a new member, for the command that starts it. */

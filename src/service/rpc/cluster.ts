@@ -4,6 +4,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { refuse } from "../../base/errors";
+import { checkedPeerUrls } from "../../base/net/peer-url";
 import type { MemberWith } from "../../member/member";
 import {
   type MemberAddRequest,
@@ -22,7 +23,6 @@ import {
   type MemberUpdateResponse,
   MemberUpdateResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { checkedPeerUrls } from "./peer-urls";
 
 export class ClusterService {
   constructor(private readonly member: MemberWith<"membership" | "requests" | "state">) {}

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { checkedPeerUrls } from "./peer-urls";
+import { checkedPeerUrls, urlFormProblemOf } from "./peer-url";
 
 test("dialable URLs are accepted and sorted", () => {
   const urls = [
@@ -8,8 +8,10 @@ test("dialable URLs are accepted and sorted", () => {
     "http://[::1]:2380",
     "http://m_4:2380",
     "https://M4:1",
+    "https://m4:443",
   ];
   expect(checkedPeerUrls([...urls, urls[0]!])).toEqual([...urls].sort());
+  expect(urls.filter(urlFormProblemOf)).toEqual([]);
 });
 
 test.each([
@@ -26,4 +28,12 @@ test.each([
   "ftp://m4:2380",
 ])("%s is refused", (url) => {
   expect(() => checkedPeerUrls([url])).toThrow("given member URLs are invalid");
+});
+
+test.each([
+  ["m4:2380", "URL scheme must be http, https, unix, or unixs"],
+  ["http://m4", 'URL address does not have the form "host:port"'],
+  ["http://m4:2380/", "URL must not contain a path"],
+])("%s is refused in etcdctl's words", (url, problem) => {
+  expect(urlFormProblemOf(url)).toBe(problem);
 });
