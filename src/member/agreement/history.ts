@@ -2,6 +2,7 @@
  * Collects evidence that this member has applied the same entries as a quorum, with the same outcomes. Every message
  * except calls carries the digest of its sender, and the receiver compares it once it has applied the same index.
  */
+import { assert } from "../../base/assert";
 import { majorityOf } from "../../base/domain/majority";
 import type { LogIndex, MemberId } from "../../base/ids";
 import type { Clock } from "../../base/ports";
@@ -64,7 +65,7 @@ export class History {
     this.#requiredIndex = parts.raft.briefStatus().lastIndex;
   }
 
-  /** False after a start and after a new difference, until the history is known to match a quorum's. */
+  /** False after a start and after a new difference, until the history is known to match a quorum's. See the README. */
   isConfirmed(): boolean {
     if (this.#requiredIndex === undefined) return true;
     const { self, state, raft } = this.#parts;
@@ -157,6 +158,7 @@ export class History {
   /** Records the result of a comparison that this member or the peer `id` has made. */
   record(id: MemberId, index: LogIndex, comparison: Comparison): void {
     if (comparison === "unknown") return;
+    assert(index <= this.#parts.state.appliedIndex, "histories are compared only at applied entries");
     const atMs = this.#parts.clock.monotonicMs();
     if (comparison === "same") {
       const evidence = this.#evidenceOf(id);
@@ -197,6 +199,8 @@ export class History {
     // A follower hears only from the leader, so it relies on the leader's comparisons with the others.
     for (const { matchedIndex, agreedIndex } of this.#evidence.values())
       this.#agreedIndex = Math.max(this.#agreedIndex, Math.min(matchedIndex, agreedIndex));
+    // A peer can claim any index, but its claim counts only as far as this member has matched it.
+    assert(this.#agreedIndex <= state.appliedIndex, "a quorum has matched only applied entries");
     if (this.#agreedIndex === 0) return;
     const times = [...this.#evidence.values()].map(({ matchedAtMs }) => matchedAtMs);
     this.agreedAtMs = voters.length === 1 && voters[0] === self ? clock.monotonicMs() : Math.max(...times);

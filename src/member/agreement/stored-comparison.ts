@@ -2,6 +2,7 @@
  * On the leader: collects the hashes of all members' stored state at one applied index, and sends each member its
  * verdict. The index is the leader's last one, which no member has passed yet, so a comparison needs no log entry.
  */
+import { assert, InvariantError } from "../../base/assert";
 import { isMajority } from "../../base/domain/majority";
 import { isRefusal, messageOf } from "../../base/errors";
 import { hexId, type MemberId, noMember } from "../../base/ids";
@@ -56,6 +57,11 @@ export function verdictsOf(
       verdicts.set(id, { outcome: parts.length === 0 ? "equal" : "differs", parts });
     else if (parts.length > 0) verdicts.set(id, { outcome: "no-majority", parts });
   }
+  const spared = voters.filter((id) => verdicts.get(id)?.outcome !== "differs");
+  assert(
+    voters.length === 0 || isMajority(spared.length, voters.length),
+    "a comparison fences only a minority",
+  );
   return verdicts;
 }
 
@@ -74,6 +80,7 @@ export class StoredComparison {
       this.#isRunning = true;
       this.#compare(from)
         .catch((error: unknown) => {
+          if (error instanceof InvariantError) throw error;
           if (!member.stopping)
             report("warn", "could not compare the members' data", { error: String(error) });
         })

@@ -1,5 +1,6 @@
 /** Hashes this member's stored state at the applied index that the leader names, using under 1 % of a core. */
 import { type Static, Type } from "@sinclair/typebox";
+import { assert } from "../../base/assert";
 import { refuse } from "../../base/errors";
 import type { LogIndex } from "../../base/ids";
 import type { Clock } from "../../base/ports";
@@ -71,12 +72,15 @@ export class StoredScans {
     if (this.#awaitedIndex === undefined) return;
     const { state } = this.#parts;
     if (state.appliedIndex !== this.#awaitedIndex || state.pending) return;
+    const job = this.#job;
+    // Hashes of another index would fence a healthy member.
+    assert(job?.index === state.appliedIndex, "a scan starts at the index of its round");
     this.#awaitedIndex = undefined;
     try {
-      this.#job!.scan = state.keys.scanStored();
+      job.scan = state.keys.scanStored();
       this.database = state.database;
     } catch (error) {
-      this.#job!.failure = error;
+      job.failure = error;
     }
   }
 
