@@ -135,6 +135,10 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
   "stored-verdict": [json({ outcome: "differs", parts: ["leases"] }), none],
   "is-disk-idle": [none, hex("01", true)],
   "judge-membership": [addition, text("learnerNotReady", "learnerNotReady")],
+  "voter-evidence": [
+    json(["a1"]),
+    json({ leader: "a1", term: 2, applied: 7, persisted: 7, roundTripsMs: { a1: 1 } }),
+  ],
   "leader-hold": [json({ term: 3 }), none],
   "leader-offer": [json({ priority: 5, isFit: true, reaches: 3 }), json({ priority: 0 })],
   "lease-time-to-live": [hex("4d00000000000000", [77n]), hex("0a000000000000000500000000000000", [10n, 5n])],

@@ -61,7 +61,7 @@ interface Subjects {
   time: "logTimeMs" | "isLogTimeChecked" | "rollbackLeftMs";
   leases: "leases" | "renewals";
   quotas: "quotas" | "quotaMonitor" | "scheduler";
-  membership: "membership" | "updateMember" | "priority" | "managed";
+  membership: "membership" | "guard" | "updateMember" | "priority" | "managed";
   storage: "storage" | "log" | "space" | "healer";
 }
 
@@ -80,6 +80,7 @@ export class Member {
   readonly view: ViewReader;
   readonly raft: Pick<Core["raft"], "status" | "briefStatus">;
   readonly membership: Pick<MemberParts["membership"], "add" | "promote" | "remove">;
+  readonly guard: MemberParts["guard"];
   /** What writes, copies or replaces the database. */
   readonly storage: Omit<StorageParts, "applier" | "database" | "logScrub">;
   readonly health: Pick<HealthParts, "damage" | "consistency" | "stalls">;
@@ -127,7 +128,8 @@ export class Member {
     const requests = assembleRequests(this, core);
     this.calls = requests.calls;
     const time = assembleTime(this, core, requests);
-    const cluster = assembleCluster(core, requests);
+    const cluster = assembleCluster(this, core, requests);
+    this.guard = cluster.guard;
     this.membership = cluster.membership;
     const leases = assembleLeases(this, core, requests);
     this.leases = leases.lessor;

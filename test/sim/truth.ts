@@ -225,6 +225,9 @@ export class Truth implements CheckerTruth {
     if (forbidden !== undefined) return { kind: "refused", name: forbidden, revision: model.revision };
     if (operation.case === "restore")
       return { kind: "refused", name: "recordChanged", revision: model.revision };
+    // The entry of the quorum guard.
+    if (operation.case === "updateMember" && operation.value.memberId === 0n)
+      return { kind: "refused", name: "memberNotFound", revision: model.revision };
     if (operation.case === "leaseRevoke") {
       const { id, expiredInTerm, ifUnused } = operation.value;
       if (ifUnused && model.leased(id).length > 0) return { kind: "ignored", revision: model.revision };

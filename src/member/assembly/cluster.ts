@@ -5,13 +5,15 @@ import { FeatureLevel } from "../membership/feature-level";
 import { LeaderTransfer } from "../membership/leader-transfer";
 import { Membership } from "../membership/membership";
 import { PeerDirectory } from "../membership/peer-directory";
-import type { Core } from "./core";
+import { QuorumGuard } from "../membership/quorum-guard";
+import type { Core, HostOf } from "./core";
 import type { RequestParts } from "./requests";
 
 export interface ClusterParts {
   readonly directory: PeerDirectory;
   readonly leaderTransfer: LeaderTransfer;
   readonly featureLevel: FeatureLevel;
+  readonly guard: QuorumGuard;
   readonly membership: Membership;
   /** Called when the term or the leader may have changed. */
   readonly leaderChanged: () => void;
@@ -21,7 +23,11 @@ export interface ClusterParts {
   readonly removed: () => void;
 }
 
-export function assembleCluster(core: Core, requests: RequestParts): ClusterParts {
+export function assembleCluster(
+  member: HostOf<typeof QuorumGuard>,
+  core: Core,
+  requests: RequestParts,
+): ClusterParts {
   const { self, options, state, raft, peers, view, report } = core;
   const directory = new PeerDirectory(self, state, core.opened.joining);
   const changes = new ClusterChanges(self, state.cluster.members(), report);
@@ -32,11 +38,13 @@ export function assembleCluster(core: Core, requests: RequestParts): ClusterPart
     report: (message, fields) => report("info", message, fields),
     propose: requests.proposeQuietly,
   });
+  const guard = new QuorumGuard({ ...core, member, calls: requests.calls });
   const membership = new Membership({
     ...core,
     ...requests,
     limits: { strict: options.strictReconfiguration ?? true, learnersMax: options.learnersMax ?? 1 },
     leaderTransfer,
+    guard,
     observer: options.observer,
   });
 
@@ -68,6 +76,7 @@ export function assembleCluster(core: Core, requests: RequestParts): ClusterPart
     directory,
     leaderTransfer,
     featureLevel,
+    guard,
     membership,
     leaderChanged,
     configurationChanged,

@@ -70,6 +70,11 @@ export class RestartFiles {
     if (!this.#isStopped) await Promise.all(this.#checks.map((check) => check.renew()));
   }
 
+  /** Renews {@link hasLostData}. */
+  async recheckData(): Promise<void> {
+    if (!this.#isStopped) await this.#checks[0]!.renew();
+  }
+
   condition(): Condition {
     const checks = this.#checks;
     const problems = checks.flatMap(({ problem }) => problem ?? []);

@@ -15,17 +15,9 @@ import type { ApplyResult } from "../../state/results";
 import type { DurableLog } from "../../storage/wal/types";
 import type { LeaderTransfer } from "../membership/leader-transfer";
 import type { Membership } from "../membership/membership";
+import { type QuorumCheck, quorumCheckOf, type QuorumGuard } from "../membership/quorum-guard";
 import { type AdmissionFacts, decideAdmission, paused, printable, repairObstacle } from "./admission";
-import {
-  compareNames,
-  hasQuorumWithout,
-  memberOf,
-  namesakesOf,
-  type NewStep,
-  placesOf,
-  type Update,
-  votersOf,
-} from "./facts";
+import { compareNames, memberOf, namesakesOf, type NewStep, placesOf, type Update, votersOf } from "./facts";
 import { decideChange } from "./named-change";
 import { nextAction, noQuorumWithout, unreachableVoters } from "./next-action";
 import { type ProbeParts, Probes } from "./probes";
@@ -51,6 +43,7 @@ export interface ControllerParts extends ProbeParts {
   };
   readonly membership: Membership;
   readonly leaderTransfer: LeaderTransfer;
+  readonly guard: QuorumGuard;
   readonly requestTimeoutMs: number;
 }
 
@@ -90,6 +83,7 @@ export class Controller {
   #unsettledIndex: LogIndex = 0;
   #isChecking = false;
   #checkedAtMs = Number.NEGATIVE_INFINITY;
+  #blockedAtMs = Number.NEGATIVE_INFINITY;
   #stopPermit: { readonly id: MemberId; readonly atMs: number } | undefined;
 
   /** The leader must have applied all entries of earlier terms. */
@@ -136,7 +130,8 @@ export class Controller {
   async check(): Promise<void> {
     const nowMs = this.#parts.clock.monotonicMs();
     const record = this.#record.read();
-    const hasWork = record === undefined || record.isShrinking || record.joins.length > 0;
+    const isBlocked = nowMs - this.#blockedAtMs < idleProbeMs;
+    const hasWork = !isBlocked && (record === undefined || record.isShrinking || record.joins.length > 0);
     this.#probes.noteCommit();
     if (this.#isChecking || (!hasWork && nowMs - this.#checkedAtMs < idleProbeMs)) return;
     this.#isChecking = true;
@@ -212,8 +207,10 @@ export class Controller {
     await this.#probes.refresh();
     if (!this.#leads()) return false;
     if (this.#record.read() === undefined) return this.#becomeManaged();
-    const facts = this.#facts();
-    const action = nextAction(facts);
+    const { facts, action } = await this.#decide((facts) => ({ facts, action: nextAction(facts) }));
+    // Each check of the quorum writes to the log, so a step that waits for it is not tried at every tick.
+    if (action?.kind === "wait" && action.waiting.reason === "no-quorum")
+      this.#blockedAtMs = this.#parts.clock.monotonicMs();
     this.#waiting = action?.kind === "wait" ? action.waiting : undefined;
     switch (action?.kind) {
       case "update":
@@ -312,16 +309,16 @@ export class Controller {
   async #admit(request: JoinRequest): Promise<JoinAnswer> {
     const { member, state } = this.#parts;
     await this.#recordFork();
-    let admission = decideAdmission(request, this.#facts());
+    if (decideAdmission(request, this.#facts()).kind === "begin") await this.#probes.refresh();
+    const admission = await this.#decide((facts) => {
+      const decided = decideAdmission(request, facts);
+      if (decided.kind !== "begin") return decided;
+      const waiting =
+        noQuorumWithout(request.name, decided.replaces, facts) ??
+        this.#spaceObstacle(request.name, request.space);
+      return waiting === undefined ? decided : ({ kind: "wait", waiting } as const);
+    });
     if (admission.kind === "begin") {
-      await this.#probes.refresh();
-      admission = decideAdmission(request, this.#facts());
-    }
-    if (admission.kind === "begin") {
-      if (!hasQuorumWithout(this.#facts(), admission.replaces))
-        return { kind: "wait", waiting: noQuorumWithout(request.name) };
-      const waiting = this.#spaceObstacle(request.name, request.space);
-      if (waiting !== undefined) return { kind: "wait", waiting };
       await this.#write(admission.update);
     } else if (admission.kind !== "begun") return admission;
     const isAdded = () => memberOf(this.#facts(), request.memberId) !== undefined;
@@ -361,8 +358,7 @@ export class Controller {
 
   async #change(change: NamedChange): Promise<Verdict> {
     if (this.#parts.state.featureLevel < namedMembersLevel) throw refuse("olderMembers");
-    await this.#probes.refresh();
-    const decided = decideChange(change, this.#facts());
+    const decided = await this.#decide((facts) => decideChange(change, facts));
     if ("reason" in decided) return { waiting: decided };
     await this.#write(decided);
     if (change.add !== undefined) this.#applicants.delete(change.add);
@@ -381,13 +377,13 @@ export class Controller {
 
   /** The vote of a damaged member still counts, so it must not stop unless it is repaired right away. */
   async #mayStop(id: MemberId, space: FreeSpace | undefined): Promise<Verdict> {
-    await this.#probes.refresh();
+    const name = memberOf(this.#facts(), hexId(id))?.name ?? "";
+    const noQuorum = await this.#decide((facts) => noQuorumWithout(name, id, facts));
     const facts = this.#facts();
     const nowMs = this.#parts.clock.monotonicMs();
-    const name = memberOf(facts, hexId(id))?.name ?? "";
     const permit = this.#stopPermit;
     if (facts.record.isPaused) return { waiting: paused };
-    if (!hasQuorumWithout(facts, id)) return { waiting: noQuorumWithout(name) };
+    if (noQuorum !== undefined) return { waiting: noQuorum };
     if (id === facts.self)
       return { waiting: { reason: "busy", message: "the member must transfer leadership first" } };
     if (permit !== undefined && permit.id !== id && nowMs - permit.atMs < stopPermitMs)
@@ -423,7 +419,14 @@ export class Controller {
     return [...this.#applicants];
   }
 
-  #facts(): AdmissionFacts {
+  /** Gives a decision fresh evidence of the quorum, if it asks for that. */
+  async #decide<Decision>(decision: (facts: AdmissionFacts) => Decision): Promise<Decision> {
+    const decided = await this.#parts.guard.decide((check) => decision(this.#facts(check)));
+    if (!this.#leads()) throw refuse("notLeader");
+    return decided;
+  }
+
+  #facts(quorumProblem: QuorumCheck = quorumCheckOf(undefined)): AdmissionFacts {
     const { self, state, peers, clock, member } = this.#parts;
     const probes = this.#probes;
     const record = this.#record.read();
@@ -439,14 +442,14 @@ export class Controller {
       ),
       isRemoved: (id) => state.cluster.isRemoved(id),
       isConnected: (id) => id === self || peers.activeSinceMs(id) !== undefined,
-      isResponsive: (id) => probes.answerOf(id) !== undefined,
+      quorumProblem,
       isInSync: (id) => probes.isInSync(id),
       silentMs: (id) => probes.silentMs(id),
       stalledMs: (id) => probes.stalledMs(id),
     };
   }
 
-  /** The caller must not have awaited anything since it read the record. */
+  /** The caller must have read the record in the current turn of the queue, and after its own last write. */
   async #write({ record, step }: Update): Promise<void> {
     const { self, state, member } = this.#parts;
     const steps = [...record.steps];

@@ -1,8 +1,8 @@
 /** What the leader knows when it decides a step, and the questions that several decisions ask. */
-import { isMajority } from "../../base/domain/majority";
 import { hexId, type MemberId } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
+import type { QuorumCheck } from "../membership/quorum-guard";
 
 export interface Facts {
   readonly self: MemberId;
@@ -12,9 +12,8 @@ export interface Facts {
   readonly nowMs: number;
   isRemoved(id: MemberId): boolean;
   isConnected(id: MemberId): boolean;
-  /** Whether the member answered the latest probe. */
-  isResponsive(id: MemberId): boolean;
-  /** Whether it also has a healthy disk, and has applied what was committed before that probe. */
+  readonly quorumProblem: QuorumCheck;
+  /** Whether it answered the latest probe, has a healthy disk, and has applied what was committed before that probe. */
   isInSync(id: MemberId): boolean;
   /** For how long this leader has had no answer from the member. */
   silentMs(id: MemberId): number;
@@ -118,11 +117,14 @@ export function namesakesOf(
   );
 }
 
-export function hasQuorum(voters: readonly MemberRecord[], counts: (id: MemberId) => boolean): boolean {
-  return isMajority(voters.filter(({ ID }) => counts(ID)).length, voters.length);
-}
-
-/** Whether a majority of all voters, not counting `id`, has just answered. */
-export function hasQuorumWithout(facts: Facts, id: MemberId | undefined): boolean {
-  return hasQuorum(votersOf(facts), (voter) => voter !== id && facts.isResponsive(voter));
+/** Why the voters other than `id` are no majority of all. One that stops counts for the quorum until its removal is committed. */
+export function problemWithout(
+  facts: Pick<Facts, "members" | "quorumProblem">,
+  id: MemberId | undefined,
+): string | undefined {
+  const voters = votersOf(facts);
+  return facts.quorumProblem(
+    voters.filter(({ ID }) => ID !== id),
+    voters.length,
+  );
 }

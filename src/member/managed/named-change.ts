@@ -1,15 +1,6 @@
 /** Applies a request to add, remove or replace a member by name to the record. Repeating a request changes nothing. */
 import type { ManagedRecord } from "../../state/managed-record";
-import {
-  awaitedNames,
-  type Facts,
-  isExcluded,
-  hasQuorum,
-  placesOf,
-  surplusOf,
-  type Update,
-  votersOf,
-} from "./facts";
+import { awaitedNames, type Facts, isExcluded, placesOf, surplusOf, type Update, votersOf } from "./facts";
 import { clusterSizeMax, type NamedChange, type Waiting } from "./protocol";
 import { shrinkingIfNeeded } from "./resize";
 
@@ -17,7 +8,7 @@ import { shrinkingIfNeeded } from "./resize";
 const excludedMax = 100;
 
 type Membership = Pick<Facts, "record" | "members">;
-type ChangeFacts = Membership & Pick<Facts, "isConnected" | "isResponsive">;
+type ChangeFacts = Membership & Pick<Facts, "isConnected" | "quorumProblem">;
 
 /** The names that hold or are promised a place, without those that are being removed. */
 export function intendedNames(facts: Membership): string[] {
@@ -118,11 +109,16 @@ function quorumLoss({ add, remove }: NamedChange, facts: ChangeFacts): Waiting |
     return undefined;
   const rest = voters.filter((voter) => voter !== old);
   // A member that is stopped for a repair counts for the quorum until its removal is committed.
-  if (hasQuorum(add === remove ? voters : rest, (id) => id !== old.ID && facts.isResponsive(id)))
-    return undefined;
-  const down = rest.flatMap(({ ID, name }) => (facts.isResponsive(ID) ? [] : name));
-  const fix = down.length === 0 ? "add another member" : `start or remove ${down.join(", ")}`;
-  return { reason: "no-quorum", message: `the cluster would lose quorum without ${remove}; ${fix} first` };
+  const problem = facts.quorumProblem(rest, (add === remove ? voters : rest).length);
+  if (problem === undefined) return undefined;
+  const down = rest.flatMap(({ ID, name }) => (facts.isConnected(ID) ? [] : name));
+  const fix =
+    down.length > 0
+      ? `; start or remove ${down.join(", ")} first`
+      : voters.length <= (add === remove ? 2 : 1)
+        ? "; add another member first"
+        : `, because ${problem}; fix that first`;
+  return { reason: "no-quorum", message: `the cluster would lose quorum without ${remove}${fix}` };
 }
 
 function without(name: string, { record, members }: Membership): ManagedRecord {

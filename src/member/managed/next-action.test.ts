@@ -29,7 +29,7 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
     nowMs: 0,
     isRemoved: () => false,
     isConnected: isUp,
-    isResponsive: isUp,
+    quorumProblem: () => "m0 is unreachable",
     isInSync: isUp,
     silentMs: () => 0,
     stalledMs: () => 0,

@@ -12,14 +12,13 @@ import {
   awaitedNames,
   compareNames,
   type Facts,
-  hasQuorumWithout,
   idOf,
   isExcluded,
-  hasQuorum,
   memberOf,
   namesakesOf,
   type Place,
   placesOf,
+  problemWithout,
   surplusOf,
   type Update,
   votersOf,
@@ -40,11 +39,13 @@ export type Action =
   | { readonly kind: "hand-over"; readonly to: readonly MemberId[] }
   | { readonly kind: "wait"; readonly waiting: Waiting };
 
-export const noQuorumWithout = (name: string): Waiting => ({
-  reason: "no-quorum",
-  member: name,
-  message: `the cluster would lose quorum without ${name}; start the members that are down`,
-});
+/** Why the member `name` cannot join in place of `id`, if the quorum is the reason. */
+export function noQuorumWithout(name: string, id: MemberId | undefined, facts: Facts): Waiting | undefined {
+  const problem = problemWithout(facts, id);
+  if (problem === undefined) return undefined;
+  const message = `the cluster would lose quorum without ${name} (${problem}); start or repair the other members`;
+  return { reason: "no-quorum", member: name, message };
+}
 
 /** Undefined if the cluster is as intended. */
 export function nextAction(facts: Facts): Action | undefined {
@@ -156,7 +157,8 @@ function advanceJoin(join: Join, facts: Facts): Action {
   }
   if (!old.isLearner && facts.isConnected(old.ID))
     return cancel(join, "the member is connected again", facts);
-  if (!hasQuorumWithout(facts, old.ID)) return { kind: "wait", waiting: noQuorumWithout(join.name) };
+  const waiting = noQuorumWithout(join.name, old.ID, facts);
+  if (waiting !== undefined) return { kind: "wait", waiting };
   return { kind: "change", change: { type: "remove", id: old.ID } };
 }
 
@@ -166,8 +168,8 @@ function advanceLearner(join: Join, facts: Facts): Action {
   const id = learner.ID;
   // Peers recognise a member that has lost its data only once it has published itself (`member/connect.ts`).
   const isReady = learner.name !== "" && facts.isInSync(id);
-  if (isReady && hasQuorum([...votersOf(facts), learner], facts.isResponsive))
-    return { kind: "change", change: { type: "promote", id } };
+  const problem = isReady ? facts.quorumProblem([...votersOf(facts), learner]) : undefined;
+  if (isReady && problem === undefined) return { kind: "change", change: { type: "promote", id } };
   const isSilent = facts.silentMs(id) >= silentLearnerMs;
   if (!join.isSuspended && (isSilent || facts.stalledMs(id) >= stalledLearnerMs)) {
     const reason = isSilent
@@ -178,9 +180,10 @@ function advanceLearner(join: Join, facts: Facts): Action {
       ...joinStep(facts.record, join, { isSuspended: true }, "join-suspended", reason),
     };
   }
+  const state = problem === undefined ? "is catching up" : `cannot be promoted yet: ${problem}`;
   const waiting: Waiting = isSilent
     ? { reason: "unreachable", member: name, message: `the learner ${name} is unreachable; start it` }
-    : { reason: "catching-up", member: name, message: `the learner ${name} is catching up` };
+    : { reason: "catching-up", member: name, message: `the learner ${name} ${state}` };
   return { kind: "wait", waiting };
 }
 
@@ -216,7 +219,11 @@ function shrink(surplus: readonly Place[], facts: Facts): Action {
   // Members that do not help the quorum go first.
   const next = surplus.findLast(({ member }) => !facts.isInSync(member!.ID)) ?? surplus.at(-1)!;
   const rest = voters.filter((voter) => voter !== next.member);
-  if (!hasQuorum(rest, facts.isInSync)) return blocked(`the cluster would lose quorum without ${next.name}`);
+  // A damaged member still votes, but its repair will need a quorum without it.
+  const inSync = rest.filter(({ ID }) => facts.isInSync(ID));
+  const problem = facts.quorumProblem(inSync, rest.length);
+  if (problem !== undefined)
+    return blocked(`the cluster would lose quorum without ${next.name} (${problem})`);
   return remove(next, record);
 }
 

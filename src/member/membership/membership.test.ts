@@ -11,6 +11,7 @@ import type { MemberId } from "../../base/ids";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
 import type { WorkObserver } from "../work-observer";
+import { changeMethod } from "./membership";
 
 function put(key: string) {
   const request = create(PutRequestSchema, { key: new TextEncoder().encode(key) });
@@ -283,7 +284,11 @@ test("an offline member rejoins after all the peers it knew have been replaced",
 test("the requesting member observes the change even if the leader's response is lost", () => {
   const cluster = settled(3);
   const [asked] = cluster.followers();
-  cluster.network.filter = ({ kind }) => kind !== "call-answer";
+  const changes = new Set<number>();
+  cluster.network.filter = (message) => {
+    if (message.kind === "call" && message.method === changeMethod.name) changes.add(message.id);
+    return message.kind !== "call-answer" || message.to !== asked!.id || !changes.has(message.id);
+  };
   const beganAtMs = cluster.clock.monotonicMs();
   const adding = asked!.membership.add({ peerUrls: [peerUrl("m4")], isLearner: true });
   const { id, members } = cluster.clock.settle(adding);

@@ -28,6 +28,7 @@ import { type Codec, peerMethod } from "../requests/peer-method";
 import type { Peers } from "../ports";
 import type { Clock } from "../../base/ports";
 import type { Proposals } from "../requests/proposals";
+import type { QuorumGuard } from "./quorum-guard";
 import type { WorkObserver } from "../work-observer";
 
 /** A member to add. */
@@ -52,6 +53,7 @@ interface MembershipParts {
   readonly proposals: Proposals;
   readonly calls: PeerCalls;
   readonly leaderTransfer: LeaderTransfer;
+  readonly guard: QuorumGuard;
   readonly peers: Peers;
   readonly clock: Clock;
   readonly wake: () => void;
@@ -59,7 +61,7 @@ interface MembershipParts {
 }
 
 /** Returns why a change must not be proposed now. */
-type Check = () => RefusalName | undefined;
+type Check = () => RefusalName | undefined | Promise<RefusalName | undefined>;
 
 const changeCodec: Codec<MembershipChange> = { encode: encodeChange, decode: decodeChange };
 /** Asks the leader to make a membership change. The response has the members after it. */
@@ -76,7 +78,7 @@ const refusalCodec: Codec<RefusalName | undefined> = {
   },
 };
 /** Asks the leader for a dry run of a membership change. The response says why it would be refused, if it would. */
-export const judgeMethod = peerMethod("judge-membership", changeCodec, refusalCodec, 1_000);
+export const judgeMethod = peerMethod("judge-membership", changeCodec, refusalCodec, 5_000);
 /** Time between two attempts while there is no leader, or while another change is in progress. */
 const retryMs = 20;
 /** The maximum length of the leader's queue of membership changes. */
@@ -96,9 +98,9 @@ export class Membership {
   constructor(parts: MembershipParts) {
     this.#parts = parts;
     parts.calls.answer(changeMethod, (change) => this.#enqueue(change));
-    parts.calls.answerLazily(judgeMethod, (change) => {
+    parts.calls.answerLazily(judgeMethod, async (change) => {
       if (parts.raft.status().role !== "leader") throw refuse("notLeader");
-      return this.#refusal(change());
+      return this.#operatorRefusal(change());
     });
   }
 
@@ -219,7 +221,7 @@ export class Membership {
 
   async #enqueue(
     change: MembershipChange,
-    check: Check = () => this.#refusal(change),
+    check: Check = () => this.#operatorRefusal(change),
   ): Promise<readonly MemberRecord[]> {
     if (this.#queued >= queuedMax) throw refuse("requestTooManyRequests");
     this.#queued++;
@@ -259,8 +261,10 @@ export class Membership {
     const { self, raft, state, proposals, leaderTransfer, clock, wake } = this.#parts;
     for (;;) {
       if (raft.status().role !== "leader") throw refuse("notLeader");
+      const checked = check();
+      // Managed mode's check must still hold when the change is proposed, so nothing is awaited after it.
+      const refusal = checked instanceof Promise ? await checked : checked;
       if (clock.monotonicMs() >= endMs) throw neverProposed();
-      const refusal = check();
       if (refusal !== undefined) throw refuse(refusal);
       if (change.type === "remove" && change.id === self && (await leaderTransfer.stepDown()))
         throw refuse("notLeader");
@@ -276,6 +280,18 @@ export class Membership {
       // Raft cannot take the change yet, for example during another change or a leader transfer. Try again.
       await this.#pause();
     }
+  }
+
+  /** etcd's checks count connections. Removing a voter that is up also needs evidence that the others can do without it. */
+  #operatorRefusal(change: MembershipChange): ReturnType<Check> {
+    const { self, state, peers, guard, limits } = this.#parts;
+    const { type, id } = change;
+    const refusal = this.#refusal(change);
+    const isUp = id === self || peers.activeSinceMs(id) !== undefined;
+    const isVoter = state.cluster.configuration().voters.includes(id);
+    if (refusal !== undefined || !limits.strict || type !== "remove" || !isUp || !isVoter) return refusal;
+    const rest = () => state.cluster.members().filter(({ ID, isLearner }) => !isLearner && ID !== id);
+    return guard.decide((check) => (check(rest()) === undefined ? this.#refusal(change) : "unhealthy"));
   }
 
   #refusal(change: MembershipChange, limits = this.#parts.limits) {

@@ -26,8 +26,8 @@ export const getSafeToStop: Operation = operation({
   summary: "Check whether a member can be stopped",
   description:
     "Stopping a member is safe if the other voting members form a quorum and are all healthy. A " +
-    "healthy member is connected, in sync and undamaged, and has free disk space. The check takes up " +
-    "to 3.5 s. It does not prevent other members from being stopped, so stop only one member at a time.",
+    "healthy member is connected, undamaged, has free disk space, and has synced an empty Raft entry that the " +
+    "check writes. The check can take several seconds. It does not prevent other members from being stopped, so stop only one member at a time.",
   rules: { permission: "user", learner: "serve" },
   write: "no",
   pathParameters: { id: memberParameter() },

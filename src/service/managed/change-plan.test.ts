@@ -1,7 +1,9 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
+import { isMajority } from "../../base/domain/majority";
 import { readArguments } from "../../config/arguments";
 import { buildOptions } from "../../config/complete-options";
+import type { QuorumCheck } from "../../member/membership/quorum-guard";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import { nameProblem, planChange } from "./change-plan";
 import type { MachineTask } from "./machine-tasks";
@@ -13,7 +15,10 @@ function factsOf(hosts: readonly string[], downId = 0n) {
   );
   const lists = { joins: [], departed: [], repairs: [], steps: [] };
   const record = { size: hosts.length, isPaused: false, isShrinking: false, ...lists };
-  return { record, members, isConnected: (id: bigint) => id !== downId };
+  const isConnected = (id: bigint) => id !== downId;
+  const quorumProblem: QuorumCheck = (staying, total = staying.length) =>
+    isMajority(staying.filter(({ ID }) => isConnected(ID)).length, total) ? undefined : "one is unreachable";
+  return { record, members, isConnected, quorumProblem };
 }
 
 /** The plan of db-1, which was started with `line`. */

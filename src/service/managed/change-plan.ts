@@ -73,11 +73,11 @@ export function tasksOf(
 
 export function planChange(
   change: NamedChange,
-  facts: Membership & Pick<Facts, "isConnected">,
+  facts: Membership & Pick<Facts, "isConnected" | "quorumProblem">,
   model: Model,
 ): ChangePlan {
   const { add, remove } = change;
-  const decided = decideChange(change, { ...facts, isResponsive: facts.isConnected });
+  const decided = decideChange(change, facts);
   const after = "record" in decided ? { ...facts, record: decided.record } : facts;
   const outcome = outcomeOf(after);
   const previousSize = outcomeOf(facts).size;

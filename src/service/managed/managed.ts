@@ -105,7 +105,9 @@ export class ManagedService {
     const problem = change.add === undefined ? undefined : this.nameProblem(change.add);
     if (problem !== undefined) throw new Problem("bad-parameter", problem);
     if (change.add !== change.remove && !this.knowsNames) throw refuse("olderMembers");
-    return planChange(change, this.#facts(), this.model);
+    return this.member.guard.decide((quorumProblem) =>
+      planChange(change, { ...this.#facts(), quorumProblem }, this.model),
+    );
   }
 
   /** Resolves when the request is committed. Members are removed or added afterwards. */

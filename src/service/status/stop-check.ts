@@ -1,17 +1,19 @@
-/** Answers "is it safe to stop this member?". Nothing is cached: a quorum and each voter are asked for each answer. */
-import { refuse, StoreError } from "../../base/errors";
+/** Answers "is it safe to stop this member?". Nothing is cached: each voter is asked for each answer. */
+import { refuse } from "../../base/errors";
 import { digestLevel } from "../../base/feature-level";
-import { hex16, type MemberId, noMember } from "../../base/ids";
+import { hex16, type MemberId } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
 import type { MemberWith } from "../../member/member";
-import { PeerCallError } from "../../member/requests/peer-calls";
+import { unlessExpected } from "../../member/membership/quorum-guard";
+import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import { recheckMethod, statusMethod } from "./cluster-status";
-import { judgeStop, type StopVerdict, unknownVerdict, type VoterReport } from "./stop-verdict";
-
-const confirmTimeoutMs = 1_500;
-/** Under load a healthy voter is some milliseconds behind, so it is asked again for this long. */
-const catchUpMs = 500;
-const retryMs = 50;
+import {
+  judgeStop,
+  type ReportingVoter,
+  type StopVerdict,
+  unknownVerdict,
+  type VoterReport,
+} from "./stop-verdict";
 
 export interface StopReport extends StopVerdict {
   readonly clusterId: string;
@@ -20,12 +22,12 @@ export interface StopReport extends StopVerdict {
 }
 
 export class StopCheck {
-  constructor(private readonly member: MemberWith<"cluster" | "requests" | "state">) {}
+  constructor(private readonly member: MemberWith<"cluster" | "guard" | "state">) {}
 
   /** `wanted` is a member's name or its hexadecimal id. Refusal: `memberNotFound`. */
   async of(wanted: string): Promise<StopReport> {
     const member = this.member;
-    const isCurrent = await this.#confirm();
+    const roll = await member.guard.rollCall();
     const members = member.state.cluster.members();
     const [found, namesake] = membersCalled(members, wanted);
     if (found === undefined) throw refuse("memberNotFound");
@@ -33,25 +35,22 @@ export class StopCheck {
     const known = { clusterId: hex16(member.clusterId), ...stopped };
     if (namesake !== undefined)
       return { ...known, ...unknownVerdict(wanted, "several members have this name; specify the member ID") };
-    if (!isCurrent)
+    if (roll === undefined)
       return { ...known, ...unknownVerdict(stopped.name, "the responding member cannot reach a quorum") };
 
-    const asked = { ...stopped, report: await this.#ask(found.ID) };
-    const confirmed = { term: member.view.term, index: member.state.appliedIndex };
     const voters = members.filter(({ isLearner }) => !isLearner);
-    const endMs = member.monotonicMs() + catchUpMs;
-    for (;;) {
-      const reporting = voters.map(async ({ ID, name }) => ({
-        id: hex16(ID),
-        name: name || hex16(ID),
-        report: ID === found.ID ? undefined : await this.#ask(ID),
-      }));
-      const { isTransient, ...verdict } = judgeStop(asked, await Promise.all(reporting), confirmed);
-      if (this.#votersNow() !== voters.map(({ ID }) => ID).join())
-        return { ...known, ...unknownVerdict(stopped.name, "the membership has just changed; try again") };
-      if (!isTransient || member.monotonicMs() >= endMs) return { ...known, ...verdict };
-      await member.pause(retryMs);
-    }
+    const reportOf = async ({ ID, name }: MemberRecord): Promise<ReportingVoter> => {
+      const evidence = roll.members.find(({ id }) => id === hex16(ID))?.report;
+      const status = evidence && (await this.#ask(ID));
+      return { id: hex16(ID), name: name || hex16(ID), report: status && { ...status, ...evidence } };
+    };
+    const [asked, ...reports] = await Promise.all(
+      [found, ...voters.filter((voter) => voter !== found)].map(reportOf),
+    );
+    if (this.#votersNow() !== voters.map(({ ID }) => ID).join())
+      return { ...known, ...unknownVerdict(stopped.name, "the membership has just changed; try again") };
+    const all = voters.map(({ ID }) => reports.find(({ id }) => id === hex16(ID)) ?? asked!);
+    return { ...known, ...judgeStop(asked!, all, roll.mark) };
   }
 
   #votersNow(): string {
@@ -61,13 +60,6 @@ export class StopCheck {
       .join();
   }
 
-  async #confirm(): Promise<boolean> {
-    const member = this.member;
-    if (member.view.leader === noMember) return false;
-    const confirmed = member.linearizable().then(() => true);
-    return (await unlessExpected(Promise.race([confirmed, member.pause(confirmTimeoutMs)]))) === true;
-  }
-
   async #ask(id: MemberId): Promise<VoterReport | undefined> {
     const member = this.member;
     const level = member.newestLevelOf(id);
@@ -75,15 +67,5 @@ export class StopCheck {
     return unlessExpected(
       member.calls.call(id, level >= digestLevel ? recheckMethod : statusMethod, undefined),
     );
-  }
-}
-
-/** Resolves with undefined after a timeout or another expected error. */
-async function unlessExpected<Value>(work: Promise<Value>): Promise<Value | undefined> {
-  try {
-    return await work;
-  } catch (error) {
-    if (error instanceof StoreError || error instanceof PeerCallError) return undefined;
-    throw error;
   }
 }

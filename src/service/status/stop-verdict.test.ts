@@ -55,6 +55,7 @@ test.each([
   [{ isDiskFull: undefined, diskFreeBytes: 1_000 }, "m2 is low on disk space"],
   [{ alarms: [{ type: "corrupt", member: "m2" }] }, "m2 has an active CORRUPT alarm"],
   [{ stall: { cause: "log-sync", seconds: 6 } }, "m2 has stalled writes (log-sync)"],
+  [{ hasLostData: true }, "m2 has lost its data files"],
   [{ term: 3 }, "m2 is not following the current leader"],
   [{ roundTripsMs: { m1: 1 } }, "m2 has no connection to m3"],
 ])("not safe if another voter reports %j", (change, reason) => {

@@ -2,6 +2,13 @@
 import { plural } from "../../base/text/format";
 import { diskReserveBytes } from "../../base/limits";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
+import {
+  type Evidence,
+  lagOf,
+  type Mark,
+  obstacleOf,
+  type Witness,
+} from "../../member/membership/quorum-guard";
 import { hasDisputedData } from "./member-state";
 import type { MemberStatus } from "./member-status";
 import { type QuorumView, quorumView } from "./overview";
@@ -16,43 +23,17 @@ export interface StopVerdict {
   readonly after?: QuorumView;
 }
 
-export type VoterReport = Pick<
-  MemberStatus,
-  | "leader"
-  | "term"
-  | "applied"
-  | "persisted"
-  | "roundTripsMs"
-  | "alarms"
-  | "isDamaged"
-  | "isDiskFull"
-  | "diskFreeBytes"
-  | "stall"
-  | "isFenced"
-  | "hasLostData"
-  | "conditions"
-  | "isUnconfirmed"
->;
+export type VoterReport = Evidence &
+  Pick<
+    MemberStatus,
+    "alarms" | "isDamaged" | "isDiskFull" | "diskFreeBytes" | "conditions" | "isUnconfirmed"
+  >;
 
-export interface ReportingVoter {
-  /** As 16 hexadecimal digits. */
-  readonly id: string;
-  readonly name: string;
-  /** Undefined if the voter has not responded. */
-  readonly report: VoterReport | undefined;
-}
-
-/** What a quorum has confirmed just before the voters were asked. */
-export interface Confirmed {
-  readonly term: number;
-  readonly index: number;
-}
+export type ReportingVoter = Witness<VoterReport>;
 
 interface Obstacle {
   readonly text: string;
   readonly isUnknown?: boolean;
-  /** Whether asking again in a moment may give another result. */
-  readonly isTransient?: boolean;
 }
 
 /** Whether the member would start again with its data. Releases up to 0.4.0 do not report this. */
@@ -70,15 +51,17 @@ function restartObstacleOf({ conditions = [], isUnconfirmed }: VoterReport): Obs
   return undefined;
 }
 
-function obstacleOf(
-  { id, report }: ReportingVoter,
+/** A planned restart can wait, so it asks more of the other voters than the guard does. */
+function healthObstacleOf(
+  voter: ReportingVoter,
   others: readonly ReportingVoter[],
-  confirmed: Confirmed,
+  mark: Mark,
 ): Obstacle | undefined {
-  if (report === undefined) return { text: "is unreachable" };
+  const { id, report } = voter;
+  const guarded = obstacleOf(voter, others, mark);
+  if (report === undefined || report.isFenced === true) return { text: guarded! };
   const alarm = report.alarms.find((one) => one.member === id && !isFreezeAlarm(one));
   const restart = restartObstacleOf(report);
-  if (report.isFenced === true) return { text: "is fenced because its data differs" };
   if (restart !== undefined && restart.isUnknown !== true) return restart;
   if (report.isDamaged === true) return { text: "has a damaged database" };
   if (alarm !== undefined) return { text: `has an active ${alarm.type.toUpperCase()} alarm` };
@@ -88,18 +71,9 @@ function obstacleOf(
     report.isDiskFull ??
     (report.diskFreeBytes === undefined ? undefined : report.diskFreeBytes < diskReserveBytes);
   if (isShort === true) return { text: "is low on disk space" };
-  if (isShort === undefined)
-    return { text: "has not reported its free disk space", isUnknown: true, isTransient: true };
-  if (report.stall !== undefined) return { text: `has stalled writes (${report.stall.cause})` };
-  if (report.leader === undefined || report.term !== confirmed.term)
-    return { text: "is not following the current leader", isTransient: true };
-  const lag = confirmed.index - Math.min(report.applied, report.persisted);
-  if (lag > 0) return { text: `is lagging by ${plural(lag, "entry", "entries")}`, isTransient: true };
-  // If the leader stops, the others need each other for the election.
-  const cut = others.find(
-    (other) => other.id !== id && other.report !== undefined && !(other.id in report.roundTripsMs),
-  );
-  return cut === undefined ? restart : { text: `has no connection to ${cut.name}`, isTransient: true };
+  const text = guarded ?? lagOf(report.applied, mark);
+  if (text !== undefined) return { text };
+  return isShort === undefined ? { text: "has not reported its free disk space", isUnknown: true } : restart;
 }
 
 export function unknownVerdict(name: string, reason: string): StopVerdict {
@@ -113,10 +87,10 @@ export function unknownVerdict(name: string, reason: string): StopVerdict {
 export function judgeStop(
   stopped: Pick<ReportingVoter, "id" | "name"> & Partial<ReportingVoter>,
   voters: readonly ReportingVoter[],
-  confirmed: Confirmed,
-): StopVerdict & { readonly isTransient: boolean } {
+  mark: Mark,
+): StopVerdict {
   const others = voters.filter(({ id }) => id !== stopped.id);
-  const judged = others.map((voter) => ({ ...voter, obstacle: obstacleOf(voter, others, confirmed) }));
+  const judged = others.map((voter) => ({ ...voter, obstacle: healthObstacleOf(voter, others, mark) }));
   const healthy = judged.filter(({ obstacle }) => obstacle === undefined).map(({ id }) => id);
   const after = quorumView(
     voters.map(({ id }) => id),
@@ -132,9 +106,8 @@ export function judgeStop(
   const remaining = `${healthy.length} of ${plural(voters.length, "voting member")} would remain healthy (quorum is ${after.quorum})`;
   const reasons = [...obstacles.map(({ text }) => text), remaining].join("; ");
   const areEnough = others.length >= after.quorum;
-  const isTransient = areEnough && obstacles.length > 0 && obstacles.every((one) => one.isTransient === true);
   if (!areEnough || obstacles.some(({ isUnknown }) => isUnknown !== true))
-    return { answer: "unsafe", message: `Not safe to stop ${stopped.name}: ${reasons}.`, after, isTransient };
-  if (obstacles.length > 0) return { ...unknownVerdict(stopped.name, reasons), after, isTransient };
-  return { answer: "safe", message: `Safe to stop ${stopped.name}: ${reasons}.`, after, isTransient };
+    return { answer: "unsafe", message: `Not safe to stop ${stopped.name}: ${reasons}.`, after };
+  if (obstacles.length > 0) return { ...unknownVerdict(stopped.name, reasons), after };
+  return { answer: "safe", message: `Safe to stop ${stopped.name}: ${reasons}.`, after };
 }
