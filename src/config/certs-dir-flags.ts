@@ -1,11 +1,10 @@
 /** Derives a server's TLS settings from `--certs-dir`. Settings that the user gave take precedence. */
-import { firstLabel } from "../base/net/host-url";
 import { type MemberPaths, memberPathsIn, requireFile } from "./certs-dir";
 import type { FlagName } from "./flags";
 import { BadUsage, inPlace, parseSetting, type Settings } from "./settings";
 
 /** Adds the derived settings. Without `--certs-dir`, returns the settings unchanged. */
-export function withCertsDir(settings: Settings, hostName: string): Settings {
+export function withCertsDir(settings: Settings, managedName: string): Settings {
   const directory = settings.byFlag.get("certs-dir");
   if (!directory?.text) return settings;
   const byFlag = new Map(settings.byFlag);
@@ -17,7 +16,7 @@ export function withCertsDir(settings: Settings, hostName: string): Settings {
       byFlag.set(name, { text: inPlace(directory.shownAs, text), shownAs: directory.shownAs });
   };
   const isManaged = given("peers") !== "";
-  const name = given("name") || (isManaged ? (firstLabel(hostName) ?? hostName) : "default");
+  const name = given("name") || (isManaged ? managedName : "default");
   let found: MemberPaths | undefined;
   const paths = (): MemberPaths =>
     (found ??= memberPathsIn(directory.text, {

@@ -25,6 +25,7 @@ import { withManagedDefaults } from "./managed-flags";
 import type { Endpoint, ServerOptions } from "./server-options";
 import { checkSecureFlags } from "./secure-flags";
 import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings } from "./settings";
+import { managedDataDirectory, nameOfHost, noteIn, storedMember } from "./stored-member";
 import { readTls } from "./tls-settings";
 
 /** Returns a warning when the flag has no effect. Throws when the setting asks for a missing feature. */
@@ -75,9 +76,18 @@ export function buildOptions(
   environment: Readonly<Record<string, string | undefined>>,
   hostName = hostname(),
 ): ServerOptions {
+  const present = withoutAbsent(given);
+  const textOf = (name: FlagName): string => present.byFlag.get(name)?.text ?? "";
+  const dataDirectory =
+    textOf("data-dir") ||
+    (textOf("peers")
+      ? managedDataDirectory(textOf("name"), hostName)
+      : `${textOf("name") || "default"}.keelson`);
+  const stored =
+    textOf("peers") && !textOf("name") ? storedMember(noteIn(dataDirectory), hostName) : undefined;
   const { settings, managed } = withManagedDefaults(
-    withCertsDir(withoutAbsent(given), hostName),
-    hostName,
+    withCertsDir(present, stored?.name ?? nameOfHost(hostName)),
+    { hostName, stored },
     warnings,
   );
   const problems = new BootstrapProblems();
@@ -142,8 +152,6 @@ export function buildOptions(
     );
   }
 
-  // A name that comes from the host name is not used here: the member must find its data after --peers is added.
-  const dataDirectory = values["data-dir"] || `${given.byFlag.get("name")?.text || "default"}.keelson`;
   const tls = readTls([...listenClient, ...listenHttp], listenMetrics, listenPeer, {
     values,
     dataDirectory,

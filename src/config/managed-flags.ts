@@ -1,6 +1,6 @@
 /**
  * Reads the flags of managed mode. All members have the same command line, so the settings that differ between them
- * are derived from the host name and `--peers`.
+ * are derived from the data directory, the host name and `--peers`.
  */
 import { isIP } from "node:net";
 import { firstLabel, urlOf } from "../base/net/host-url";
@@ -9,6 +9,7 @@ import { type FlagName, flagOf, type FlagValues } from "./flags";
 import { defaultPeerPort, type PeerItem } from "./peer-sources";
 import { type Endpoint, isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";
 import { BadUsage, parseSetting, type Settings } from "./settings";
+import { nameOfHost, type StoredMember } from "./stored-member";
 
 /** The limits of the protocol, in `member/managed/protocol.ts`. */
 const nameCharactersMax = 253;
@@ -44,7 +45,7 @@ class Given {
 /** Adds the derived settings. Without `--peers`, returns the settings unchanged. */
 export function withManagedDefaults(
   settings: Settings,
-  hostName: string,
+  machine: { readonly hostName: string; readonly stored: StoredMember | undefined },
   warnings: string[],
 ): { readonly settings: Settings; readonly managed: ManagedOptions | undefined } {
   const given = new Given(settings);
@@ -61,7 +62,11 @@ export function withManagedDefaults(
     return { settings, managed: undefined };
   }
   refuseConflicts(given);
-  const name = given.has("name") ? given.value("name") : (firstLabel(hostName) ?? hostName);
+  const { stored } = machine;
+  // A machine that has lost its host name is called localhost, which is no address for other machines.
+  const hostName = stored && isLoopbackHost(nameOfHost(machine.hostName)) ? stored.name : machine.hostName;
+  const machineName = given.has("name") ? given.value("name") : nameOfHost(hostName);
+  const name = stored?.name ?? machineName;
   if (name.length > nameCharactersMax)
     given.refuse("name", `must not be longer than ${nameCharactersMax} characters with --peers`);
   const clusterSize = clusterSizeOf(given);
@@ -77,11 +82,13 @@ export function withManagedDefaults(
   const derive = (flag: FlagName, text: string, shownAs: string): void => {
     if (!given.has(flag)) byFlag.set(flag, { text, shownAs });
   };
-  const own = peers.find(({ kind, host }) => kind === "host" && firstLabel(host) === name.toLowerCase());
-  derive("name", name, "host name");
-  derive("listen-peer-urls", defaultListenUrl(peers, own), "--peers");
+  const entryOf = (label: string) =>
+    peers.find(({ kind, host }) => kind === "host" && firstLabel(host) === label.toLowerCase());
+  const own = entryOf(machineName);
+  derive("name", name, name === nameOfHost(machine.hostName) ? "host name" : "data directory");
+  derive("listen-peer-urls", defaultListenUrl(peers, own ?? entryOf(name)), "--peers");
   if (isSecure) derive("listen-client-urls", "https://0.0.0.0:2379", "--secure");
-  if (given.has("force-new-cluster-on") && given.value("force-new-cluster-on") === name)
+  if (given.has("force-new-cluster-on") && [name, machineName].includes(given.value("force-new-cluster-on")))
     byFlag.set("force-new-cluster", { text: "true", shownAs: "--force-new-cluster-on" });
 
   const derived = new Given({ ...settings, byFlag });
@@ -107,7 +114,16 @@ export function withManagedDefaults(
   const secretFile = given.value("cluster-secret-file") || undefined;
   return {
     settings: { ...settings, byFlag },
-    managed: { peers, clusterSize, secretFile, isSecure, findsPeerUrls, findsClientUrls },
+    managed: {
+      peers,
+      clusterSize,
+      secretFile,
+      isSecure,
+      findsPeerUrls,
+      findsClientUrls,
+      machineName,
+      storedPeerUrl: stored?.peerUrl,
+    },
   };
 }
 

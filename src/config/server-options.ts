@@ -116,6 +116,10 @@ export interface ManagedOptions {
   /** Whether the advertised URLs in the options are provisional, because their host is looked up at the start. */
   readonly findsPeerUrls: boolean;
   readonly findsClientUrls: boolean;
+  /** The name that the member would have with an empty data directory. */
+  readonly machineName: string;
+  /** The URL that the cluster had for this member when it last ran, if its name comes from the data directory. */
+  readonly storedPeerUrl: string | undefined;
 }
 
 /** Settings for the rotation of log files. A full file is renamed, and a new one is begun. */

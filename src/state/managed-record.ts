@@ -93,6 +93,8 @@ const RecordShape = Type.Object({
   excluded: optional(Type.Array(Type.String())),
   /** The names that an operator has added, until they vote. `replaces` is removed then. Each has a reserved place. */
   expected: optional(Type.Array(Type.Object({ name: Type.String(), replaces: optional(Type.String()) }))),
+  /** The machines that run a member or have recently run one, oldest first. Absent up to release 0.5.0. */
+  addresses: optional(Type.Array(Type.Object({ name: Type.String(), peerUrl: Type.String() }))),
   /** Recent repairs by member name, for the back-off. */
   repairs: Type.Array(Type.Object({ name: Type.String(), count: Type.Integer(), atMs: Type.Number() })),
   /** The latest forced recovery. */

@@ -772,7 +772,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     patches: [
       {
         file: "src/bootstrap/managed/forming.ts",
-        find: "if (incomplete !== undefined) return incomplete;",
+        find: "if (incomplete !== undefined) return withStaleList(incomplete);",
         replace: "",
       },
       {

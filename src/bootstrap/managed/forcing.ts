@@ -7,6 +7,8 @@ import type { Survey } from "./survey";
 
 /** How long a forced member waits for peers that do not answer. They may have been restarted together with it. */
 const listenMs = 10_000;
+/** It waits this long in any case, because members that it has never heard of announce themselves. */
+const listenMsMin = 3_000;
 
 /** As in an election: the log with the later last term is newer, and within a term the longer one. */
 function isNewer(one: LogEnd, other: LogEnd): boolean {
@@ -61,7 +63,7 @@ export function forceDelay(found: Survey, others: readonly Hello[], waitedMs: nu
   const starting = others.filter(({ isStarting }) => isStarting === true).map(({ name }) => name);
   const isComplete = found.problem === undefined && found.failures.size === 0 && others.length > 0;
   const mayHaveData = !isComplete || others.some(({ volume }) => volume !== "empty");
-  if (starting.length === 0 && (!mayHaveData || waitedMs >= listenMs)) return undefined;
+  if (starting.length === 0 && waitedMs >= (mayHaveData ? listenMs : listenMsMin)) return undefined;
   const whom = starting.length > 0 ? starting.sort().join(", ") : "the other members";
   return { reason: "busy", message: `--force-new-cluster-on is checking ${whom} for newer data` };
 }

@@ -16,7 +16,8 @@ const overdueMs = 5 * idleSurveyMs;
 
 const remedy =
   "If --peers is correct, choose the cluster to keep, and restart the members outside it with empty data " +
-  "directories. Keep their old directories, which may contain the only copy of some writes";
+  "directories. Keep their old directories, which may contain the only copy of some writes. Otherwise, remove " +
+  "those machines from --peers";
 
 const namesOf = (peers: readonly Hello[]): string[] => [...new Set(peers.map(({ name }) => name))].sort();
 const finding = (names: readonly string[]) =>
@@ -108,7 +109,13 @@ export class ForeignPeers {
     this.#foreign = suspects.filter(
       (peer) => this.#isForeign(peer) || (isConfirmed && this.#isUnknown(peer)),
     );
-    this.#isComplete = isConfirmed && incompleteness(found) === undefined;
+    // `--peers` may still list machines that were removed and switched off.
+    const answered = new Set([...found.answers.values()].map(({ memberId }) => memberId));
+    const members = member.state.cluster.members();
+    const hasAll =
+      members.length >= this.#size && members.every(({ ID }) => ID === member.id || answered.has(hexId(ID)));
+    this.#isComplete =
+      isConfirmed && (incompleteness(found) === undefined || (hasAll && found.problem === undefined));
     this.#checkedAtMs = this.clock.monotonicMs();
     member.managed.foreignPeers = found.failures.size > 0 ? [] : namesOf(this.#foreign).map(cannotJoin);
   }

@@ -1,21 +1,19 @@
 /** How empty volumes, or identically restored ones, agree to form one cluster. `bootstrap/managed/README.md` has the safety argument. */
 import { messageOf } from "../../base/errors";
 import { plural } from "../../base/text/format";
+import { volumeFileName } from "../../config/stored-member";
 import type { Waiting, WaitReason } from "../../member/managed/protocol";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { type Formation, type Founder, type Hello, isSameFormation } from "./messages";
 import { offlineSource, restoreConflict, restoredDataOf } from "./restored-data";
-import { incompleteness, type Survey } from "./survey";
-import { type Volume, volumeFileName } from "./volume";
-
-/** After a member has said that its cluster exists, this volume forms none for this long. */
-const clusterExistsMs = 10_000;
+import { type Contacts, incompleteness, type Survey } from "./survey";
+import type { Volume } from "./volume";
 
 /**
- * How long an empty volume listens for such a message before it forms a cluster. A single member has no peer that could
+ * How long an empty volume listens for the announcement of a cluster before it forms one. A single member has no peer that could
  * object, and its size is the one most likely to be stale.
  */
-const listenMs = (size: number): number => (size === 1 ? 3_000 : 1_000);
+const listenMs = (size: number): number => (size === 1 ? 3_000 : 1_500);
 
 const wait = (reason: WaitReason, message: string): Waiting => ({ reason, message });
 
@@ -23,6 +21,13 @@ export const notListed = ({ peerUrls }: NodeOptions): Waiting =>
   wait(
     "discovery",
     `--peers does not include this member (${peerUrls.join(", ")}); add it, or start a new member with the command that \`keelson scale\` prints`,
+  );
+
+/** After a total loss, `--peers` may list machines that were replaced long ago. */
+const withStaleList = ({ reason, message }: Waiting): Waiting =>
+  wait(
+    reason,
+    reason === "unreachable" ? `${message}. If it is no longer a member, update --peers` : message,
   );
 
 export class Forming {
@@ -33,7 +38,7 @@ export class Forming {
   readonly #volume: Volume;
   readonly #incarnation: string;
   readonly #restoreProgress: RestoreProgress;
-  #clusterExistsUntilMs = Number.NEGATIVE_INFINITY;
+  readonly #contacts: Contacts;
   #listeningSinceMs: number | undefined;
   /** The founders that discovery has given without interruption, and the restore point that was chosen for them. */
   #candidate:
@@ -43,24 +48,16 @@ export class Forming {
     options: NodeOptions,
     io: NodeIo,
     volume: Volume,
+    contacts: Contacts,
     incarnation: string,
     restoreProgress: RestoreProgress,
   ) {
     this.#options = options;
     this.#io = io;
     this.#volume = volume;
+    this.#contacts = contacts;
     this.#incarnation = incarnation;
     this.#restoreProgress = restoreProgress;
-  }
-
-  /** The advertised URLs of the other founders that this volume has promised. Each survey must ask them. */
-  promisedUrls(): string[] {
-    const { promise } = this.#volume.note;
-    return promise === undefined ? [] : this.#others(promise.formation).map(({ peerUrls }) => peerUrls[0]!);
-  }
-
-  clusterExists(): void {
-    this.#clusterExistsUntilMs = this.#io.clock.monotonicMs() + clusterExistsMs;
   }
 
   /** Joins the founders if a peer has founded a cluster with this volume. Returns false otherwise. */
@@ -183,14 +180,14 @@ export class Forming {
         `not forming a new cluster, because ${used} has data but no running member; see the log on that host`,
       );
     }
-    if (this.#io.clock.monotonicMs() < this.#clusterExistsUntilMs)
+    if (this.#contacts.isClaimed)
       return wait(
         "discovery",
-        "a running cluster has a member with this name, but --peers does not resolve to that cluster; " +
+        "a running cluster has a member with this name, or has removed one, but --peers does not resolve to that cluster; " +
           "check --peers and --cluster-size",
       );
     const incomplete = incompleteness(survey);
-    if (incomplete !== undefined) return incomplete;
+    if (incomplete !== undefined) return withStaleList(incomplete);
     if (!peers.some(({ incarnation }) => incarnation === this.#incarnation)) return notListed(options);
     const starting = namesOf(({ volume }) => volume === "unknown");
     if (starting !== "") return wait("forming", `waiting for ${starting} to start`);

@@ -6,6 +6,8 @@ import type { Clock, Disk } from "../../base/ports";
 
 export interface NodeOptions {
   readonly name: string;
+  /** True if `name` comes from the data directory, and the machine has another one. */
+  readonly isRenamed?: boolean | undefined;
   /** The advertised peer URLs. */
   readonly peerUrls: readonly string[];
   /** `--cluster-size`. */

@@ -48,8 +48,13 @@ export class Joining {
     const io = this.#io;
     const volume = this.#volume;
     const clusterId = volume.note.member?.clusterId;
-    const running = [...survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>
+    const found = [...survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>
       cluster ? [{ url, memberId, incarnation, ...cluster }] : [],
+    );
+    // For an empty volume, `--peers` overrides announcements, so that a removed machine can join another cluster.
+    const listed = found.filter(({ url }) => survey.discovered.includes(url)).map(({ id }) => id);
+    const running = found.filter(
+      ({ id }) => clusterId !== undefined || listed.length === 0 || listed.includes(id),
     );
     const wanted = running.filter(({ id }) => id === (clusterId ?? running[0]!.id));
     const clusters = running.map(({ url, id }) => `${id} at ${url}`).join(", ");
@@ -141,6 +146,8 @@ export class Joining {
     const note = {
       volumeId: volume.note.volumeId,
       member: memberNote(plan, this.#options),
+      // The answer has no names. They are stored once the member has caught up.
+      members: plan.members.map(({ peerUrls }) => ({ name: "", peerUrls: [...peerUrls] })),
       wasAdmitted: true,
       ...(fork && { fork }),
       ...(volume.note.mayForceAgain === true && { mayForceAgain: true }),

@@ -34,11 +34,11 @@ export const RequestShape = Type.Union([
     /** The sender's id, if it wants to know what the cluster remembers of it. */
     memberId: Type.Optional(HexId),
   }),
-  /** A member tells the machine at the peer URL of an unreachable member that the cluster exists. */
+  /** A member tells the machine at the peer URL of an unreachable or former member that the cluster exists. */
   Type.Object({
     kind: Type.Literal("cluster-exists"),
     name: NameShape,
-    /** The sender's, if the members may differ from `--peers`. */
+    /** The sender's. Up to release 0.5.0, it may be absent. */
     peerUrls: Type.Optional(PeerUrlsShape),
   }),
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
@@ -53,6 +53,8 @@ export const HelloShape = Type.Object({
   incarnation: HexId,
   volumeId: VolumeId,
   name: NameShape,
+  /** See `NodeOptions.isRenamed`. */
+  isRenamed: Type.Optional(Type.Boolean()),
   peerUrls: PeerUrlsShape,
   size: Type.Integer(),
   restoreSource: Type.Optional(RestoreSource),

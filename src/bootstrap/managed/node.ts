@@ -35,7 +35,7 @@ import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
 import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./restored-data";
 import { removalClaims, removed, supervise } from "./supervision";
-import { incompleteness, survey, type Survey } from "./survey";
+import { Contacts, incompleteness, type Survey } from "./survey";
 import { newVolumeId, Volume, type VolumeNote } from "./volume";
 
 /** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
@@ -45,7 +45,7 @@ export type ManagedStart = Required<Pick<MemberOptions, "managed" | "initialClus
 const leftBehind: Waiting = {
   reason: "removed",
   message:
-    "this member was removed, and none of its --peers runs a member; stop it, or list the current members in --peers",
+    "this member was removed, and cannot find a current member; stop it, or list the current members in --peers",
 };
 
 const surveyTimeoutMs = 3_000;
@@ -62,6 +62,7 @@ export class ManagedNode {
   readonly #io: NodeIo;
   readonly #incarnation: string;
   readonly #volume: Volume;
+  readonly #contacts: Contacts;
   readonly #forming: Forming;
   readonly #joining: Joining;
   #volumeState: Hello["volume"] = "unknown";
@@ -77,8 +78,6 @@ export class ManagedNode {
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
   #rivals: readonly string[] | undefined;
-  /** The peer URL of a member that misses this one. */
-  #announcedUrl: string | undefined;
   #mayServe = Promise.resolve(true);
   #waiting: Waiting | undefined;
   #isClosed = false;
@@ -92,7 +91,15 @@ export class ManagedNode {
     this.#io = io;
     this.#incarnation = hexId(io.rng.bits64());
     this.#volume = new Volume(options, io);
-    this.#forming = new Forming(options, io, this.#volume, this.#incarnation, this.#restoreProgress);
+    this.#contacts = new Contacts(options, io, this.#volume);
+    this.#forming = new Forming(
+      options,
+      io,
+      this.#volume,
+      this.#contacts,
+      this.#incarnation,
+      this.#restoreProgress,
+    );
     this.#joining = new Joining(options, io, this.#volume, this.#incarnation);
   }
 
@@ -120,10 +127,7 @@ export class ManagedNode {
       case "hello":
         return encodeJson(this.#hello(member, request.memberId));
       case "cluster-exists":
-        if (request.name === this.#options.name) {
-          this.#forming.clusterExists();
-          this.#announcedUrl = request.peerUrls?.[0];
-        }
+        if (request.name === this.#options.name) this.#contacts.announce(request.peerUrls?.[0]);
         return encodeJson({});
       case "join": {
         const stopped: JoinAnswer = {
@@ -192,6 +196,7 @@ export class ManagedNode {
     this.#mayServe = promise;
     const found = await supervise(member, this.#volume, this.#options, this.#io, {
       incarnation: this.#incarnation,
+      contacts: this.#contacts,
       mayServe,
     });
     this.#member = undefined;
@@ -210,7 +215,7 @@ export class ManagedNode {
   }
 
   #hello(member: Member | undefined, about: string | undefined): Hello {
-    const { name, peerUrls, size } = this.#options;
+    const { name, isRenamed, peerUrls, size } = this.#options;
     const { volumeId, promise, founded, member: held, retired, fork } = this.#volume.note;
     const { restore } = this.#io;
     const { restoredData } = this.#forming;
@@ -220,6 +225,7 @@ export class ManagedNode {
       incarnation: this.#incarnation,
       volumeId,
       name,
+      ...(isRenamed === true && { isRenamed }),
       peerUrls: [...peerUrls],
       size,
       volume: founded === undefined ? this.#volumeState : "used",
@@ -319,7 +325,7 @@ export class ManagedNode {
     // A restored `member` folder replaces the data but not the note. The old volume id may be that of a founder.
     const isStale = founded !== undefined || member !== undefined;
     await volume.store(isStale ? { volumeId: newVolumeId(this.#io.rng) } : volume.note);
-    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: forming.promisedUrls() });
+    const found = await this.#contacts.survey(surveyTimeoutMs);
     if (this.#isClosed || (await forming.follow(found))) return undefined;
     const waiting = await forming.advance(found);
     return waiting && asRestored(waiting, this.#options);
@@ -341,7 +347,7 @@ export class ManagedNode {
     const isKnown =
       member?.memberId === hexId(identity.memberId) && member.clusterId === hexId(identity.clusterId);
     this.#memberId = identity.memberId;
-    this.#sawLeaderAtMs = undefined;
+    this.#sawLeaderAtMs = this.#contacts.members = undefined;
     this.#trouble = isKnown && !this.#isForced() ? retired : undefined;
     this.#rivals = isKnown && rivals?.peers === this.#options.peers ? rivals.names : undefined;
     if (isKnown) return;
@@ -366,7 +372,9 @@ export class ManagedNode {
       hadData,
     };
     const noQuorum = forceNewCluster === true ? spentFlag(name) : undefined;
-    const start = { initialClusterState: "existing", managed: { size, formed, fork, noQuorum } } as const;
+    const { hasPartialList, settleMs } = this.#options;
+    const managed = { size, hasPartialList, usesDns: settleMs > 0, formed, fork, noQuorum };
+    const start = { initialClusterState: "existing", managed } as const;
     if (identity === undefined) return start;
     const clusterId = hexId(identity.clusterId);
     if (this.#isForced()) {
@@ -374,7 +382,7 @@ export class ManagedNode {
       if (forced === undefined || "reason" in forced) return forced;
       return { ...start, managed: { ...start.managed, fork: forced } };
     }
-    const found = await survey(this.#io, { timeoutMs: startCheckMs, memberId: hexId(identity.memberId) });
+    const found = await this.#contacts.survey(startCheckMs, hexId(identity.memberId));
     const hellos = this.#othersIn(found);
     this.#refusal = this.#duplicateAmong(hellos);
     if (this.#refusal !== undefined) return this.#refusal;
@@ -393,7 +401,8 @@ export class ManagedNode {
     }
     await this.#storeIfPossible({
       ...note,
-      member: memberNote(identity, this.#options),
+      // The start may still refuse another name.
+      member: memberNote(identity, { ...this.#options, name: note.member?.name ?? name }),
       ...(forceNewCluster !== true && this.#wasForced() && { mayForceAgain: true }),
     });
     const acknowledged = own.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
@@ -407,11 +416,16 @@ export class ManagedNode {
   /** Two processes with one member id would evict each other, and each would seem to have lost what the other wrote. */
   #duplicateAmong(others: readonly Hello[]): Waiting | undefined {
     const { volumeId, member } = this.#volume.note;
+    const isAtHome = this.#options.name === member?.name && this.#options.isRenamed !== true;
+    // Of two that have not started, the one on the member's own machine goes first.
+    const precedes = ({ cluster, isStarting, isRenamed = false }: Hello) =>
+      cluster !== undefined ||
+      (isAtHome ? !isRenamed && isStarting === true : !isRenamed || isStarting === true);
     const original = others.find(
       (other) =>
         other.name === member?.name &&
         (other.volumeId === volumeId || other.memberId === member.memberId) &&
-        (other.name !== this.#options.name || other.cluster !== undefined || other.isStarting === true),
+        precedes(other),
     );
     if (original === undefined) return undefined;
     const message =
@@ -429,7 +443,7 @@ export class ManagedNode {
       return void (await this.#retire({ cause: "damaged", reason: "the log is damaged" }));
     const { sinceMs } = (this.#forceCheck ??= { end, sinceMs: clock.monotonicMs() });
     const waitedMs = clock.monotonicMs() - sinceMs;
-    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs });
+    const found = await this.#contacts.survey(surveyTimeoutMs);
     const others = this.#othersIn(found);
     this.#refusal = this.#duplicateAmong(others) ?? forceRefusal(clusterId, end, found);
     const waiting = this.#refusal ?? forceDelay(found, others, waitedMs);
@@ -453,7 +467,7 @@ export class ManagedNode {
   /** Looks for a cluster to join, or for empty peers with which to form one. */
   async #find(reason: string): Promise<Waiting | undefined> {
     const isEmpty = this.#volumeState === "empty";
-    const found = await this.#surveyForCluster();
+    const found = await this.#contacts.survey(surveyTimeoutMs);
     if (this.#isClosed || (isEmpty && (await this.#forming.follow(found)))) return undefined;
     if (this.#shouldReturnToVote(found)) {
       this.#trouble = this.#sawLeaderAtMs = undefined;
@@ -464,21 +478,13 @@ export class ManagedNode {
     const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
     const waiting = isRunning
       ? await this.#joining.advance(found, reason, hasDiverged)
-      : (incompleteness(found) ?? (this.#trouble?.cause === "removed" ? leftBehind : lostQuorum));
+      : this.#trouble?.cause === "removed"
+        ? leftBehind
+        : (incompleteness(found) ?? lostQuorum);
     if (waiting?.reason === "removed") return waiting;
     return (
       waiting && { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` }
     );
-  }
-
-  /** Asks the announced member only if `--peers` leads to none. Its silence must not prevent forming. */
-  async #surveyForCluster(): Promise<Survey> {
-    const found = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: this.#forming.promisedUrls() });
-    if (hasRunningMember(found) || this.#announcedUrl === undefined) return found;
-    const wider = await survey(this.#io, { timeoutMs: surveyTimeoutMs, urls: [this.#announcedUrl] });
-    if (hasRunningMember(wider)) return wider;
-    this.#announcedUrl = undefined;
-    return found;
   }
 
   #shouldReturnToVote({ answers }: Survey): boolean {

@@ -2,6 +2,7 @@
 import { isIP } from "node:net";
 import { messageOf } from "../../base/errors";
 import { firstLabel, urlOf } from "../../base/net/host-url";
+import { hostOfUrl, isLoopbackHost } from "../../base/net/loopback";
 import { advertisedAt } from "../../config/managed-flags";
 import {
   isUnspecified,
@@ -20,11 +21,7 @@ export interface LookupIo extends Pick<DiscoveryIo, "addresses" | "service"> {
 
 type AddressOptions = Pick<
   ServerOptions,
-  | "name"
-  | "listenPeerEndpoints"
-  | "listenClientEndpoints"
-  | "initialAdvertisePeerUrls"
-  | "advertiseClientUrls"
+  "listenPeerEndpoints" | "listenClientEndpoints" | "initialAdvertisePeerUrls" | "advertiseClientUrls"
 >;
 export type Advertised = Pick<ServerOptions, "initialAdvertisePeerUrls" | "advertiseClientUrls">;
 
@@ -123,7 +120,8 @@ export class PeerDiscovery {
   }
 
   async #findOwn(found: readonly Found[]): Promise<void> {
-    const { name, listenPeerEndpoints } = this.#options;
+    const { listenPeerEndpoints } = this.#options;
+    const { machineName: name, storedPeerUrl } = this.#managed;
     const use = (own: Address) => this.#advertise([urlOfAddress(own)], own.host, "found");
     const hasOwnPort = (one: Found) => listenPeerEndpoints.some(({ port }) => port === one.port);
     const named = found.filter(({ host }) => firstLabel(host) === name.toLowerCase());
@@ -132,6 +130,19 @@ export class PeerDiscovery {
     const places = await Promise.all(candidates.map(({ host }) => this.#placeOf(host)));
     const own = candidates.find((_, at) => places[at] === "here");
     if (own !== undefined && own.source.kind !== "dns") return use(own);
+    // A changed host name does not change an address that still leads here.
+    const storedHost = hostOfUrl(storedPeerUrl ?? "");
+    const keepsPort = listenPeerEndpoints.some(({ port }) => storedPeerUrl?.endsWith(`:${port}`));
+    const keepsScheme = listenPeerEndpoints.some(
+      ({ url }) => url.split(":")[0] === storedPeerUrl?.split(":")[0],
+    );
+    if (
+      keepsPort &&
+      keepsScheme &&
+      !isLoopbackHost(storedHost) &&
+      (await this.#placeOf(storedHost)) === "here"
+    )
+      return this.#advertise([storedPeerUrl!], storedHost, "found");
     if (own !== undefined) {
       // Asked only now, because DNS servers cache the answer that a name does not exist.
       const host = `${name.toLowerCase()}.${own.source.host}`;
@@ -148,7 +159,7 @@ export class PeerDiscovery {
   /** The members reach a new one as they reach each other: by IP address, or by a name in their domain. */
   async #hostLike(peer: string): Promise<string | undefined> {
     if (isIP(peer) !== 0) return this.#io.sourceAddressFor(peer);
-    const host = peer.replace(/^[^.]*/, () => this.#options.name.toLowerCase());
+    const host = peer.replace(/^[^.]*/, () => this.#managed.machineName.toLowerCase());
     return (await this.#placeOf(host)) === "here" ? host : undefined;
   }
 

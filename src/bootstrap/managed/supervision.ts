@@ -2,19 +2,21 @@
 import { Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
-import { hexId, type MemberId, noMember } from "../../base/ids";
+import { hexId, noMember } from "../../base/ids";
 import { isLoopbackUrl } from "../../base/net/loopback";
-import { idOf } from "../../member/managed/facts";
+import { formerAddresses, idOf } from "../../member/managed/facts";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberWith } from "../../member/member";
 import { confirmsRead, ForeignPeers, foreignWaiting } from "./foreign-peers";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Hello } from "./messages";
-import { ask, survey, type Survey } from "./survey";
-import { isKept, type Volume } from "./volume";
+import { ask, type Contacts, type Survey } from "./survey";
+import { isKept, type Volume, type VolumeNote } from "./volume";
 
 const intervalMs = 2_000;
 const announceMs = 500;
+/** Former members are mostly gone for good. This is still within the time for which an empty volume listens. */
+const announceToFormerMs = 1_000;
 /** A serving member waits this many surveys, so that a foreign peer that has just started stops first. */
 const servingRivalRounds = 3;
 
@@ -65,6 +67,7 @@ function lacksSpace(name: string, directory: string, requiredBytes: number | und
 
 interface Supervisor {
   readonly incarnation: string;
+  readonly contacts: Contacts;
   /** Called once it is known whether the member may begin to serve clients. */
   readonly mayServe: (isAllowed: boolean) => void;
 }
@@ -75,7 +78,7 @@ export async function supervise(
   volume: Volume,
   options: NodeOptions,
   io: NodeIo,
-  { incarnation, mayServe }: Supervisor,
+  { incarnation, contacts, mayServe }: Supervisor,
 ): Promise<Trouble | undefined> {
   const { name, dataDirectory } = options;
   const peers = new ForeignPeers(
@@ -114,22 +117,36 @@ export async function supervise(
       outsider = claim;
       if (!isForeign || isOver) return;
       // An election or a restart must not make this member change sides.
-      stored = volume
-        .store({ ...volume.note, rejectedForkId: claim.forkId })
-        .catch((error: unknown) =>
-          warn("cannot record that the cluster is split", { error: messageOf(error) }),
-        );
-      await stored;
+      await store(
+        { ...volume.note, rejectedForkId: claim.forkId },
+        "cannot record that the cluster is split",
+      );
     } else if (isForeign ? member.managed.isLeaderless : member.view.leader === noMember)
       ended.resolve(removed);
   }
 
-  function askPeers(): Promise<Survey> {
-    // After scaling down, discovery may no longer list the members that this one waits for.
-    const urls = member.state.cluster
-      .members()
-      .flatMap(({ ID, peerURLs }) => (ID === member.id ? [] : peerURLs.slice(0, 1)));
-    return survey(io, { timeoutMs: intervalMs, urls, memberId: hexId(member.id) });
+  const askPeers = (): Promise<Survey> => contacts.survey(intervalMs, hexId(member.id));
+
+  /** Stores the member list, which the next start needs before it opens the database. */
+  async function rememberMembers(): Promise<void> {
+    const list = member.state.cluster.members();
+    const { member: own } = volume.note;
+    // A new member first replays the lists from before it was added.
+    if (!list.some(({ ID }) => ID === member.id)) return;
+    const members = list.map((one) => ({
+      name: one.ID === member.id ? name : one.name,
+      peerUrls: one.peerURLs,
+    }));
+    contacts.members = members;
+    // On a full disk, the note may not name the member yet.
+    if (own?.memberId !== hexId(member.id) || isOver) return;
+    await store({ ...volume.note, member: { ...own, name }, members }, "cannot store the member list");
+  }
+
+  function store(note: VolumeNote, failure: string): Promise<unknown> {
+    return (stored = volume
+      .store(note)
+      .catch((error: unknown) => warn(failure, { error: messageOf(error) })));
   }
 
   /** A restore without flags registers `localhost`, at which joining members would not find this one. */
@@ -187,19 +204,30 @@ export async function supervise(
   }
 
   /**
-   * A wiped member whose `--peers` lists only itself must not form a cluster of one. All members tell it, because it
-   * may have been the leader.
+   * A wiped machine must find the cluster, and must not form another one, whatever its `--peers` lists. All members tell
+   * it, because it may have been the leader.
    */
-  const announcing = new Set<MemberId>();
+  const announcing = new Set<string>();
+  let announcedMs = 0;
   function announceCluster(): void {
-    // After changes by name, the absent member's `--peers` may list none of the current members.
-    const sender = member.managed.record?.excluded !== undefined && { peerUrls: [...options.peerUrls] };
-    for (const { ID, name: absent, peerURLs } of member.state.cluster.members()) {
-      if (absent === "" || member.newestLevelOf(ID) !== undefined || announcing.has(ID)) continue;
-      announcing.add(ID);
-      const request = { kind: "cluster-exists", name: absent, ...sender } as const;
-      const done = () => announcing.delete(ID);
-      ask(io, peerURLs[0]!, request, Type.Unknown(), 2 * announceMs).then(done, done);
+    const { record } = member.managed;
+    const members = member.state.cluster.members();
+    const absent = members.flatMap(({ ID, name: published, peerURLs }) => {
+      const known = published || record?.joins.find(({ memberId }) => memberId === hexId(ID))?.name;
+      return known && member.newestLevelOf(ID) === undefined ? { name: known, peerUrl: peerURLs[0]! } : [];
+    });
+    // DNS gives a former member the current list.
+    const isFormerDue = (announcedMs += announceMs) % announceToFormerMs === 0 && options.settleMs === 0;
+    const former = record && isFormerDue ? formerAddresses({ record, members }) : [];
+    const peerUrls = members.find(({ ID }) => ID === member.id)?.peerURLs.slice(0, 1) ?? [
+      ...options.peerUrls,
+    ];
+    for (const { name: addressee, peerUrl } of [...absent, ...former]) {
+      if (announcing.has(peerUrl)) continue;
+      announcing.add(peerUrl);
+      const request = { kind: "cluster-exists", name: addressee, peerUrls } as const;
+      const done = () => announcing.delete(peerUrl);
+      ask(io, peerUrl, request, Type.Unknown(), 2 * announceMs).then(done, done);
     }
     if (!member.stopping) cancelAnnouncing = io.clock.after(announceMs, announceCluster);
   }
@@ -231,6 +259,7 @@ export async function supervise(
 
   async function round(): Promise<void> {
     try {
+      await rememberMembers();
       const { managed } = member;
       const isInDoubt = managed.isLeaderless || managed.isReportedRemoved || outsider !== undefined;
       managed.isReportedRemoved = false;
@@ -254,12 +283,14 @@ export async function supervise(
   }
 
   showNotices();
+  // Not awaited, because a hanging disk must not delay the clients. The first round waits for it.
+  const remembered = rememberMembers();
   // Peers already see this member, so of two that start together, at least one sees the other.
   const first = peers.isAlone ? await askPeers() : undefined;
   const yields = first !== undefined && (await yieldsToRivals(first, 1));
   mayServe(!yields);
   if (first !== undefined && !yields) await registerAddress(first);
-  cancel = io.clock.after(intervalMs, () => void round());
+  cancel = io.clock.after(intervalMs, () => void remembered.then(round));
   const trouble = await Promise.race([member.managed.trouble, ended.promise]);
   isOver = true;
   cancel();

@@ -1,18 +1,21 @@
-/** Finds the peers and asks each of them what its volume holds. */
+/** Finds out who else is there, and asks each of them what its volume holds. */
 import type { Static, TSchema } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import { printable } from "../../member/managed/admission";
 import type { Waiting } from "../../member/managed/protocol";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
 import type { Clock } from "../../base/ports";
-import type { NodeIo } from "./io";
+import type { NodeIo, NodeOptions } from "./io";
 import { type Hello, HelloShape, type ManagedRequest } from "./messages";
+import type { Volume, VolumeNote } from "./volume";
 
 /** More addresses than this are a mistake in `--peers`. */
 const urlsMax = 128;
+/** A member that has said that its cluster exists is believed, and asked, for this long. */
+const announcementMs = 10_000;
 
 export interface Survey {
-  /** The result of discovery. */
+  /** The result of discovery. Only these can be the founders of a new cluster. */
   readonly discovered: readonly string[];
   /** Why discovery failed. */
   readonly problem: string | undefined;
@@ -21,15 +24,61 @@ export interface Survey {
   readonly failures: ReadonlyMap<string, string>;
 }
 
-export interface SurveyPlan {
-  /** Limits discovery, and then the requests. */
-  readonly timeoutMs: number;
-  /** Asked in addition to the discovered URLs. */
-  readonly urls?: readonly string[];
-  readonly memberId?: string | undefined;
+/** The only source of addresses, so that no decision depends on `--peers` alone. */
+export class Contacts {
+  /** The latest member list. The volume's note lags behind it while the disk is full. */
+  members: VolumeNote["members"];
+  /** When each member last said that its cluster exists, by its peer URL if it gave one. */
+  readonly #announced = new Map<string | undefined, number>();
+
+  constructor(
+    private readonly options: NodeOptions,
+    private readonly io: NodeIo,
+    private readonly volume: Volume,
+  ) {}
+
+  announce(url: string | undefined): void {
+    if (this.#announcers().length < urlsMax) this.#announced.set(url, this.io.clock.monotonicMs());
+  }
+
+  /** Whether a running cluster has recently claimed this machine as a current or former member. */
+  get isClaimed(): boolean {
+    return this.#announcers().length > 0;
+  }
+
+  #announcers(): (string | undefined)[] {
+    const nowMs = this.io.clock.monotonicMs();
+    for (const [url, atMs] of this.#announced)
+      if (nowMs - atMs >= announcementMs) this.#announced.delete(url);
+    return [...this.#announced.keys()];
+  }
+
+  /**
+   * Asks `--peers`, the stored members, the founders that this volume has promised, and the members that have announced
+   * themselves. `timeoutMs` limits discovery, and then the requests. With `memberId`, they say what they know of that member.
+   */
+  survey(timeoutMs: number, memberId?: string): Promise<Survey> {
+    const { name, isRenamed } = this.options;
+    const { members, founded, promise, volumeId } = this.volume.note;
+    const founders = (promise?.formation ?? founded)?.founders.filter((one) => one.volumeId !== volumeId);
+    // On another machine, this volume may be a copy, whose original runs at the stored address.
+    const others = (this.members ?? members)?.filter((one) => one.name !== name || isRenamed === true);
+    const urls = [...(others ?? founders ?? []).map(({ peerUrls }) => peerUrls[0]), ...this.#announcers()];
+    return survey(
+      this.io,
+      timeoutMs,
+      urls.filter((url) => url !== undefined),
+      memberId,
+    );
+  }
 }
 
-export async function survey(io: NodeIo, { timeoutMs, urls = [], memberId }: SurveyPlan): Promise<Survey> {
+async function survey(
+  io: NodeIo,
+  timeoutMs: number,
+  urls: readonly string[],
+  memberId?: string,
+): Promise<Survey> {
   let discovered: readonly string[] = [];
   let problem: string | undefined;
   try {

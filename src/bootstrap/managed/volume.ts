@@ -2,8 +2,8 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
-import { crc32c } from "../../base/checksum";
 import { hex16 } from "../../base/ids";
+import { noteChecksumOf, volumeFileName } from "../../config/stored-member";
 import { removeJoinPlan } from "../../member/membership/join-plan";
 import { HexId, oneOf } from "../../member/requests/peer-json";
 import type { Disk } from "../../base/ports";
@@ -19,7 +19,6 @@ import { hasDatabase, moveInto } from "../previous-data";
 import type { NodeIo, NodeOptions } from "./io";
 import { FormationShape, type LogEnd, PromiseShape, VolumeId } from "./messages";
 
-export const volumeFileName = "managed.json";
 const fileFormat = 1;
 const fileBytesMax = 1024 ** 2;
 /** A folder with this ending may hold the only copy of a write, so only an operator deletes it. */
@@ -39,6 +38,10 @@ const NoteShape = Type.Object({
       name: Type.String(),
       walDirectory: Type.Optional(Type.String()),
     }),
+  ),
+  /** The members of its cluster when it last ran, including itself. Absent up to release 0.5.0. */
+  members: Type.Optional(
+    Type.Array(Type.Object({ name: Type.String(), peerUrls: Type.Array(Type.String()) })),
   ),
   /** True if that member has joined in managed mode. */
   wasAdmitted: Type.Optional(Type.Boolean()),
@@ -111,7 +114,7 @@ export class Volume {
     if (disk.list(dataDirectory).includes(`${volumeFileName}.tmp`)) disk.remove(`${path}.tmp`);
     const file = disk.open(`${path}.tmp`, "create");
     try {
-      const content = { format: fileFormat, checksum: checksumOf(note), note };
+      const content = { format: fileFormat, checksum: noteChecksumOf(note), note };
       file.write(0, Buffer.from(`${JSON.stringify(content, undefined, 2)}\n`));
       await file.sync();
     } finally {
@@ -212,10 +215,6 @@ export function walDirectoryOf(dataDirectory: string, disk: Disk): string | unde
   return readNote(join(dataDirectory, volumeFileName), disk)?.member?.walDirectory;
 }
 
-function checksumOf(note: unknown): number {
-  return crc32c(Buffer.from(JSON.stringify(note) ?? ""));
-}
-
 /** Undefined if the file is damaged. */
 function readNote(path: string, disk: Disk): VolumeNote | undefined {
   const file = disk.open(path, "read");
@@ -233,5 +232,5 @@ function readNote(path: string, disk: Disk): VolumeNote | undefined {
     throw new Error(
       `${path} has format ${format}, but this release supports formats up to ${fileFormat}: start the newer release`,
     );
-  return checksum === checksumOf(note) && Value.Check(NoteShape, note) ? note : undefined;
+  return checksum === noteChecksumOf(note) && Value.Check(NoteShape, note) ? note : undefined;
 }

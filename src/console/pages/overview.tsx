@@ -388,7 +388,10 @@ function SettingsWords({ view }: { readonly view: ClusterView }): Html {
   const known = view.members.filter(isFresh);
   const link = `/ui/members/${view.self}#settings`;
   if (known.length < 2) return <a href={link}>Show settings</a>;
-  const differ = new Set(known.map(({ status }) => status?.settingsHash)).size > 1;
+  // Releases differ in the settings that they compare.
+  const differ = Map.groupBy(known, ({ status }) => status?.version)
+    .values()
+    .some((group) => new Set(group.map(({ status }) => status?.settingsHash)).size > 1);
   const same = known.length === view.members.length ? "same on all members" : "same on reachable members";
   return (
     <>

@@ -98,6 +98,13 @@ export function votersOf({ members }: Pick<Facts, "members">): MemberRecord[] {
   return members.filter(({ isLearner }) => !isLearner);
 }
 
+/** The machines that have run a member, and run none now. */
+export function formerAddresses({ record, members }: Pick<Facts, "record" | "members">) {
+  return (record.addresses ?? []).filter(
+    ({ peerUrl }) => !members.some(({ peerURLs }) => peerURLs.includes(peerUrl)),
+  );
+}
+
 export function activeJoin({ joins }: ManagedRecord): Join | undefined {
   return joins.find(({ isSuspended }) => !isSuspended);
 }

@@ -356,7 +356,8 @@ export class ManagedCluster {
     if (this.#isRolledBack || fence.reason !== undefined) throw refuse("stopped");
     const isHealthy = member.health.damage.current === undefined && !member.isStuck;
     const notices = [...this.notices];
-    return { ...(managed && { size: managed.size }), isHealthy, appliedIndex: state.appliedIndex, notices };
+    const flags = managed && { size: managed.size, hasPartialList: managed.hasPartialList === true };
+    return { ...flags, isHealthy, appliedIndex: state.appliedIndex, notices };
   }
 
   /** Resolves with undefined if the leader agrees. */

@@ -7,7 +7,12 @@ import { nextAction } from "./next-action";
 
 test("shrinking removes a surplus learner first, because its join blocks the repair of the member that stays", () => {
   const members = ["m0", "m1", "m2", "m3"].map((name, at) =>
-    create(MemberSchema, { ID: BigInt(at + 1), name, isLearner: name === "m3" }),
+    create(MemberSchema, {
+      ID: BigInt(at + 1),
+      name,
+      peerURLs: [`http://${name}:2380`],
+      isLearner: name === "m3",
+    }),
   );
   const join: Join = {
     name: "m3",
@@ -19,7 +24,8 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
     isAdded: true,
     isSuspended: false,
   };
-  const lists = { joins: [join], departed: [], repairs: [], steps: [] };
+  const addresses = members.map(({ name, peerURLs }) => ({ name, peerUrl: peerURLs[0]! }));
+  const lists = { joins: [join], departed: [], addresses, repairs: [], steps: [] };
   const record: ManagedRecord = { size: 1, isPaused: false, isShrinking: true, ...lists };
   const isUp = (id: bigint) => id !== 1n;
   const facts: Facts = {

@@ -12,6 +12,7 @@ import {
   awaitedNames,
   compareNames,
   type Facts,
+  formerAddresses,
   idOf,
   isExcluded,
   memberOf,
@@ -32,6 +33,8 @@ const stalledLearnerMs = 600_000;
 /** A voter that is still connected is reported when it has answered no probe for this long. */
 const silentVoterMs = 5_000;
 const departedMax = 32;
+/** Every member contacts each former address once a second. */
+const formerMax = 16;
 
 export type Action =
   | ({ readonly kind: "update" } & Update)
@@ -49,7 +52,7 @@ export function noQuorumWithout(name: string, id: MemberId | undefined, facts: F
 
 /** Undefined if the cluster is as intended. */
 export function nextAction(facts: Facts): Action | undefined {
-  const update = completedStep(facts);
+  const update = completedStep(facts) ?? newAddresses(facts);
   if (update !== undefined) return { kind: "update", ...update };
   const { record } = facts;
   if (record.isPaused) return { kind: "wait", waiting: paused };
@@ -81,6 +84,16 @@ export function unreachableVoters(facts: Facts): Waiting | undefined {
   const names = silent.map(({ ID, name }) => name || hexId(ID)).sort(compareNames);
   const message = `unreachable: ${names.join(", ")}. Start, replace or remove these members`;
   return { reason: "unreachable", message };
+}
+
+/** Notes where the members run, before any of them is removed. The member list forgets the address then. */
+function newAddresses(facts: Facts): Update | undefined {
+  const { record, members } = facts;
+  const current = members.flatMap(({ name, peerURLs }) =>
+    name === "" ? [] : { name, peerUrl: peerURLs[0]! },
+  );
+  if (current.every((one) => record.addresses?.some((known) => Bun.deepEquals(known, one)))) return undefined;
+  return { record: { ...record, addresses: [...formerAddresses(facts).slice(-formerMax), ...current] } };
 }
 
 /** Records a change that has already happened. So the list of steps shows no change that failed. */

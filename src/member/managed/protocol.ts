@@ -160,6 +160,8 @@ export type Acknowledged = Static<typeof AcknowledgedShape>;
 export const ProbeShape = Type.Object({
   /** Its `--cluster-size`. Absent if it does not run in managed mode. */
   size: Type.Optional(Type.Integer({ minimum: 1 })),
+  /** True if its `--peers` is too short to form a cluster. */
+  hasPartialList: Type.Optional(Type.Boolean()),
   /** False if its database is damaged or its disk is full. */
   isHealthy: Type.Boolean(),
   appliedIndex: Type.Integer(),
@@ -171,6 +173,9 @@ export type Probe = Static<typeof ProbeShape>;
 export interface ManagedOptions {
   /** `--cluster-size`. It counts only when the cluster becomes managed. */
   readonly size: number;
+  /** Whether `--peers` is a fixed list that is too short to form a cluster, or a DNS name. */
+  readonly hasPartialList?: boolean | undefined;
+  readonly usesDns?: boolean | undefined;
   /** Present if this member formed its cluster in managed mode. */
   readonly formed?:
     { readonly size: number; readonly isRestored: boolean; readonly hadData?: boolean } | undefined;

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import type { ManagedOptions, ServerOptions } from "../../config/server-options";
+import { volumeFileName } from "../../config/stored-member";
 import type { Trouble } from "../../member/managed/protocol";
 import type { Member } from "../../member/member";
 import { createMetrics } from "../../metrics/metrics";
@@ -14,7 +15,6 @@ import { isDamagedData, noteDamage, takeDamageNote } from "../../bootstrap/manag
 import { ManagedNode, type ManagedStart } from "../../bootstrap/managed/node";
 import type { PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
 import { markSecure, upgradePeerUrls } from "../../bootstrap/managed/secure-mode";
-import { volumeFileName } from "../../bootstrap/managed/volume";
 import { refuseEtcdData, refuseOtherData, takeOverEtcd } from "../../bootstrap/other-data";
 import { followRotation } from "../../service/status/rotation/follow";
 import { readLogIdentity } from "../../storage/wal/identity";
@@ -144,6 +144,9 @@ class ManagedServer {
   ) {
     const discovery = discoveryOf(options, managed);
     this.#discovery = discovery;
+    // Peers and clients still use the old address of a machine whose host name has changed.
+    if (managed.storedPeerUrl !== undefined)
+      host.tls.cover({ initialAdvertisePeerUrls: [managed.storedPeerUrl], advertiseClientUrls: [] });
     this.#policy = new SecretPolicy(options.dataDirectory, host.disk, host.log);
     const hasData = this.#identity() !== undefined;
     this.#secretIds = secrets?.ids;

@@ -39,6 +39,7 @@ export function nodeOptionsOf(
     get peerUrls() {
       return discovery.advertised.initialAdvertisePeerUrls;
     },
+    isRenamed: managed.machineName !== name,
     size: managed.clusterSize,
     peers: options.effectiveFlags["peers"]!,
     hasPartialList: isPartialList(managed),

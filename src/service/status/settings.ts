@@ -21,7 +21,7 @@ export type Setting = Readonly<Static<typeof SettingsShape>[number]>;
  * master key, and the flags of the first start.
  */
 const personal =
-  /^(?:(?:name|data-dir|wal-dir|cacert|cert|key|insecure-skip-tls-verify|audit-log|enable-log-rotation|config-file|leader-priority)$|encryption-old-|listen-|advertise-|initial-|join|log-|discovery|force-new|restore-)/;
+  /^(?:(?:name|data-dir|wal-dir|cacert|cert|key|insecure-skip-tls-verify|audit-log|enable-log-rotation|config-file|leader-priority|peers|cluster-size)$|encryption-old-|listen-|advertise-|initial-|join|log-|discovery|force-new|restore-)/;
 
 /** Whether a setting is a file of credentials. Its path may differ between members, but all should have one or none. */
 export function isCredentialFile(name: string): boolean {

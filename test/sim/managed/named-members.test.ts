@@ -128,9 +128,11 @@ test("a removed member that finds no current member suggests no recovery, and ca
     story.settles();
     story.waits(m0, "removed");
     simulation.network.dnsFaults.set(m0, (urls) => urls.slice(0, 1));
+    simulation.restart(m1, false, never);
     story.start(m0);
     simulation.pass(8_000);
-    expect(m0.node!.waiting!.message).toContain("none of its --peers runs a member");
+    expect(m0.node!.waiting!.message).toContain("this member was removed, and cannot find a current member");
+    story.start(m1);
     m0.isForced = true;
     story.start(m0);
     story.waits(m0, "configuration");

@@ -11,6 +11,8 @@ const replayMsMax = 20_000;
 export class MachineNetwork {
   /** Changes what DNS answers to a machine. It may throw. */
   readonly dnsFaults = new Map<Machine, (urls: readonly string[]) => readonly string[]>();
+  /** Machines whose requests to peer URLs are lost, although their members can connect. */
+  readonly muted = new Set<Machine>();
   isNoisy = true;
   #cuts: (readonly [from: Machine, to: Machine])[] = [];
 
@@ -59,7 +61,7 @@ export class MachineNetwork {
     const { host } = from;
     const { life } = host;
     const to = this.machines.find((machine) => machine.url === url);
-    if (to === undefined) return promise;
+    if (to === undefined || this.muted.has(from)) return promise;
     const back = (settle: () => void) => this.#carry(to, from, 0, () => host.enter(life, settle));
     const deliver = (reply: typeof back) => () => {
       const { node } = to;

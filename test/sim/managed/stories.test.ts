@@ -139,11 +139,11 @@ test.each([
     const image = machine.image();
     simulation.setPaused(true);
     simulation.pass(5_000);
-    if (isRequestLost) simulation.network.dnsFaults.set(machine, () => []);
+    if (isRequestLost) simulation.network.muted.add(machine);
     story.harm(machine, () => machine.replaceVolume(image));
     story.until(() => machine.node?.waiting !== undefined);
     expect(simulation.counts[isRequestLost ? "retired: rolled-back" : "retired: RolledBackError"]).toBe(1);
-    simulation.network.dnsFaults.clear();
+    simulation.network.muted.clear();
     for (const each of simulation.machines) story.start(each);
     story.waits(machine, "paused");
     expect(machine.node!.waiting!.message).toContain("its disk was rolled back: it acknowledged log entry");
@@ -159,10 +159,10 @@ test("a disk that is rolled back to before its first entry is detected, although
     const image = machine.image();
     expect(image.last!.lastIndex).toBe(0);
     story.settles();
-    simulation.network.dnsFaults.set(machine, () => []);
+    simulation.network.muted.add(machine);
     story.harm(machine, () => machine.replaceVolume(image));
     story.until(() => machine.member !== undefined);
-    simulation.network.dnsFaults.clear();
+    simulation.network.muted.clear();
     story.until(() => simulation.counts["retired: rolled-back"] === 1);
   });
 });
@@ -178,10 +178,11 @@ test("a rolled-back log that ends with replaced entries applies none of them", (
     const image = machine.image();
     simulation.network.heal();
     simulation.pass(3_000);
-    simulation.network.dnsFaults.set(machine, () => []);
+    simulation.network.muted.add(machine);
     story.harm(machine, () => machine.replaceVolume(image));
-    story.waits(machine, "discovery");
+    story.waits(machine, "unreachable");
     expect(machine.node!.waiting!.message).toContain("but its log now has term");
+    simulation.network.muted.clear();
   });
 });
 
@@ -341,8 +342,8 @@ test("a wiped member that finds only itself forms no cluster of one", () => {
     machine.flag = 1;
     simulation.network.dnsFaults.set(machine, () => [machine.url]);
     story.wipe(machine);
-    simulation.pass(20_000);
-    expect(machine.node!.waiting!.message).toContain("a running cluster has a member with this name");
+    story.settles();
+    expect(story.steps).toContain(`promoted ${machine.name}`);
   });
 });
 
@@ -541,11 +542,13 @@ test.each([2, 3])(
       expect(story.status(story.followers[0]!)).toContain(
         `--cluster-size is below the intended size of ${size} on m0;`,
       );
+      const urls = simulation.machines.slice(0, size).map(({ url }) => url);
+      expect(story.status(story.leader)).toEndWith(`\`--peers ${urls.join()} --cluster-size ${size}\``);
       simulation.network.dnsFaults.set(first!, () => [first!.url]);
       story.wipe(first!);
       simulation.pass(20_000);
-      expect(first!.node!.waiting!.message).toContain("a running cluster has a member with this name");
       // One member of two cannot be repaired.
+      expect(first!.node!.waiting?.reason).toBe(size === 2 ? "no-quorum" : undefined);
       if (size === 2) simulation.forked.add(first!);
     });
   },

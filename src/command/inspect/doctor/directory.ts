@@ -7,6 +7,7 @@ import type { DataKeys } from "../../../base/crypto/data-keys";
 import { messageOf } from "../../../base/errors";
 import { newestLevel } from "../../../base/feature-level";
 import { hex16 } from "../../../base/ids";
+import { volumeFileName } from "../../../config/stored-member";
 import { AlarmType } from "../../../proto/gen/etcd/rpc_pb";
 import type { ServerOptions } from "../../../config/server-options";
 import {
@@ -17,7 +18,6 @@ import {
 } from "../../../service/status/doctor/encryption";
 import { keyFileRisks, leftoverRisks, masterKeyOf } from "../../../service/status/encryption-risks";
 import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "../../../service/status/last-backup";
-import { volumeFileName } from "../../../bootstrap/managed/volume";
 import { withKeys } from "../../../state/database/sealer";
 import { StateMachine } from "../../../state/state-machine";
 import { systemDisk } from "../../../storage/disk";

@@ -1,0 +1,77 @@
+/** What the data directory of a managed member contributes to its settings: where the data is, and whose it is. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { crc32c } from "../base/checksum";
+import { firstLabel } from "../base/net/host-url";
+import { isLoopbackHost } from "../base/net/loopback";
+import { BadUsage } from "./settings";
+
+/** `bootstrap/managed/volume.ts` writes this file, and reports what is wrong with it. */
+export const volumeFileName = "managed.json";
+
+export function noteChecksumOf(note: unknown): number {
+  return crc32c(Buffer.from(JSON.stringify(note) ?? ""));
+}
+
+export interface Note {
+  readonly member?: { readonly name: string };
+  readonly members?: readonly { readonly name: string; readonly peerUrls: readonly string[] }[];
+}
+
+export function noteIn(directory: string): Note {
+  try {
+    const { checksum, note } = JSON.parse(readFileSync(join(directory, volumeFileName), "utf8"));
+    return checksum === noteChecksumOf(note) ? note : {};
+  } catch {
+    return {};
+  }
+}
+
+export const nameOfHost = (hostName: string): string => firstLabel(hostName) ?? hostName;
+
+export interface StoredMember {
+  readonly name: string;
+  readonly peerUrl: string | undefined;
+}
+
+/**
+ * The member of a volume, which keeps its name when the host name changes. Undefined if the host has the name of another
+ * member, so that the start refuses the swapped volume.
+ */
+export function storedMember({ member, members }: Note, hostName: string): StoredMember | undefined {
+  const host = nameOfHost(hostName);
+  // Release 0.5.0 did not store the other members.
+  const mayBeSwapped = host !== member?.name && (members?.some(({ name }) => name === host) ?? true);
+  if (member === undefined || (mayBeSwapped && !isLoopbackHost(host))) return undefined;
+  return { name: member.name, peerUrl: members?.find(({ name }) => name === member.name)?.peerUrls[0] };
+}
+
+const hasData = (directory: string): boolean =>
+  noteIn(directory).member !== undefined || existsSync(join(directory, "log"));
+
+/**
+ * The data directory without `--data-dir`. It depends on whether `--name` is given, but a member must find its data when that
+ * flag is added or dropped. Throws {@link BadUsage} if the member might start empty beside its data.
+ */
+export function managedDataDirectory(givenName: string, hostName: string): string {
+  const usual = `${givenName || "default"}.keelson`;
+  if (hasData(usual)) return usual;
+  if (givenName !== "")
+    return noteIn("default.keelson").member?.name === givenName ? "default.keelson" : usual;
+  const others = directoriesHere().filter(hasData);
+  const own = others.find((one) => one.toLowerCase() === `${nameOfHost(hostName)}.keelson`);
+  if (own !== undefined || others.length === 0) return own ?? usual;
+  throw new BadUsage(
+    `--data-dir is required, because ${others.join(", ")} may contain this member's data; specify that directory, or ` +
+      `${usual} to start without data`,
+  );
+}
+
+function directoriesHere(): string[] {
+  try {
+    return readdirSync(".").filter((name) => name.endsWith(".keelson"));
+  } catch {
+    // The start reports a working directory that cannot be used.
+    return [];
+  }
+}
