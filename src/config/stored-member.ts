@@ -18,10 +18,19 @@ export interface Note {
   readonly members?: readonly { readonly name: string; readonly peerUrls: readonly string[] }[];
 }
 
+/** Empty if the file is damaged. */
+export function noteOf(text: string): Note {
+  try {
+    const { checksum, note } = JSON.parse(text);
+    return checksum === noteChecksumOf(note) ? note : {};
+  } catch {
+    return {};
+  }
+}
+
 export function noteIn(directory: string): Note {
   try {
-    const { checksum, note } = JSON.parse(readFileSync(join(directory, volumeFileName), "utf8"));
-    return checksum === noteChecksumOf(note) ? note : {};
+    return noteOf(readFileSync(join(directory, volumeFileName), "utf8"));
   } catch {
     return {};
   }

@@ -126,6 +126,14 @@ test("30 seeds in managed mode reproducibly satisfy every invariant, and the cov
     "repair: its volume is empty",
     "repair: its data is damaged",
     "repair: its disk was rolled back",
+    "fault: scale: add",
+    "fault: scale: replace",
+    "fault: scale: remove",
+    "fault: stall",
+    "fault: rename",
+    "fault: force: with a list of former members",
+    "fault: wipe: current member with a list of former members",
+    "fault: wipe: removed member with a list of former members",
     "fault: partition: while forming",
     "fault: partition: during a join",
     "deaths at a disk operation",
@@ -155,6 +163,8 @@ const quick = [
   "forming-with-majority",
   "repair-reuses-id",
   "two-repairs-at-once",
+  "force-asks-only-the-flags",
+  "answering-voter-counts",
 ];
 
 test.each(quick)("the planted bug %s is caught", async (name) => {

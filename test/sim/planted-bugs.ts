@@ -11,6 +11,8 @@ export interface PlantedBug {
   readonly what: string;
   /** A seed that has found the bug. It is tried first. */
   readonly seed: number;
+  /** The virtual seconds of each run, if the usual ones are too few. */
+  readonly seconds?: number;
   /** True if it takes a run in managed mode. */
   readonly managed?: boolean;
   /** Seeds whose options do not pass this are left out of the search. */
@@ -767,7 +769,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "forming-with-majority",
     what: "a majority of empty volumes forms a cluster, although other members do not answer",
-    seed: 96,
+    seed: 20,
     managed: true,
     patches: [
       {
@@ -818,7 +820,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "two-repairs-at-once",
     what: "a repair starts while another member is still joining",
-    seed: 6,
+    seed: 31,
     managed: true,
     patches: [
       {
@@ -877,7 +879,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "rollback-ignored",
     what: "a member takes part although its log lacks what it acknowledged",
-    seed: 6,
+    seed: 72,
     managed: true,
     patches: [
       {
@@ -899,6 +901,46 @@ export const plantedBugs: readonly PlantedBug[] = [
         find: "votersOf(this.#facts()).find(",
         replace: "this.#facts().members.find(",
       },
+    ],
+  },
+  {
+    name: "force-asks-only-the-flags",
+    what: "a forced recovery asks only --peers, which may list none of the current members",
+    seed: 2,
+    seconds: 60,
+    managed: true,
+    patches: [
+      {
+        file: "src/bootstrap/managed/node.ts",
+        find: "forceRefusal(clusterId, end, found);",
+        replace:
+          "forceRefusal(clusterId, end, { ...found, answers: new Map([...found.answers].filter(([url]) => found.discovered.includes(url))) });",
+      },
+    ],
+  },
+  {
+    name: "answering-voter-counts",
+    what: "a voter counts for the quorum because it answers, although it cannot sync a write",
+    seed: 6,
+    seconds: 60,
+    managed: true,
+    patches: [
+      {
+        file: "src/member/membership/quorum-guard.ts",
+        find: "return isAsked ? decision(quorumCheckOf(await this.rollCall())) : first;",
+        replace: `const answers = ({ ID }) => ID === this.#parts.self || this.#parts.peers.activeSinceMs(ID) !== undefined;
+          return decision((staying, total = staying.length) => isMajority(staying.filter(answers).length, total) ? undefined : "down");`,
+      },
+    ],
+  },
+  {
+    name: "former-members-not-told",
+    what: "a removed machine is not told that its cluster exists, and forms another one after a wipe",
+    seed: 96,
+    seconds: 60,
+    managed: true,
+    patches: [
+      { file: "src/bootstrap/managed/supervision.ts", find: "[...absent, ...former]", replace: "absent" },
     ],
   },
 ];

@@ -7,5 +7,5 @@ import type { SeedRequest } from "./worker";
 export function seedsFor(bug: PlantedBug, lastSeed: number, run: Omit<SeedRequest, "seed">): SeedRequest[] {
   return [...new Set([bug.seed, ...Array.from({ length: lastSeed }, (_, i) => i + 1)])]
     .filter((seed) => bug.needs?.(drawOptions(seed, run.seconds, run)) ?? true)
-    .map((seed) => ({ seed, ...run, managed: bug.managed === true }));
+    .map((seed) => ({ seed, ...run, seconds: bug.seconds ?? run.seconds, managed: bug.managed === true }));
 }

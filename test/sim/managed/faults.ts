@@ -5,6 +5,7 @@
 import type { Rng } from "../../../src/base/rng";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
 import { dataDirectory, logDirectory, type Machine, urlOf, type VolumeImage } from "./machine";
+import { NamedOperator } from "./named-operator";
 import type { ManagedFault } from "./options";
 import { machineCount, type ManagedSimulation } from "./simulation";
 
@@ -17,8 +18,11 @@ export class ManagedFaults {
   readonly #rng: Rng;
   readonly #images = new Map<Machine, VolumeImage>();
   #recentSizes: { readonly size: number; readonly atMs: number }[] = [];
+  readonly #operator: NamedOperator | undefined;
   /** The machine whose rollback is not detected yet. No other fault happens meanwhile. */
   #undetected: Machine | undefined;
+  /** No fault happens before this time, because a machine must hear from the cluster. */
+  #calmUntilMs = 0;
   /** The machines that will die at a disk operation. */
   readonly #doomed = new Set<Machine>();
   #isStopped = false;
@@ -26,6 +30,8 @@ export class ManagedFaults {
   constructor(simulation: ManagedSimulation, rng: Rng) {
     this.#simulation = simulation;
     this.#rng = rng;
+    this.#operator = simulation.options.changesByName ? new NamedOperator(simulation, rng) : undefined;
+    simulation.mayForce = false;
   }
 
   start(): void {
@@ -34,10 +40,24 @@ export class ManagedFaults {
       if (this.#isStopped) return;
       // Few faults can hit a cluster of one or two, so it grows soon.
       const isSmall = this.#simulation.replicas < 3 && options.faults.includes("scale");
-      const fault = isSmall && this.#rng.below(2) === 0 ? "scale" : this.#pick(options.faults);
+      const grows = isSmall && this.#rng.below(2) === 0;
+      // It takes several changes until a list is stale, and a calm cluster to try it.
+      const named = options.changesByName && this.#rng.below(3) > 0 ? this.#namedFault() : undefined;
+      const fault = named ?? (grows ? "scale" : this.#pick(options.faults));
       if (options.faults.length > 0) this.#inject(fault, this.#pick(this.#present()));
       this.start();
     });
+  }
+
+  #namedFault(): ManagedFault {
+    const hasStaleList = this.#present().some((machine) => this.#listsNoMember(machine));
+    return hasStaleList ? this.#pick(["scale", "force", "wipe", "wipe"] as const) : "scale";
+  }
+
+  #listsNoMember(machine: Machine): boolean {
+    const { judge } = this.#simulation;
+    const isFormer = (peer: Machine) => peer === machine || judge.idAt(peer) === undefined;
+    return judge.members.size > 1 && machine.firstFlags?.peers.every(isFormer) === true;
   }
 
   stop(): void {
@@ -80,6 +100,7 @@ export class ManagedFaults {
   #inject(fault: ManagedFault, machine: Machine): void {
     const simulation = this.#simulation;
     if (this.#isStopped || this.#undetected !== undefined) return;
+    if (simulation.clock.monotonicMs() < this.#calmUntilMs) return;
     const detail = this.#cause(fault, machine);
     if (detail === false) return;
     const name = detail === true ? fault : `${fault}: ${detail}`;
@@ -125,6 +146,7 @@ export class ManagedFaults {
         return this.#rollBack(machine);
       case "scale": {
         if (simulation.judge.record === undefined) return false;
+        if (this.#operator !== undefined) return this.#operator.change();
         const size = this.#pick([1, 2, 3, 3, 3, 4, 5, 5]);
         const before = simulation.replicas;
         const atMs = simulation.clock.monotonicMs();
@@ -150,7 +172,86 @@ export class ManagedFaults {
         simulation.ask(leader, (member) => member.priority.moveForOperator(to));
         return true;
       }
+      case "stall":
+        return this.#stall(machine);
+      case "rename":
+        // The name of a member that has not run yet is stored nowhere.
+        if (machine.note.members === undefined || simulation.judge.faulty.has(machine)) return false;
+        machine.hostName = this.#pick(["localhost", `ip-${rng.below(100)}`]);
+        simulation.restart(machine, true, rng.below(4_000));
+        return true;
+      case "force":
+        return this.#force(machine);
     }
+  }
+
+  #stall(machine: Machine): boolean {
+    const simulation = this.#simulation;
+    const { clock, judge, options, replicas } = simulation;
+    if (!judge.isVoter(machine) || machine.isStalled || judge.record === undefined) return false;
+    simulation.quietUntilMs = clock.monotonicMs() + 15_000;
+    // The member has all entries when its disk stops, so it does not lag.
+    clock.after(1_000, () => {
+      if (this.#isStopped || this.#undetected !== undefined || clock.monotonicMs() < this.#calmUntilMs)
+        return;
+      machine.stall = {
+        fromMs: clock.monotonicMs(),
+        untilMs: clock.monotonicMs() + 6_000 + this.#rng.below(8_000),
+      };
+      if (this.#operator !== undefined) return void this.#operator.change(machine);
+      if (
+        !options.faults.includes("scale") ||
+        replicas !== simulation.replicas ||
+        machine.number >= replicas - 1
+      )
+        return;
+      this.#recentSizes.push({ size: replicas - 1, atMs: clock.monotonicMs() });
+      simulation.scale(replicas - 1);
+    });
+    return true;
+  }
+
+  #force(drawn: Machine): boolean | string {
+    const simulation = this.#simulation;
+    const { judge, clock, machines } = simulation;
+    const machine = machines.find((one) => judge.isVoter(one) && this.#listsNoMember(one)) ?? drawn;
+    const isWorking = judge.voters >= 3 && judge.faulty.size === 0 && !this.#isRepairing();
+    if (!isWorking || !judge.isVoter(machine) || !this.#isCalm() || simulation.options.converts) return false;
+    // It would stop waiting for silent members after 10 s.
+    this.#calmUntilMs = clock.monotonicMs() + 16_000;
+    const detail = this.#listsNoMember(machine) ? "with a list of former members" : true;
+    machine.isForced = true;
+    simulation.restart(machine, false, 0);
+    const lift = (): void => {
+      if (machine.node?.waiting?.reason !== "configuration") return void clock.after(500, lift);
+      machine.isForced = false;
+      simulation.restart(machine, false, 0);
+      this.#calmUntilMs = 0;
+    };
+    lift();
+    return detail;
+  }
+
+  /** Whether all members follow one leader, and nothing is about to change that. */
+  #isCalm(): boolean {
+    const simulation = this.#simulation;
+    const { judge, network, machines } = simulation;
+    const leader = simulation.leader();
+    const isResizing = this.#operator?.isChanging ?? judge.record?.size !== simulation.replicas;
+    return (
+      leader !== undefined &&
+      !network.isPartitioned &&
+      this.#doomed.size === 0 &&
+      judge.record?.isShrinking === false &&
+      !isResizing &&
+      this.#operator?.isWaiting !== true &&
+      leader.latentDamage !== leader.member!.id &&
+      leader.member!.raft.briefStatus().transferee === 0n &&
+      machines.every(({ host, isStalled }) => !host.paused && !isStalled) &&
+      machines.every(
+        (other) => judge.idAt(other) === undefined || other.member?.view.leader === leader.host.id,
+      )
+    );
   }
 
   #isRepairing(): boolean {
@@ -194,20 +295,26 @@ export class ManagedFaults {
     const smallest = Math.min(replicas, record.size, ...this.#recentSizes.map(({ size }) => size));
     const isIntactVoter = (other: Machine) =>
       !harmed.has(other.name) && judge.members.get(judge.idAt(other) ?? 0n)?.isLearner === false;
-    const intact = simulation.machines.slice(0, smallest).filter(isIntactVoter);
+    const staying = simulation.machines.filter(
+      (one) => !(this.#operator?.isLeaving(one) ?? one.number >= smallest),
+    );
+    const intact = staying.filter(isIntactVoter);
     return harmed.size < intact.length && simulation.machines.filter(isIntactVoter).length > judge.voters / 2;
   }
 
   /** Stops the process, lets `change` harm the volume, and starts the process again. */
-  #harm(machine: Machine, change: () => void, downMs = this.#rng.below(4_000)): void {
+  #harm(machine: Machine, change: () => void, downMs = this.#rng.below(4_000), isCalm = false): void {
     const simulation = this.#simulation;
     simulation.restart(machine, true, downMs);
     simulation.judge.faulty.set(machine, machine.host.id);
+    // A machine that has lost both its note and its host name is a stranger.
+    machine.hostName = undefined;
     change();
     // The others may form again without this founder, and its image would then be another cluster's data.
     if (simulation.judge.record === undefined) this.#images.delete(machine);
     if (
       this.#undetected === undefined &&
+      !isCalm &&
       this.#rng.below(4) === 0 &&
       simulation.options.faults.includes("diskStep")
     )
@@ -229,11 +336,27 @@ export class ManagedFaults {
         return "unused volume";
       }
     }
+    if (!isForming && this.#operator !== undefined) return this.#wipeWithFirstFlags(machine);
     if (!this.#mayHarm(machine)) return false;
     this.#harm(machine, () => machine.replaceVolume());
     const second = this.#pick(this.#present());
     if (second !== machine && this.#mayHarm(second)) this.#harm(second, () => second.replaceVolume());
     return isForming ? "founder" : true;
+  }
+
+  /** If no other machine in its list has data, only the members' announcements keep it from forming a cluster. */
+  #wipeWithFirstFlags(drawn: Machine): boolean | string {
+    const machine = this.#pick([drawn, ...this.#present().filter((one) => this.#listsNoMember(one))]);
+    const simulation = this.#simulation;
+    const { judge, clock } = simulation;
+    const { peers } = machine.firstFlags!;
+    const isRemoved = this.#operator!.isLeaving(machine) && judge.idAt(machine) === undefined;
+    const isExposed = peers.every((peer) => peer === machine || peer.note.member === undefined);
+    if ((!isRemoved && !this.#mayHarm(machine)) || (isExposed && !this.#isCalm())) return false;
+    this.#harm(machine, () => machine.replaceVolume(), this.#rng.below(2_000), isExposed);
+    if (isExposed) this.#calmUntilMs = clock.monotonicMs() + 8_000;
+    const isStale = this.#listsNoMember(machine);
+    return `${isRemoved ? "removed" : "current"} member${isStale ? " with a list of former members" : ""}`;
   }
 
   #damage(machine: Machine): boolean | string {
@@ -280,7 +403,7 @@ export class ManagedFaults {
 
   #rollBack(machine: Machine): boolean | string {
     const simulation = this.#simulation;
-    const { judge, network, machines, clock } = simulation;
+    const { clock } = simulation;
     const image = this.#images.get(machine);
     const leader = simulation.leader();
     const id = machine.member?.id;
@@ -290,19 +413,8 @@ export class ManagedFaults {
       clock.after(4_000, () => this.#inject("rollBack", machine));
     }
     if (image === undefined || leader === undefined || leader === machine || id === undefined) return false;
-    const isCalm =
-      !network.isPartitioned &&
-      this.#doomed.size === 0 &&
-      judge.record?.isShrinking === false &&
-      judge.record.size === simulation.replicas &&
-      leader.latentDamage !== leader.member!.id &&
-      leader.member!.raft.briefStatus().transferee === 0n &&
-      machines.every(({ host }) => !host.paused) &&
-      machines.every(
-        (other) => judge.idAt(other) === undefined || other.member?.view.leader === leader.host.id,
-      );
     const acknowledged = leader.member!.managed.acknowledgedBy(id);
-    if (!isCalm || acknowledged === undefined || !this.#mayHarm(machine)) return false;
+    if (!this.#isCalm() || acknowledged === undefined || !this.#mayHarm(machine)) return false;
     const { last } = image;
     const isSameId = last?.id === id;
     if (isSameId && acknowledged.index <= last.lastIndex && (acknowledged.term ?? 0) <= last.lastTerm)

@@ -27,6 +27,8 @@ export class ManagedJudge {
   readonly #everVoters = new Set<MemberId>();
   readonly #restorePoints = new Map<ClusterId, string>();
   #clusterId: ClusterId | undefined;
+  /** When the record named the member that is removed next. The last check of the quorum comes after that. */
+  #removingSinceMs = 0;
 
   constructor(private readonly count: (what: string) => void) {}
 
@@ -79,6 +81,8 @@ export class ManagedJudge {
         () => `${known?.url} is removed although its volume is intact and the size has not shrunk`,
       );
       this.members.delete(memberId);
+      if (known?.isLearner === false && this.record?.removing?.memberId === hexId(memberId))
+        this.#checkRest(known.url);
       return;
     }
     if (type === "add-voter") this.#everVoters.add(memberId);
@@ -104,9 +108,24 @@ export class ManagedJudge {
     );
   }
 
-  recordChanged(text: string): void {
+  #checkRest(removed: string): void {
+    const stalled = [...this.members].flatMap(([id, { isLearner }]) => {
+      const machine = this.#volumes.get(id)?.machine;
+      return !isLearner && machine?.isStalled && machine.stall.fromMs < this.#removingSinceMs
+        ? machine.name
+        : [];
+    });
+    claim(
+      2 * stalled.length < this.voters,
+      () => `the removal of ${removed} destroys the quorum, because ${stalled.join(", ")} cannot sync`,
+    );
+  }
+
+  recordChanged(text: string, nowMs: number): void {
     const last = this.record?.steps.at(-1)?.sequence ?? 0;
+    const removing = this.record?.removing?.memberId;
     this.record = managedKind.codec.decode(text);
+    if (this.record.removing?.memberId !== removing) this.#removingSinceMs = nowMs;
     for (const { kind, reason } of this.record.steps.filter(({ sequence }) => sequence > last)) {
       this.count(`step: ${kind}`);
       if (kind === "repair-started") this.count(`repair: ${reason.split(":")[0]}`);

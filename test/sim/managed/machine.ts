@@ -2,6 +2,7 @@
 import { dirname } from "node:path";
 import type { ClusterId, MemberId } from "../../../src/base/ids";
 import type { SeededRng } from "../../../src/base/rng";
+import { type Note, noteOf, storedMember, volumeFileName } from "../../../src/config/stored-member";
 import { Member, type MemberOptions } from "../../../src/member/member";
 import type { Ports } from "../../../src/member/ports";
 import type { Disk } from "../../../src/base/ports";
@@ -62,6 +63,12 @@ export class Machine {
   isForced = false;
   /** `--name`, if it is that of another machine. */
   nameFlag: string | undefined;
+  /** `--peers` and `--cluster-size`, if they never change. */
+  firstFlags: { readonly peers: readonly Machine[]; readonly size: number } | undefined;
+  /** The host name, if it is no longer the machine's name. */
+  hostName: string | undefined;
+  /** No sync completes between these times. */
+  stall = { fromMs: 0, untilMs: 0 };
   /** Changes whenever the volume loses its log. A member id must stay within one generation. */
   generation = 0;
   /** The member whose database shows damage only while it runs. */
@@ -91,6 +98,17 @@ export class Machine {
   get member(): Member | undefined {
     const { member } = this.host;
     return member?.stopping === false ? member : undefined;
+  }
+
+  get isStalled(): boolean {
+    return this.#around.clock.monotonicMs() < this.stall.untilMs;
+  }
+
+  /** The content of `managed.json`. */
+  get note(): Note {
+    const { disk } = this.host;
+    if (disk.isCut || !disk.list(dataDirectory).includes(volumeFileName)) return {};
+    return noteOf(Buffer.from(disk.content(`${dataDirectory}/${volumeFileName}`)).toString());
   }
 
   crash(powerFails: boolean): void {
@@ -170,7 +188,9 @@ export class Machine {
         turnMs: 0.1,
         clockRate: 0.98 + rng.below(5) / 100,
         kv: { txnOpsMax: 128, requestBytesMax: member.requestBytesMax },
-        syncMs: () => options.syncMeanMs * (0.2 + (1.6 * syncRng.below(1_000)) / 1_000),
+        syncMs: () =>
+          options.syncMeanMs * (0.2 + (1.6 * syncRng.below(1_000)) / 1_000) +
+          Math.max(0, this.stall.untilMs - around.clock.monotonicMs()),
         run: (process) => this.#run(member, process),
       },
       {
@@ -206,7 +226,8 @@ export class Machine {
     };
     if (!this.isManaged) return void (await start({}));
     const listed = around.flagOf(this);
-    const size = this.flag ?? listed;
+    const { firstFlags } = this;
+    const size = firstFlags?.size ?? this.flag ?? listed;
     const io: NodeIo = {
       clock,
       rng,
@@ -214,12 +235,19 @@ export class Machine {
       restore: around.options.restores
         ? restoreHook(first, disk, (...restored) => around.restoring(this, ...restored))
         : undefined,
-      discover: () => around.discover(this, listed),
+      discover: async () => firstFlags?.peers.map(({ url }) => url) ?? around.discover(this, listed),
       request: (url, body) => around.request(this, url, body),
       log: (_level, message, fields) => around.trace(this.host, `${message} ${JSON.stringify(fields)}`),
     };
     const settleMs = around.options.usesDns ? 5_000 : 0;
-    const place = { name: this.nameFlag ?? this.name, peerUrls: [this.url], dataDirectory, logSegmentBytes };
+    const { hostName } = this;
+    const name =
+      hostName === undefined
+        ? (this.nameFlag ?? this.name)
+        : (storedMember(this.note, hostName)?.name ?? hostName);
+    const isRenamed = hostName !== undefined && hostName !== "localhost";
+    const hasPartialList = (firstFlags?.peers.length ?? size) < size;
+    const place = { name, isRenamed, hasPartialList, peerUrls: [this.url], dataDirectory, logSegmentBytes };
     const forceNewCluster = this.isForced;
     const node = new ManagedNode({ ...place, size, peers: "peers", settleMs, forceNewCluster }, io);
     this.node = node;

@@ -14,9 +14,16 @@ export const managedFaults = [
   "wipe",
   "damage",
   "rollBack",
+  /** The size changes, or a member is added, replaced or removed by name. */
   "scale",
   "pause",
   "transfer",
+  /** No client writes, a member's disk hangs, and the operator takes another member away. */
+  "stall",
+  /** A machine reboots with another host name. */
+  "rename",
+  /** A member restarts with `--force-new-cluster-on` beside a working majority. */
+  "force",
 ] as const;
 export type ManagedFault = (typeof managedFaults)[number];
 
@@ -32,6 +39,8 @@ export interface ManagedRunOptions {
   readonly restores: boolean;
   /** Whether the cluster starts without managed mode, and is converted by restarts. */
   readonly converts: boolean;
+  /** Whether the operator changes members by name instead of scaling. All machines then keep their first flags. */
+  readonly changesByName: boolean;
   readonly link: LinkOptions;
   /** How many of 1,000 requests to peer URLs are lost, and how many arrive again much later. */
   readonly requestLossPermille: number;
@@ -50,15 +59,18 @@ export function drawManagedOptions(seed: number, seconds: number): ManagedRunOpt
   const pick = <Item>(items: readonly Item[]): Item => items[rng.below(items.length)]!;
   const isNoisy = rng.below(2) === 0;
   const noise = (permilles: readonly number[]) => (isNoisy ? pick(permilles) : 0);
-  const isCentral = (fault: ManagedFault) => ["wipe", "damage", "rollBack", "scale"].includes(fault);
+  const isCentral = (fault: ManagedFault) =>
+    ["wipe", "damage", "rollBack", "scale", "stall", "force"].includes(fault);
   const converts = rng.below(8) === 0;
+  const changesByName = !converts && new SeededRng(seed).fork(27).below(5) < 2;
   return {
     seed,
     seconds,
     size: pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]),
-    usesDns: rng.below(3) > 0,
+    usesDns: rng.below(3) > 0 && !changesByName,
     restores: !converts && rng.below(5) === 0,
     converts,
+    changesByName,
     link: {
       delayMinMs: pick([0.2, 1, 3]),
       delayMeanMs: pick([0, 1, 5, 15]),
@@ -73,7 +85,9 @@ export function drawManagedOptions(seed: number, seconds: number): ManagedRunOpt
     syncMeanMs: pick([0.5, 3, 10, 40]),
     checkpointEntries: pick([30, 100, 10_000]),
     putsPerSecond: pick([2, 4, 8]),
-    faults: managedFaults.filter((fault) => rng.below(isCentral(fault) ? 4 : 2) > 0),
+    faults: managedFaults.filter(
+      (fault) => rng.below(isCentral(fault) ? 4 : 2) > 0 || (changesByName && fault === "scale"),
+    ),
     faultGapMs: pick([2_000, 3_000, 5_000]),
     stepFaultPercent: pick([0, 10, 30]),
   };

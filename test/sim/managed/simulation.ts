@@ -1,5 +1,5 @@
 /**
- * One run of machines in managed mode. They start empty, and an operator only scales and pauses. When the faults have
+ * One run of machines in managed mode. They start empty, and an operator scales or changes members by name. When the faults have
  * ended, the cluster must reach its intended size with voters only, and hold every acknowledged write.
  */
 import { create } from "@bufbuild/protobuf";
@@ -41,6 +41,8 @@ export interface FaultListener {
 export class ManagedSimulation {
   /** Set by a story that runs two clusters. Otherwise the condition `peers` must never fail. */
   mayHaveForeignPeers = false;
+  /** False while only members are forced that must refuse it. */
+  mayForce = true;
   readonly clock = new VirtualClock();
   readonly machines: Machine[] = [];
   readonly network: MachineNetwork;
@@ -49,7 +51,7 @@ export class ManagedSimulation {
   readonly options: ManagedRunOptions;
   /** The size that the operator wants. As in a StatefulSet, the machines below it are kept running. */
   replicas: number;
-  /** The wanted machines, in a story that changes members by name. The operator then neither scales nor stops any. */
+  /** The wanted machines, if members are changed by name. The operator then neither scales nor stops any. */
   chosen: readonly Machine[] | undefined;
   listener: FaultListener | undefined;
   /**
@@ -57,6 +59,8 @@ export class ManagedSimulation {
    * is left at the end, the final checks are skipped.
    */
   readonly forked = new Set<Machine>();
+  /** No client writes until then. */
+  quietUntilMs = 0;
   events = 0;
   answered = 0;
   hash = 0x811c9dc5;
@@ -120,6 +124,10 @@ export class ManagedSimulation {
       request: (from, url, body) => network.request(from, url, body),
       starting: (machine, identity) => {
         if (identity === undefined || this.forked.has(machine)) return;
+        claim(
+          !machine.isForced || this.mayForce,
+          () => `${machine.name} is forced beside a working majority`,
+        );
         const hadLeader = this.#referee.counts.leaderships > 0;
         if (judge.clusterStarts(identity.clusterId, hadLeader, this.machines)) {
           this.#truth = new Truth();
@@ -133,6 +141,8 @@ export class ManagedSimulation {
         this.#guarded(() => judge.memberRestores(machine, clusterId, point)),
       started: (machine, member) => {
         this.#hasMoved = true;
+        if (machine.hostName !== undefined && member.options.name !== machine.name)
+          this.#fail(new Violation(`${machine.name} is renamed to ${member.options.name}`));
         network.applyCuts();
         this.trace(machine.host, `runs as ${hexId(member.id)}`);
       },
@@ -252,7 +262,7 @@ export class ManagedSimulation {
             result.kind !== "record"
           )
             return;
-          this.judge.recordChanged(operation.value.value!);
+          this.judge.recordChanged(operation.value.value!, nowMs());
           this.trace(
             host(),
             `record: ${JSON.stringify({ ...this.judge.record, steps: this.judge.record!.steps.at(-1) })}`,
@@ -369,7 +379,8 @@ export class ManagedSimulation {
         machine.latentDamage = undefined;
       const isRepaired =
         judge.isVoter(machine) && this.#isInSync(machine) && machine.latentDamage !== host.id;
-      const isGone = record !== undefined && isSurplus && judge.idAt(machine) === undefined;
+      const isRemoved = this.options.changesByName && !isNeeded;
+      const isGone = record !== undefined && (isSurplus || isRemoved) && judge.idAt(machine) === undefined;
       if (isRepaired || isGone) judge.faulty.delete(machine);
     }
     const machine = this.#someServing();
@@ -391,7 +402,7 @@ export class ManagedSimulation {
       if (!this.#isLoaded) return;
       this.#load();
       const machine = this.#someServing();
-      if (machine !== undefined) this.#put(machine);
+      if (machine !== undefined && this.clock.monotonicMs() >= this.quietUntilMs) this.#put(machine);
     });
   }
 
@@ -437,13 +448,15 @@ export class ManagedSimulation {
       machine.host.resume();
       if (this.isDeployed(machine)) this.#startAtMs.set(machine, 0);
     }
-    const wanted = this.#wanted;
-    const isDone = () => this.isSettled() && wanted.every((machine) => this.#isInSync(machine));
+    // A change by name may still be on its way.
+    if (this.options.changesByName) this.pass(20_000);
+    const isDone = () => this.isSettled() && this.#wanted.every((machine) => this.#isInSync(machine));
     for (let leftMs = convergenceMs; !this.pass(1_000, isDone);) {
       const waiting = this.#waiting();
       if (!waiting.includes("was repaired recently")) leftMs -= 1_000;
       claim(leftMs > 0, `P21: the cluster does not converge: ${waiting}`);
     }
+    const wanted = this.#wanted;
     const before = this.acknowledged.length;
     for (let attempt = 0; this.acknowledged.length === before; attempt++) {
       claim(attempt < 60, "P21: the cluster accepts no write");
@@ -462,10 +475,31 @@ export class ManagedSimulation {
       const lost = this.acknowledged.find(isLost);
       claim(lost === undefined, () => `P1: ${name} lacks the acknowledged write of ${lost}`);
     }
+    if (this.options.changesByName) this.#checkWarnings(wanted);
     finalChecks(
       this.#truth,
       wanted.map(({ host }) => host),
     );
+  }
+
+  /** Stale flags are no reason for a warning, unless less than a quorum could form a cluster with them. */
+  #checkWarnings(wanted: readonly Machine[]): void {
+    const isExposed = wanted.some(
+      ({ firstFlags }) =>
+        firstFlags!.peers.length === firstFlags!.size && 2 * firstFlags!.size <= wanted.length,
+    );
+    const peersOf = ({ member }: Machine) => member!.conditions.list().find(({ name }) => name === "peers");
+    claim(
+      this.pass(90_000, () => wanted.every((machine) => peersOf(machine)?.state === "verified")),
+      "the peers are not verified although all members run",
+    );
+    this.pass(3_000);
+    let warned: boolean | undefined;
+    this.ask(this.leader()!, async ({ managed }) => {
+      warned = (await managed.waitingInCluster()).some(({ reason }) => reason === "size-mismatch");
+    });
+    this.pass(5_000, () => warned !== undefined);
+    claim(warned === isExposed, `the warning about stale flags is ${isExposed ? "missing" : "unfounded"}`);
   }
 
   #waiting(): string {

@@ -111,6 +111,7 @@ export function play(
     usesDns: false,
     restores: false,
     converts: false,
+    changesByName: false,
     link: { ...drawn.link, lossPermille: 0, repeatPermille: 0, overtakePermille: 0, delayMeanMs: 1 },
     requestLossPermille: 0,
     requestReplayPermille: 0,
