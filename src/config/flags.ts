@@ -301,7 +301,11 @@ const monitoring = implemented("monitoring");
 const monitoringIgnored = ignored("monitoring");
 
 const flags = {
-  name: member(memberName, "default", "name of this member"),
+  name: member(
+    memberName,
+    "default",
+    "name of this member; with --peers, the stored name or else the host name",
+  ),
   "data-dir": member(
     directory,
     undefined,
