@@ -28,9 +28,9 @@ async function runShown(page: Page, run: RunOn): Promise<void> {
       [block.previousElementSibling.textContent, block.querySelector("code").textContent])`,
   );
   for (const [sentence, command] of shown) {
-    const machines = /(?<=^On )[\w-]+|(?<=Run this on ).*(?=, one at a time)/.exec(sentence)?.[0];
-    if (machines === undefined) throw new Error(`the page does not say where to run: ${command}`);
-    for (const machine of machines.split(", ")) await run(machine, command);
+    const machine = /(?<=^On )[\w-]+/.exec(sentence)?.[0];
+    if (machine === undefined) throw new Error(`the page does not say where to run: ${command}`);
+    await run(machine, command);
   }
 }
 
@@ -62,5 +62,5 @@ export async function replaceMember(page: Page, run: RunOn, old: string, name: s
   await untilResult(page, `${name} is a voting member`);
 }
 
-/** Runs the last step of the change on the page. Under systemd, it stops the old service and updates `--peers`. */
+/** Runs the last step of the change on the page. Under systemd, it stops the old service. */
 export const finishChange = runShown;

@@ -73,7 +73,8 @@ isolatedTest(
     await on("db-3").stop();
     await replaceMember(page, run, "db-3", "db-5");
     await hasVoters("db-1", "db-4", "db-5");
-    await says(page, "main", "--peers db-1,db-4,db-5 --cluster-size 3");
+    await says(page, "main", "Erase the data, secrets and settings on db-3");
+    expect(await page.locator("main").textContent()).not.toContain("--peers");
     expect(await findingsInEveryLook(page)).toEqual([]);
     await prints(`curl -s --cacert ${caFile} https://db-2:2379/readyz`, "keelson managed add db-2");
 

@@ -68,7 +68,7 @@ async function run(
   const waits = wait && !dryRun;
   const pending = waits ? await awaitChange(session, change) : undefined;
   const complete = waits && pending === undefined;
-  // The new list of peers is known only now.
+  // The plan has no last steps until the new member has joined.
   const isOutdated = complete && plan.finish.length === 0 && change.add !== change.remove;
   const { finish } = isOutdated ? await request(session, change, true) : plan;
   if (given.writeOut === "json") printLines([printableJson({ ...plan, finish, complete })]);

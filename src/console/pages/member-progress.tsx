@@ -87,12 +87,7 @@ function stagesOf(request: PageRequest, view: ClusterView, change: NamedChange):
   if (add !== undefined && (excluded.includes(add) || (pending === undefined && !hasPlace(add))))
     return undefined;
   if (isRemoval && !excluded.includes(remove) && pending?.replaces !== remove) return undefined;
-  const ownHash = view.members.find(({ id }) => id === view.self)?.status?.settingsHash;
-  const alike = view.members.filter((member) => isFresh(member) && member.status?.settingsHash === ownHash);
-  const { start, finish } = managed.tasksOf(
-    change,
-    alike.map(({ name }) => name),
-  );
+  const { start, finish } = managed.tasksOf(change);
   const stages: Stage[] = [];
   if (add !== undefined) {
     const joined = view.members.find(

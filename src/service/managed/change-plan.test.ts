@@ -60,7 +60,7 @@ test("password files keep their place beside the setup file", () => {
   expect(copy).not.toContain("elsewhere");
 });
 
-test("under systemd, the commands install, stop and update the service", () => {
+test("under systemd, the commands install and stop the service", () => {
   const install = "sudo keelson init systemd --install --";
   expect(commandsOf(plan({ add: "db-4" }, service).start)).toEqual([
     "db-1$ sudo cat /etc/keelson/secrets/cluster-secret | ssh db-4 'umask 077 && cat > cluster.secret'",
@@ -68,7 +68,14 @@ test("under systemd, the commands install, stop and update the service", () => {
   ]);
   expect(commandsOf(plan({ remove: "db-2" }, service).finish)).toEqual([
     "db-2$ sudo systemctl disable --now keelson",
-    "db-1,db-3$ sudo keelson init systemd --install --force -- --peers db-1,db-3 --cluster-size 2",
+  ]);
+});
+
+test("the members that stay need no new settings", () => {
+  expect(plan({ remove: "db-2" }, `${secure} s`).finish.map(({ text }) => text)).toEqual([
+    "Stop db-2 if it is still running.",
+    "Erase the data, secrets and settings on db-2.",
+    "Update the endpoints of your clients, including KEELSON_ENDPOINTS.",
   ]);
 });
 

@@ -48,13 +48,13 @@ export function startTasks(cluster: Cluster, name: string, isRepair: boolean): M
   ];
 }
 
-/** For the time after the change. `added` already has the new settings, if its address was known. */
+/** For the time after the change. */
 export function finishTasks(
   cluster: Cluster,
   removed: string | undefined,
   added: string | undefined,
 ): MachineTask[] {
-  const { settings, members, size, usesDns, alike = [] } = cluster;
+  const { settings, usesDns } = cluster;
   const isService = deploymentOf(settings) === "systemd";
   const tasks: MachineTask[] = [];
   if (removed !== undefined) {
@@ -74,7 +74,7 @@ export function finishTasks(
     const paths = isService ? `, by default in \`${serviceDataDirectory}\` and \`/etc/keelson\`` : "";
     const key = valueOf(settings, "encryption-key-file") ? ", and its master key file" : "";
     tasks.push({
-      text: `Erase the data, secrets and settings on ${removed}${paths}${key}. With their old settings and no data, removed members could form a new cluster.`,
+      text: `Erase the data, secrets and settings on ${removed}${paths}${key}.`,
     });
     if (usesDns)
       tasks.push({ text: `Delete ${removed} from the DNS records of ${valueOf(settings, "peers")}.` });
@@ -83,25 +83,6 @@ export function finishTasks(
     tasks.push({
       text: `In your home directory on ${added}, delete the secrets that the installation has copied to \`/etc/keelson\`.`,
     });
-  const flags = `--peers ${shellQuoted(peersOf(cluster))} --cluster-size ${size}`;
-  const hasFlags =
-    valueOf(settings, "peers") === peersOf(cluster) && valueOf(settings, "cluster-size") === String(size);
-  const isUpToDate = (name: string) =>
-    (hasFlags && alike.includes(name)) ||
-    (name === added && size > 1 && peerUrlFor(name, cluster) !== undefined);
-  const machines = members.flatMap(({ name }) => (isUpToDate(name) ? [] : name)).sort();
-  const needsDowntime = members.length < 3;
-  const why = "Recovery from a total loss requires current settings.";
-  if (machines.length > 0)
-    tasks.push(
-      isService
-        ? {
-            text: `${why} ${needsDowntime ? "With fewer than 3 members, each restart interrupts writes. " : ""}Run this on ${machines.join(", ")}, one at a time:`,
-            command: `${install}${needsDowntime ? " --force" : ""} -- ${flags}`,
-            machines,
-          }
-        : { text: `${why} Use \`${flags}\` when you next restart each member.` },
-    );
   return [...tasks, { text: "Update the endpoints of your clients, including KEELSON_ENDPOINTS." }];
 }
 

@@ -95,8 +95,8 @@ export class ManagedService {
   }
 
   /** For a change that has been requested. Only for root, because it shows this member's settings. */
-  tasksOf(change: NamedChange, alike: readonly string[]): Pick<ChangePlan, "start" | "finish"> {
-    return tasksOf(change, this.#facts(), { ...this.model, alike });
+  tasksOf(change: NamedChange): Pick<ChangePlan, "start" | "finish"> {
+    return tasksOf(change, this.#facts(), this.model);
   }
 
   /** What `change` would do now. Refusals: `noLeader`, `notManaged`, `olderMembers`. */

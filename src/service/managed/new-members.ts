@@ -17,8 +17,6 @@ export interface NewMembers {
 /** How this member was started. */
 export interface Model {
   readonly settings: readonly Setting[];
-  /** The names of the members whose settings match this member's. */
-  readonly alike?: readonly string[];
   /** Whether `--peers` has a name that stands for several members. */
   readonly usesDns: boolean;
   /** The password files that `--apply-file` names. */

@@ -91,8 +91,6 @@ isolatedTest(
     const run: RunOn = async (name, command) => site.machines.get(name)?.answer(command);
     await whileWriting(etcdPassword, async () => {
       await addMember(page, run, "db-4");
-      await finishChange(page, run);
-      await page.getByText("Run this on").waitFor({ state: "detached" });
       await removeMember(page, "db-2");
       await finishChange(page, run);
       await site.machines.get("db-3")!.powerOff();
