@@ -1,16 +1,18 @@
-/** What an operator does on the machines when a member is added, removed or replaced by name. */
+/** What an operator does on the machines when a member is added, removed or replaced, or the cluster grows. */
 import { basename, dirname, relative } from "node:path";
 import { firstLabel } from "../../base/net/host-url";
 import { hostOfUrl } from "../../base/net/loopback";
 import { shellQuoted } from "../../base/text/shell-words";
-import { deploymentOf, hasPods, replaceAdvice } from "../status/advice";
+import { deploymentOf, hasPods, replaceAdvice, replicasAdvice } from "../status/advice";
 import { inheritedSettings, isCredentialFile, type Setting } from "../status/settings";
 import {
   commandOf,
+  freeNames,
   type Growth,
   hiddenValues,
   isLocal,
   isOwnCertificate,
+  type NewMembers,
   onThisMachine,
   ownFlagsElsewhere,
   valueOf,
@@ -28,6 +30,8 @@ type Cluster = Omit<Growth, "count">;
 
 const install = "sudo keelson init systemd --install";
 const serviceDataDirectory = "/var/lib/keelson/data";
+/** The name that a member takes by default, as a shell expands it on the new machine. */
+const ownNameInShell = '"$(uname -n | cut -d. -f1)"';
 
 /** The project of `keelson init compose` mounts the secret here. */
 const isCompose = (settings: readonly Setting[]): boolean =>
@@ -39,12 +43,39 @@ export function startTasks(cluster: Cluster, name: string, isRepair: boolean): M
   const deployment = deploymentOf(settings);
   if (hasPods(deployment) || (isRepair && isLocal(members)))
     return [{ text: replaceAdvice(deployment, name) }];
-  if (isCompose(settings)) return inCompose(cluster, name, isRepair);
-  if (!isLocal(members)) return onNewMachine(cluster, name, isRepair);
-  const { instructions, commands } = onThisMachine({ ...cluster, count: 1 }, name);
+  if (isCompose(settings)) return inCompose(cluster, [name], isRepair);
+  return isLocal(members) ? onLoopback(cluster, [name]) : onNewMachine(cluster, name, isRepair);
+}
+
+/** The same tasks for `keelson scale`, which knows no names. Only what starts a member is listed as a command. */
+export function newMembers(growth: Growth): NewMembers {
+  const { settings, members, count, size } = growth;
+  if (count === 0) return { instructions: [], commands: [] };
+  const deployment = deploymentOf(settings);
+  if (hasPods(deployment)) return { instructions: [replicasAdvice(deployment, size)], commands: [] };
+  const names = freeNames(growth);
+  const tasks = isCompose(settings)
+    ? inCompose(growth, names, false)
+    : isLocal(members)
+      ? onLoopback(growth, names)
+      : onNewMachine(growth, undefined, false);
+  const start = tasks.pop()!;
+  const preparations = tasks.map(({ text, command }) =>
+    command === undefined ? text : `${text} \`${command.replaceAll("\n", " ")}\``,
+  );
+  return { instructions: [...preparations, start.text], commands: start.command!.split("\n") };
+}
+
+function onLoopback(cluster: Cluster, names: readonly string[]): MachineTask[] {
+  const { settings } = cluster;
+  const which = names.length === 1 ? "this command" : "each of these commands";
   return [
-    ...[...certificateNotes(settings, name), ...hiddenValues(settings)].map((text) => ({ text })),
-    { text: instructions[0]!, command: commands[0]!, machines: [name] },
+    ...[...certificateNotes(settings, names.join(", ")), ...hiddenValues(settings)].map((text) => ({ text })),
+    {
+      text: `The members use loopback addresses, so run ${which} on their machine:`,
+      command: onThisMachine(cluster, names).join("\n"),
+      machines: names,
+    },
   ];
 }
 
@@ -97,10 +128,13 @@ function peerUrlFor(added: string, { members }: Cluster): string | undefined {
 }
 
 /** Lists host names instead of URLs if the operator has done so. A single name would be taken for a DNS group. */
-function peersOf({ settings, usesDns, members }: Cluster, addedUrl?: string): string {
+function peersOf({ settings, usesDns, members }: Cluster, ...addedUrls: (string | undefined)[]): string {
   const given = valueOf(settings, "peers")!;
   if (usesDns) return given;
-  const urls = [...members.map(({ peerURLs }) => peerURLs[0]!), ...(addedUrl ? [addedUrl] : [])].sort();
+  const urls = [
+    ...members.map(({ peerURLs }) => peerURLs[0]!),
+    ...addedUrls.flatMap((url) => url ?? []),
+  ].sort();
   const keepsUrls = given.includes("://") || urls.length === 1;
   return urls.map((url) => (keepsUrls ? url : url.replaceAll(/^https?:\/\/|(?<!\]):2380$/g, ""))).join();
 }
@@ -115,16 +149,18 @@ function certificateNotes(settings: readonly Setting[], added: string): string[]
   ];
 }
 
-function onNewMachine(cluster: Cluster, name: string, isRepair: boolean): MachineTask[] {
+/** Without a `chosen` name, the tasks fit any number of machines, and each member is named after its host. */
+function onNewMachine(cluster: Cluster, chosen: string | undefined, isRepair: boolean): MachineTask[] {
+  const name = chosen ?? "each new machine";
   const { settings, usesDns } = cluster;
   const isService = deploymentOf(settings) === "systemd";
   const source = valueOf(settings, "name")!;
-  const url = peerUrlFor(name, cluster);
+  const url = chosen && peerUrlFor(chosen, cluster);
   const peers = peersOf(cluster, url);
   const { own, instructions } = ownFlagsElsewhere(settings);
   if (isService && own["data-dir"] === serviceDataDirectory) delete own["data-dir"];
   const { copies, moved } = inHomeDirectory(cluster, isService);
-  const host = shellQuoted(url === undefined ? name : hostOfUrl(url));
+  const host = shellQuoted(url === undefined ? (chosen ?? "HOST") : hostOfUrl(url));
   const folders = new Set([...copies.values()].map((to) => dirname(to)).filter((folder) => folder !== "."));
   const copyCommands = [
     ...[...folders].map((folder) => `ssh ${host} mkdir -p ${folder}`),
@@ -150,12 +186,16 @@ function onNewMachine(cluster: Cluster, name: string, isRepair: boolean): Machin
     ...instructions,
   ];
   const copying = {
-    text: `On ${source}, copy the required files${isService ? "" : " from the member's working directory"}:`,
+    text: `On ${source}, copy the required files${isService ? "" : " from the member's working directory"}${chosen ? "" : " to each new HOST"}:`,
     // One list, so that a password prompt does not consume the following lines when they are pasted.
     command: copyCommands.join(" &&\n"),
     machines: [source],
   };
-  const command = commandOf({ ...cluster, settings: moved }, { peers, name, ...own }, shellQuoted(name));
+  const command = commandOf(
+    { ...cluster, settings: moved },
+    { peers, ...(chosen && { name }), ...own },
+    chosen ? shellQuoted(chosen) : ownNameInShell,
+  );
   return [
     ...notes.flatMap((text) => (text ? { text } : [])),
     ...(copies.size === 0 ? [] : [copying]),
@@ -194,21 +234,22 @@ function inHomeDirectory({ settings, passwordFiles = [] }: Cluster, isService: b
   return { copies, moved };
 }
 
-function inCompose(cluster: Cluster, name: string, isRepair: boolean): MachineTask[] {
-  const service = shellQuoted(name);
+function inCompose(cluster: Cluster, names: readonly string[], isRepair: boolean): MachineTask[] {
+  const services = names.map((name) => shellQuoted(name));
+  const service = services.join(" ");
   const start = { text: "Start the container:", command: `docker compose up -d ${service}` };
   if (isRepair) {
     const text = "Remove the container, and then delete its data volume with `docker volume rm`:";
     return [{ text, command: `docker compose rm --stop --force ${service}` }, start];
   }
-  const flags = `\`--peers=${peersOf(cluster, peerUrlFor(name, cluster))}\` and \`--cluster-size=${cluster.size}\``;
+  const flags = `\`--peers=${peersOf(cluster, ...names.map((name) => peerUrlFor(name, cluster)))}\` and \`--cluster-size=${cluster.size}\``;
   return [
     {
       text: "In the project's directory, issue the certificates:",
-      command: `keelson certs --dir secrets/certs ${service}=${service} && keelson init compose .`,
+      command: `keelson certs --dir secrets/certs ${services.map((one) => `${one}=${one}`).join(" ")} && keelson init compose .`,
     },
     {
-      text: `In compose.yaml, set ${flags}. Copy the last member's service as ${name}, with its own host name, published port, data volume and certificate directory.`,
+      text: `In compose.yaml, set ${flags}. Copy the last member's service as ${names.join(" and ")}, with its own host name, published port, data volume and certificate directory.`,
     },
     start,
   ];

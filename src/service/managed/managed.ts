@@ -8,7 +8,8 @@ import { awaitedNames, type Facts, placesOf } from "../../member/managed/facts";
 import type { MemberWith } from "../../member/member";
 import { deploymentOf, hasPods } from "../status/advice";
 import { type ChangePlan, nameProblem, planChange, tasksOf } from "./change-plan";
-import { type Model, type NewMembers, newMembers } from "./new-members";
+import { newMembers } from "./machine-tasks";
+import type { Model, NewMembers } from "./new-members";
 import {
   clusterSizeMax,
   downWarning,

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readArguments } from "../../config/arguments";
 import { buildOptions } from "../../config/complete-options";
-import { newMembers } from "./new-members";
+import { newMembers } from "./machine-tasks";
 
 /** What the member db-1, started with `line`, prints for growing from these members by two. */
 function growing(line: string, peerUrls: readonly string[], clientUrls: readonly string[] = []) {
@@ -17,6 +17,7 @@ function growing(line: string, peerUrls: readonly string[], clientUrls: readonly
       value,
       from: settingOrigins[name],
     })),
+    passwordFiles: line.includes("--apply-file") ? ["/setup/secrets/root"] : [],
     usesDns: managed!.peers.some(({ kind }) => kind !== "host"),
     members: peerUrls.map((url, at) => ({
       name: `db-${at + 1}`,
@@ -28,11 +29,39 @@ function growing(line: string, peerUrls: readonly string[], clientUrls: readonly
   });
 }
 
+const preparations = [
+  "Install the same version of `keelson` on each new machine. The members must be able to reach its peer port.",
+  "If backups use a mounted directory or credentials from the environment, provide them on each new machine too.",
+];
+const startText = "On each new machine, start the member from your home directory:";
+
+test("the password files of the setup file are copied too, and the only command starts the member", () => {
+  const { instructions, commands } = growing("--peers db-1,db-2 --apply-file /setup/apply.yaml", [
+    "http://db-1:2380",
+    "http://db-2:2380",
+  ]);
+  expect(instructions.at(-2)).toEndWith(
+    "`ssh HOST mkdir -p secrets && scp /setup/secrets/root HOST:secrets/root && scp /setup/apply.yaml HOST:`",
+  );
+  expect(commands).toEqual(["keelson --peers db-1,db-2 --cluster-size 4 --apply-file apply.yaml"]);
+});
+
+test("Compose gets new services", () => {
+  const line = "--peers db-1,db-2 --cluster-secret-file /etc/keelson/secrets/shared/cluster-secret";
+  const { instructions, commands } = growing(line, ["http://db-1:2380", "http://db-2:2380"]);
+  expect(instructions.join()).toContain("--peers=db-1,db-2,db-3,db-4");
+  expect(commands).toEqual(["docker compose up -d db-3 db-4"]);
+});
+
 test("a fixed list is replaced by the current members, and one-time flags are left out", () => {
   const line =
     "--peers db-1,gone --cluster-secret-file s --data-dir /d --force-new-cluster-on db-1 --compression=false";
   expect(growing(line, ["http://db-1:2380"])).toEqual({
-    instructions: ["Copy s to each new machine, and run this command there:"],
+    instructions: [
+      ...preparations,
+      "On db-1, copy the required files from the member's working directory to each new HOST: `scp s HOST:`",
+      startText,
+    ],
     commands: [
       "keelson --peers http://db-1:2380 --cluster-size 3 --data-dir /d --compression=false --cluster-secret-file s",
     ],
@@ -41,10 +70,7 @@ test("a fixed list is replaced by the current members, and one-time flags are le
 
 test("a DNS name is kept, and the operator is told to extend it", () => {
   expect(growing("--peers dns:db --cluster-size 1", ["http://db-1:2380"])).toEqual({
-    instructions: [
-      "Add each new machine to the DNS records of dns:db.",
-      "Run this command on each new machine:",
-    ],
+    instructions: [...preparations, "Add each new machine to the DNS records of dns:db.", startText],
     commands: ["keelson --peers dns:db --cluster-size 3"],
   });
 });
@@ -57,7 +83,7 @@ test("the command has neither this member's address, nor its certificate, nor a 
   expect(commands[0]).toContain(" --listen-client-urls http://0.0.0.0:2379 ");
   expect(commands[0]).toContain(' --peer-cert-file pki/"$(uname -n | cut -d. -f1)".crt');
   expect(commands[0]).not.toContain("hush");
-  expect(instructions.join("\n")).toMatch(/issue a certificate[^]*Replace COMMAND[^]*all addresses/);
+  expect(instructions.join("\n")).toMatch(/Issue certificates[^]*Replace COMMAND[^]*all addresses/);
 });
 
 test("on loopback, each new member gets its own name, directory and ports", () => {

@@ -5,7 +5,6 @@ import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../base/net/loop
 import { shellQuoted } from "../../base/text/shell-words";
 import { secrecyOf } from "../../config/settings";
 import type { Member } from "../../proto/gen/etcd/rpc_pb";
-import { deploymentOf, hasPods, replicasAdvice } from "../status/advice";
 import { inheritedSettings, isCredentialFile, type Setting, splitAtName } from "../status/settings";
 
 export interface NewMembers {
@@ -40,23 +39,9 @@ const listeners = [
 ];
 /** The `from` of a value that each member derives for itself. */
 const derivedOrigins = new Set(["--peers", "--secure", "host name"]);
-/** The name that a member takes by default, as a shell expands it on the new machine. */
-const ownNameInShell = '"$(uname -n | cut -d. -f1)"';
 
 export const valueOf = (settings: readonly Setting[], flag: string): string | undefined =>
   settings.find(({ name }) => name === flag)?.value;
-
-export function newMembers(growth: Growth): NewMembers {
-  const { settings, members, count } = growth;
-  if (count === 0) return { instructions: [], commands: [] };
-  const deployment = deploymentOf(settings);
-  if (hasPods(deployment)) return { instructions: [replicasAdvice(deployment, growth.size)], commands: [] };
-  const certificates = ["certs-dir", "cert-file", "peer-cert-file"].some((flag) => valueOf(settings, flag))
-    ? ["First issue a certificate for each new member, for example with `keelson certs`."]
-    : [];
-  const { instructions, commands } = isLocal(members) ? onThisMachine(growth) : onOtherMachines(growth);
-  return { instructions: [...certificates, ...hiddenValues(settings), ...instructions], commands };
-}
 
 export const isLocal = (members: Growth["members"]): boolean =>
   members.every(({ peerURLs }) => peerURLs.every(isLoopbackUrl));
@@ -140,29 +125,23 @@ export function ownFlagsElsewhere(settings: readonly Setting[]): {
   return { own, instructions };
 }
 
-function onOtherMachines(growth: Growth): NewMembers {
-  const { settings } = growth;
-  const { own, instructions } = ownFlagsElsewhere(settings);
-  if (growth.usesDns) instructions.push(`Add each new machine to the DNS records of ${peersOf(growth)}.`);
-  const files = inheritedSettings(settings).flatMap(({ name, value }) =>
-    isCredentialFile(name) && !isOwnCertificate(name) ? value : [],
-  );
-  instructions.push(
-    files.length === 0
-      ? "Run this command on each new machine:"
-      : `Copy ${[...new Set(files)].join(", ")} to each new machine, and run this command there:`,
-  );
-  return { instructions, commands: [commandOf(growth, own, ownNameInShell)] };
-}
-
 const schemeOf = (url: string): string => url.slice(0, url.indexOf(":"));
 const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
 
-/** Members on one machine need their own names, directories and ports. */
-export function onThisMachine(growth: Growth, chosenName?: string): NewMembers {
-  const { settings, members, count, leaving = [] } = growth;
-  const names = new Set(members.map(({ name }) => name));
+/** Unused names that continue the numbering of the members. */
+export function freeNames({ settings, members, count }: Growth): string[] {
   const stem = /^(.*?)\d+$/.exec(valueOf(settings, "name")!)?.[1] ?? "m";
+  let number = members.length;
+  return Array.from({ length: count }, () => {
+    do number++;
+    while (members.some(({ name }) => name === `${stem}${number}`));
+    return `${stem}${number}`;
+  });
+}
+
+/** Members on one machine need their own names, directories and ports. */
+export function onThisMachine(growth: Omit<Growth, "count">, names: readonly string[]): string[] {
+  const { settings, members, leaving = [] } = growth;
   const flags = [
     ...new Set([...listeners.slice(0, 2), ...givenAmong(settings, listeners).map(({ name }) => name)]),
   ];
@@ -173,10 +152,7 @@ export function onThisMachine(growth: Growth, chosenName?: string): NewMembers {
     ...flags.map((flag) => portOf(valueOf(settings, flag)!)),
   ]);
   let port = Math.max(2379, ...members.flatMap(({ clientURLs }) => clientURLs.map(portOf)));
-  let number = members.length;
-  const commands = Array.from({ length: count }, () => {
-    while (names.has(`${stem}${++number}`));
-    const name = chosenName ?? `${stem}${number}`;
+  return names.map((name) => {
     const own: Record<string, string> = { name };
     for (const { name: flag, value } of givenAmong(settings, ["data-dir", "wal-dir"]))
       own[flag] = join(dirname(value), flag === "wal-dir" ? `${name}-wal` : name);
@@ -187,9 +163,4 @@ export function onThisMachine(growth: Growth, chosenName?: string): NewMembers {
     }
     return commandOf(growth, own, shellQuoted(name));
   });
-  const which = count === 1 ? "this command" : "each of these commands";
-  return {
-    instructions: [`The members use loopback addresses, so run ${which} on their machine:`],
-    commands,
-  };
 }
