@@ -111,7 +111,7 @@ export function createHttpApis(parts: HttpApiParts) {
     store: member.state,
     rotation: new DataKeyRotation(member),
     label: new LabelService(member),
-    managed: new ManagedService(member, {
+    managed: new ManagedService(member, snapshots, {
       settings: measures.settings,
       passwordFiles: parts.passwordFiles,
       usesDns: options.managed?.peers.some(({ kind }) => kind !== "host") === true,
@@ -129,7 +129,7 @@ export function createHttpApis(parts: HttpApiParts) {
     ttlLeases: new TtlLeases(member, services.lease),
     status,
     activity: new Activity(member, activity),
-    overview: new Overview(member),
+    overview: new Overview(member, snapshots),
     stopCheck: new StopCheck(member),
     logs: new MemberLogs(member),
     snapshots,

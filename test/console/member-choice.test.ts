@@ -29,7 +29,7 @@ beforeAll(async () => {
 afterAll(() => cluster.kill());
 
 async function keelson(line: string, at = first) {
-  const [name, ...words] = line.split(" ") as ["managed" | "scale", ...string[]];
+  const [name, ...words] = line.split(" ") as ["managed" | "scale" | "snapshot", ...string[]];
   return runCaptured(`keelson ${name}`, await loadCommand(name), [...words, "--endpoints", at.clientUrl]);
 }
 
@@ -71,6 +71,26 @@ test("the manual's commands add, replace and remove running members, also the on
   await waitsWith(third, "was removed by an operator");
   expect(await keelson(replace!)).toMatchObject(succeeds(`Stop ${fourth.name} if it is still running.`));
   ids = await cluster.voters([first, second, third]);
+});
+
+test("every preview of a removal warns about the snapshots that are stored on the member", async () => {
+  const visitor = new Visitor(first.clientUrl);
+  const warning = `Removing ${third.name} drops the 1 snapshot stored on it.`;
+  expect((await keelson("scale 1 --dry-run")).error).not.toContain("snapshot");
+  expect(await keelson("snapshot take", third)).toMatchObject({ code: 0 });
+  for (const line of ["scale 1", `managed remove ${third.name}`, `managed replace ${third.name} new`])
+    expect((await keelson(`${line} --dry-run`)).error).toContain(warning);
+  for (const path of [
+    "/ui/members/scale?size=1",
+    pathOf(third, "remove"),
+    `${pathOf(third, "replace")}?name=new`,
+  ])
+    expect((await visitor.get(path)).text).toContain(warning);
+  const byId = await fetch(`${first.clientUrl}/api/v1/members/${ids[third.name]}?dryRun=true`, {
+    method: "DELETE",
+  });
+  expect(await byId.text()).toContain(warning);
+  expect((await keelson(`managed remove ${second.name} --dry-run`)).error).not.toContain("snapshot");
 });
 
 test("a bad name changes nothing, and an addition can be canceled", async () => {

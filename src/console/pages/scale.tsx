@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** Pages that scale, pause and resume a managed cluster. Each first shows its effect. */
 import { plural } from "../../base/text/format";
+import type { Losses } from "../../service/managed/managed";
 import type { NewMembers } from "../../service/managed/new-members";
 import {
   clusterSizeMax,
@@ -47,7 +48,7 @@ function sizeOf(text: string): number | undefined {
 /** The quorum before and after. Members that are still to join are assumed to answer. */
 export function quorumPreview(
   view: ClusterView,
-  { size, previousSize, removes }: Pick<ScalePlan, "size" | "previousSize" | "removes">,
+  { size, previousSize, removes, losses }: Pick<ScalePlan, "size" | "previousSize" | "removes"> & Losses,
 ): Preview {
   const voters = view.members.filter(({ learner }) => !learner);
   const staying = voters.filter(({ name, id }) => !removes.includes(name || id));
@@ -67,7 +68,7 @@ export function quorumPreview(
       : sizeWarnings(size, previousSize);
   if (after.spare < 0) problems.unshift(`The change would wait until ${down.join(", ")} can be reached.`);
   else if (down.length > 0) problems.unshift(downWarning(down));
-  return { before, after, needed: [], problems };
+  return { before, after, needed: [], problems: [...problems, ...losses.map((text) => plainText(text))] };
 }
 
 function ScaleEffect({
@@ -78,7 +79,7 @@ function ScaleEffect({
 }: {
   readonly canChoose: boolean;
   readonly view: ClusterView;
-  readonly plan: ScalePlan;
+  readonly plan: ScalePlan & Losses;
   readonly start: NewMembers;
 }): Html {
   const { removes, adds, isPaused } = plan;

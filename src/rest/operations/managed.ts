@@ -4,6 +4,7 @@ import { rulesOf } from "../../api/methods";
 import { majorityOf } from "../../base/domain/majority";
 import { Cluster } from "../../proto/gen/etcd/rpc_pb";
 import type { ChangePlan } from "../../service/managed/change-plan";
+import type { Losses } from "../../service/managed/managed";
 import { clusterSizeMax, managedSummaryOf, placeStates } from "../../service/managed/state";
 import { type Answer, json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";
@@ -108,8 +109,9 @@ const ChangeShape = named("MemberChangePlan", {
 });
 export type ChangeJson = Static<typeof ChangeShape>;
 
-function changeAnswer(plan: ChangePlan, dryRun: boolean): Answer {
-  const { size, previousSize, voters, down, isPaused: paused, warnings, start, finish } = plan;
+function changeAnswer(plan: ChangePlan & Losses, dryRun: boolean): Answer {
+  const { size, previousSize, voters, down, isPaused: paused, start, finish } = plan;
+  const warnings = [...plan.warnings, ...plan.losses];
   const quorum = majorityOf(voters);
   return json(200, { dryRun, size, previousSize, voters, quorum, down, paused, warnings, start, finish });
 }
@@ -233,9 +235,15 @@ export const managedOperations: readonly Operation[] = [
       { summary: "Scale to three members", target: "/managed/size", body: { size: 3 }, status: 200 },
     ],
     async handle({ query: { dryRun = false }, body: { size } }, { managed }) {
-      const { isPaused, ...plan } = await (dryRun ? managed.plan(size) : managed.scale(size));
+      const { isPaused, losses, ...plan } = await (dryRun ? managed.plan(size) : managed.scale(size));
       const start = plan.adds > 0 && { start: managed.newMembers(size) };
-      return json(200, { dryRun, ...plan, paused: isPaused, ...start });
+      return json(200, {
+        dryRun,
+        ...plan,
+        warnings: [...plan.warnings, ...losses],
+        paused: isPaused,
+        ...start,
+      });
     },
   }),
   operation({

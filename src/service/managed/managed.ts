@@ -6,6 +6,7 @@ import { hex16, noMember } from "../../base/ids";
 import { shellQuoted } from "../../base/text/shell-words";
 import { awaitedNames, type Facts, placesOf } from "../../member/managed/facts";
 import type { MemberWith } from "../../member/member";
+import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { deploymentOf, hasPods } from "../status/advice";
 import { type ChangePlan, nameProblem, planChange, tasksOf } from "./change-plan";
 import { newMembers } from "./machine-tasks";
@@ -33,9 +34,15 @@ export interface ManagedReading extends ManagedState {
   readonly warnings: readonly string[];
 }
 
+export interface Losses {
+  /** Warnings about what only the removed members store. */
+  readonly losses: readonly string[];
+}
+
 export class ManagedService {
   constructor(
     private readonly member: MemberWith<"cluster" | "membership" | "requests" | "state">,
+    private readonly snapshots: Pick<StoredSnapshots, "removalWarnings">,
     private readonly model: Model,
   ) {}
 
@@ -63,10 +70,11 @@ export class ManagedService {
   }
 
   /** What `scale` would do now. Refusals: `badClusterSize`, `notManaged`. */
-  async plan(size: number): Promise<ScalePlan> {
+  async plan(size: number): Promise<ScalePlan & Losses> {
     if (!Number.isInteger(size) || size < 1 || size > clusterSizeMax) throw refuse("badClusterSize");
     await this.#requireRecord();
-    const plan = planScale(size, this.#facts());
+    const found = planScale(size, this.#facts());
+    const plan = { ...found, losses: await this.snapshots.removalWarnings(found.removes) };
     const [first] = plan.down;
     if (first === undefined) return plan;
     const choice =
@@ -101,18 +109,20 @@ export class ManagedService {
   }
 
   /** What `change` would do now. Refusals: `noLeader`, `notManaged`, `olderMembers`. */
-  async planChange(change: NamedChange): Promise<ChangePlan> {
+  async planChange(change: NamedChange): Promise<ChangePlan & Losses> {
     if (!(await this.#requireRecord())) throw refuse("noLeader");
     const problem = change.add === undefined ? undefined : this.nameProblem(change.add);
     if (problem !== undefined) throw new Problem("bad-parameter", problem);
     if (change.add !== change.remove && !this.knowsNames) throw refuse("olderMembers");
-    return this.member.guard.decide((quorumProblem) =>
+    const losses = await this.snapshots.removalWarnings(change.remove === undefined ? [] : [change.remove]);
+    const plan = await this.member.guard.decide((quorumProblem) =>
       planChange(change, { ...this.#facts(), quorumProblem }, this.model),
     );
+    return { ...plan, losses };
   }
 
   /** Resolves when the request is committed. Members are removed or added afterwards. */
-  async change(change: NamedChange, isDryRun = false): Promise<ChangePlan> {
+  async change(change: NamedChange, isDryRun = false): Promise<ChangePlan & Losses> {
     const plan = await this.planChange(change);
     if (plan.refusal !== undefined) throw new Problem("conflict", plan.refusal);
     if (isDryRun || change.add === change.remove) return plan;
@@ -123,7 +133,7 @@ export class ManagedService {
   }
 
   /** Resolves when the size is committed. Members are removed or added afterwards. */
-  async scale(size: number): Promise<ScalePlan> {
+  async scale(size: number): Promise<ScalePlan & Losses> {
     const plan = await this.plan(size);
     await this.member.managed.scale(size);
     await this.#confirm();

@@ -1,6 +1,7 @@
 /** Snapshots that members keep. Any member can take, list, read, verify and remove snapshots on any other member. */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { hex16, type MemberId } from "../../base/ids";
+import { plural } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
 import { LocalSnapshots } from "./local-snapshots";
@@ -8,6 +9,9 @@ import { answerSnapshotCalls, PeerSnapshots } from "./peer-protocol";
 import { pieceBytesMax, type SnapshotInfo, snapshotOwner, type SnapshotVerdict } from "./snapshot-info";
 
 type Host = MemberWith<"cluster" | "requests" | "state" | "storage">;
+
+/** A member that hangs must not hold up its own removal. */
+const warningWaitMs = 1_000;
 
 export class StoredSnapshots {
   readonly #member: Host;
@@ -61,6 +65,22 @@ export class StoredSnapshots {
     );
     const snapshots = lists.flat().sort((a, b) => b.takenAtMs - a.takenAtMs || (a.name < b.name ? -1 : 1));
     return { snapshots, silent };
+  }
+
+  /** Warnings for the removal of these members, given by name or id. A member that does not answer gets none. */
+  async removalWarnings(removed: readonly string[]): Promise<string[]> {
+    const leaving = this.#member.state.cluster
+      .members()
+      .filter(({ ID, name }) => removed.includes(name) || removed.includes(hex16(ID)));
+    const warnings = leaving.map(async ({ ID, name }) => {
+      const { length } = await this.#peer(ID)
+        .list(warningWaitMs)
+        .catch(() => []);
+      return length === 0
+        ? []
+        : `Removing ${name} drops the ${plural(length, "snapshot")} stored on it. Download any that you need first.`;
+    });
+    return (await Promise.all(warnings)).flat();
   }
 
   /** Lists the snapshots of this member only. */

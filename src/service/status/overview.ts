@@ -15,6 +15,7 @@ import type { MembershipChange } from "../../member/membership/membership-rules"
 import { noBody, peerMethod, rawBytes } from "../../member/requests/peer-method";
 import type { JobContext } from "../jobs";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
+import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { answerOf } from "./other-member";
 
 type Host = MemberWith<"cluster" | "fence" | "membership" | "state">;
@@ -184,7 +185,10 @@ export function quorumView(voters: readonly string[], reachable: readonly string
 }
 
 export class Overview {
-  constructor(private readonly member: Host) {
+  constructor(
+    private readonly member: Host,
+    private readonly snapshots: Pick<StoredSnapshots, "removalWarnings">,
+  ) {
     member.calls.answer(pingMethod, () =>
       member.fence.reason === undefined ? emptyBytes : Uint8Array.of(1),
     );
@@ -218,9 +222,14 @@ export class Overview {
   async preview(change: PlannedChange): Promise<Preview> {
     const { state } = this.member;
     const { leader } = this.member.view;
-    const [reachable, refusal] = await Promise.all([this.reachable(), this.#refusal(change)]);
+    const [reachable, refusal, losses] = await Promise.all([
+      this.reachable(),
+      this.#refusal(change),
+      this.snapshots.removalWarnings(change.kind === "remove" ? [hex16(change.id)] : []),
+    ]);
     const members = state.cluster.members();
-    const preview = previewOf(change, members, reachable, leader);
+    const found = previewOf(change, members, reachable, leader);
+    const preview = { ...found, problems: [...found.problems, ...losses] };
     if (refusal === undefined) return preview;
     const instead = adviceFor(refusal, change.kind, members, reachable);
     return { ...preview, refusal: { error: refusals[refusal].text, instead } };
