@@ -1,4 +1,5 @@
 /** The commands `keelson managed add`, `remove` and `replace`, which change one member by name. */
+import { isatty } from "node:tty";
 import { messageOf } from "../../base/errors";
 import { plural } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
@@ -6,6 +7,7 @@ import { boolean } from "../../config/flag-types";
 import type { NamedChange } from "../../member/managed/protocol";
 import type { ChangeJson, ManagedJson } from "../../rest/operations/managed";
 import { command } from "../framework/command-line";
+import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import { flag, type ValuesOf } from "../framework/flag";
 import { printLines } from "../framework/output";
@@ -37,10 +39,14 @@ export const memberCommands = {
   remove: command({
     summary: "remove a member, and keep it out until it is added again",
     usage: "<name>",
-    details: `Lowers the intended size, and returns once the member is safe to stop. ${exitText}`,
+    details: `Lowers the intended size, and returns once the member is safe to stop. Prompts for confirmation only on a terminal. ${exitText}`,
     examples: ["% db-2 --dry-run", "% db-2"],
-    flags,
-    run: ({ flags: given, arguments: [remove], say }) => run({ remove }, { ...given, wait: true }, say),
+    flags: { yes: confirmFlags.yes, ...flags },
+    async run({ flags: given, arguments: [remove], say }) {
+      const asks = !given.yes && !given.dryRun && isatty(0) && isatty(2);
+      const shown = asks ? await confirmRemoval({ remove }, given, say) : [];
+      await run({ remove }, { ...given, wait: true }, (line) => shown.includes(line) || say(line));
+    },
   }),
   replace: command({
     summary: "replace a member, and print how to start the new one",
@@ -54,6 +60,22 @@ export const memberCommands = {
   }),
 };
 
+/** Has its own session, so that the wait for an answer does not use up `--timeout`. Returns the printed warnings. */
+async function confirmRemoval(
+  change: NamedChange,
+  given: ValuesOf<typeof flags>,
+  say: (line: string) => void,
+): Promise<string[]> {
+  using session = await Session.open(given, given.timeout, say);
+  const plan = await request(session, change, true);
+  const warnings = warningLines(plan);
+  for (const line of warnings) say(line);
+  await confirm({}, safe(`${planText(change, plan)} Continue?`));
+  return warnings;
+}
+
+const warningLines = ({ warnings }: ChangeJson): string[] => warnings.map((text) => safe(`warning: ${text}`));
+
 async function run(
   change: NamedChange,
   given: ValuesOf<typeof joinFlags>,
@@ -63,7 +85,7 @@ async function run(
   using session = await Session.open(given, given.timeout, say);
   const print = (lines: string[]) => given.writeOut !== "json" && printLines(lines.map(safe));
   const plan = await request(session, change, dryRun);
-  for (const warning of plan.warnings) say(safe(`warning: ${warning}`));
+  for (const line of warningLines(plan)) say(line);
   print([planText(change, plan), ...taskLines(plan.start)]);
   const waits = wait && !dryRun;
   const pending = waits ? await awaitChange(session, change) : undefined;
