@@ -29,7 +29,7 @@ beforeAll(async () => {
 afterAll(() => cluster.kill());
 
 async function keelson(line: string, at = first) {
-  const [name, ...words] = line.split(" ") as ["managed" | "scale" | "snapshot", ...string[]];
+  const [name, ...words] = line.split(" ") as ["managed" | "scale" | "snapshot" | "status", ...string[]];
   return runCaptured(`keelson ${name}`, await loadCommand(name), [...words, "--endpoints", at.clientUrl]);
 }
 
@@ -99,6 +99,7 @@ test("a bad name changes nothing, and an addition can be canceled", async () => 
     expect((await visitor.get(`/ui/members/add?name=${name}`)).status).toBe(422);
   expect(await keelson("managed add typo --wait --timeout 3s")).toMatchObject({ code: 3 });
   expect((await visitor.get("/ui/members")).html).toContain('href="/ui/members/progress?add=typo"');
+  expect((await keelson("status")).out).toMatch(/^Healthy: [^]*Waiting for typo to start/);
   const form = (await visitor.get("/ui/members/cancel?name=typo")).form("/ui/members/cancel");
   expect((await visitor.submit(form)).text).toContain("Intended size 3 voting members");
   expect((await visitor.get("/ui/members/progress?add=typo")).text).toContain("not in progress");

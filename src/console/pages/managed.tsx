@@ -2,7 +2,13 @@
 /** The section about managed mode on the Members page: intended size, what is waiting, and the recent steps. */
 import { plural } from "../../base/text/format";
 import type { NewMembers } from "../../service/managed/new-members";
-import { type ManagedState, type NamedChange, type Step, waitText } from "../../service/managed/state";
+import {
+  addingIn,
+  type ManagedState,
+  type NamedChange,
+  type Step,
+  waitText,
+} from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { NoticeBox, Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
@@ -89,7 +95,7 @@ function ManagedFacts({ managed, size }: { readonly managed: ManagedState; reado
     <Facts class="compact">
       <Fact label="Intended size">{plural(size, "voting member")}</Fact>
       <Fact label="Current size">
-        {voters === size ? (
+        {voters <= size && voters + addingIn(managed) >= size ? (
           plural(voters, "voting member")
         ) : (
           <State tone="warn">{plural(voters, "voting member")}</State>

@@ -14,6 +14,11 @@ import { HexId, named, oneOf, orNull, Time } from "../schemas";
 const summaryProperties = {
   size: orNull(Type.Integer(), "The intended number of voting members. Null unless the cluster is managed."),
   voters: Type.Integer(),
+  adding: Type.Optional(
+    Type.Integer({
+      description: "Number of members that were added by name and are not voting members yet.",
+    }),
+  ),
   paused: Type.Boolean(),
   shrinking: Type.Boolean({ description: "True until the removal of all surplus members is committed." }),
   waiting: Type.Array(

@@ -160,10 +160,18 @@ export function waitText({ member, message }: Wait): string {
   return `${startsWithName ? message : message.charAt(0).toUpperCase() + message.slice(1)}.`;
 }
 
+/** How many members were added by name and do not vote yet. Their places count for the size, but are not missing. */
+export function addingIn({ expected, members }: ManagedState): number {
+  const voters = members.filter(({ state }) => state === "voter");
+  return expected.filter(({ name }) => !voters.some((voter) => voter.name === name)).length;
+}
+
 export function managedSummaryOf(state: ManagedState) {
+  const adding = addingIn(state);
   return {
     size: state.size ?? null,
     voters: state.voters,
+    ...(adding > 0 && { adding }),
     paused: state.isPaused,
     shrinking: state.isShrinking,
     waiting: state.waiting.map((wait) => ({ ...wait, message: waitText(wait) })),

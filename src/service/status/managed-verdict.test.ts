@@ -55,6 +55,24 @@ test("fewer voters than intended degrade a cluster that could still lose one", (
   expect(repairing).not.toContain("third member");
 });
 
+test("an addition or replacement by name does not degrade the cluster, but another missing member does", () => {
+  const waiting = [{ reason: "missing-members", message: "waiting for m-3 to start" }];
+  const joining = [
+    ...places("voter", "voter", "voter"),
+    { name: "m-3", state: "joining", clientUrls: [] } as const,
+  ];
+  for (const expected of [[{ name: "m-3" }], [{ name: "m-3", replaces: "m-1" }]]) {
+    expect(verdictOf({ size: 4, expected, waiting })).toBe(
+      "healthy: Can lose 1 of 3 voting members.\nWaiting for m-3 to start.",
+    );
+    expect(verdictOf({ size: 4, expected, members: joining })).toStartWith("healthy");
+    expect(verdictOf({ size: 5, expected })).toStartWith("degraded");
+    const members = places("voter", "voter", "repairing");
+    expect(verdictOf({ size: 4, voters: 2, expected, members })).toStartWith("degraded");
+  }
+  expect(verdictOf({ size: 4, expected: [{ name: "m-2" }] })).toStartWith("degraded");
+});
+
 test("a pause is a risk, and does not hide a failure", () => {
   expect(verdictOf({ isPaused: true })).toMatch(
     /^at-risk: Managed mode is paused.*\nRun keelson managed resume/,

@@ -1,6 +1,6 @@
 /** What managed mode adds to the verdict, and its advice where the manual procedure would be wrong. */
 import { plural } from "../../base/text/format";
-import { type ManagedState, waitText } from "../managed/state";
+import { addingIn, type ManagedState, waitText } from "../managed/state";
 import { type Deployment, hasPods, recoveryAdvice, startAdvice } from "./advice";
 import { type JudgedMember, named, type Remedies } from "./verdict-types";
 
@@ -92,7 +92,7 @@ export function managedFindings(managed: ManagedState): ManagedFindings {
       });
     return { concerns, advice };
   }
-  if (voters < size) {
+  if (voters + addingIn(managed) < size) {
     const repaired = members.find(({ state }) => state === "repairing");
     const cause = repaired === undefined ? "" : `; ${repaired.name} is being repaired`;
     concerns.push({

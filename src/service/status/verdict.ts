@@ -47,7 +47,7 @@ export const verdictKinds = [
   "slow",
   /** The cluster works, but has no redundancy, or a condition has failed or is overdue. */
   "at-risk",
-  /** A member is unreachable, fenced, lagging or failing requests, or the cluster is below its intended size. */
+  /** A member is unreachable, fenced, lagging or failing requests, or is missing and not being added by name. */
   "degraded",
   /** The cluster has a quorum, but does not accept or complete writes. */
   "read-only",

@@ -156,3 +156,15 @@ test.each<[Change, string]>([
   expect(problemsWith({ conditions })).toBe(problemsWith(change));
   expect(problemsWith(change)).not.toBe("");
 });
+
+test("doctor does not warn about an addition by name, unless it is held up or other members are missing", () => {
+  const problems = (size: number, reason: string) => {
+    const waiting = [{ reason, message: "Waiting." }];
+    return problemsWith({
+      managed: { size, voters: 3, adding: 1, paused: false, shrinking: false, waiting },
+    });
+  };
+  expect(problems(4, "missing-members") + problems(4, "catching-up")).toBe("");
+  expect(problems(4, "disk")).toStartWith("warn: The intended size is 4");
+  expect(problems(5, "missing-members")).toStartWith("warn: The intended size is 5");
+});

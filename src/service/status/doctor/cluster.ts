@@ -69,13 +69,16 @@ function quorum(
 
 function managedMode({ managed }: ClusterReport): Finding[] {
   if (managed === undefined) return [];
-  const { size, voters, paused, waiting } = managed;
+  const { size, voters, adding = 0, paused, waiting } = managed;
   const text =
     size === null
       ? "The cluster is not managed yet."
-      : `The intended size is ${size}, and the cluster has ${plural(voters, "voting member")}.`;
-  const waits = waiting.flatMap(({ reason, message }) => (reason === "paused" ? [] : [message]));
-  const fix = waits.join(" ") || (size === voters ? "" : "Run keelson managed status for details.");
+      : `The intended size is ${size}, and the cluster has ${plural(voters, "voting member")}${adding > 0 ? ` and is adding ${adding}` : ""}.`;
+  const isAdding = adding > 0 && voters + adding === size;
+  const expected = isAdding ? ["paused", "missing-members", "catching-up"] : ["paused"];
+  const waits = waiting.flatMap(({ reason, message }) => (expected.includes(reason) ? [] : [message]));
+  const fix =
+    waits.join(" ") || (size === voters || isAdding ? "" : "Run keelson managed status for details.");
   return problemsOr(
     [
       ...(paused ? [warn("managed", "Managed mode is paused.", "Run keelson managed resume.")] : []),
