@@ -3,6 +3,7 @@
 import { majorityOf } from "../../base/domain/majority";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { followerOf, isFresh, stateLabels, stateOf, stateTones } from "../../service/status/member-state";
+import { toleranceOf } from "../../service/status/tolerance";
 import { Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { Drawing } from "../components/drawing";
@@ -161,6 +162,8 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
   const learners = view.members.length - voters.length;
   const answering = voters.filter(isFresh).length;
   const quorum = majorityOf(voters.length);
+  const reports = voters.filter(isFresh).map((voter) => ({ ...voter.status, ...voter }));
+  const { spare } = toleranceOf(reports, voters.length);
   const newest = Math.max(...view.members.map(({ newestLevel }) => newestLevel ?? 0));
   const pending = view.members.filter(({ newestLevel }) => (newestLevel ?? newest) < newest);
   return (
@@ -179,9 +182,9 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
           <State tone={answering < quorum ? "bad" : "warn"}>
             {answering < quorum
               ? "No quorum: writes fail"
-              : answering === quorum
+              : spare === 0
                 ? "One more failure will stop writes"
-                : `Can lose ${plural(answering - quorum, "more member")}`}
+                : `Can lose ${plural(spare, "more member")}`}
           </State>
         </p>
       )}

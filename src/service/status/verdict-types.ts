@@ -57,6 +57,9 @@ export interface JudgedMember {
   readonly ageMs: number | undefined;
   /** How long the member has been failing to answer status polls. Undefined unless the latest poll failed. */
   readonly silentMs: number | undefined;
+  readonly uptimeMs?: number | undefined;
+  /** Has the ids of the members that it is connected to. */
+  readonly roundTripsMs?: Readonly<Record<string, number>> | undefined;
   readonly leader?: string | undefined;
   readonly term?: number | undefined;
   /** The age of the oldest committed entry that the member has not applied yet. */

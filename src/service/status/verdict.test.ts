@@ -30,6 +30,32 @@ test("reports how many member failures can be tolerated", () => {
   );
 });
 
+/** `cuts` has pairs such as "23": member 2 has no connection to member 3. */
+function linked(ids: string, cuts: string, more: Record<string, Partial<JudgedMember>> = {}) {
+  return ids.split("").map((id) => {
+    const reached = ids.split("").filter((to) => to !== id && !cuts.includes(id + to));
+    const roundTripsMs = Object.fromEntries(reached.map((to) => [to, 1]));
+    return member(id, { uptimeMs: 60_000, roundTripsMs, ...more[id] });
+  });
+}
+
+test("the tolerance counts only failures after which the others can elect a leader", () => {
+  expect(of(linked("123", ""))).toBe("healthy: Can lose 1 of 3 voting members.");
+  for (const cuts of ["23", "32", "23 32"])
+    expect(of(linked("123", cuts))).toBe(
+      "at-risk: The connection between n2 and n3 is down, which can prevent an election.",
+    );
+  expect(of(linked("12345", "23"))).toBe("healthy: Can lose 2 of 5 voting members.");
+  expect(of(linked("12345", "23 45"))).toBe("healthy: Can lose 1 of 5 voting members.");
+  expect(of(linked("12345", "23 24 25 34 35 45"))).toStartWith("at-risk");
+  expect(of(linked("12345", "23 24 34", { 5: gone }))).toEndWith("one more failure will stop writes.");
+});
+
+test("missing connections of a learner, or of a member that has just started, do not lower the tolerance", () => {
+  expect(of(linked("123", "23 32", { 3: { uptimeMs: 2_000 } }))).toStartWith("healthy: Can lose 1");
+  expect(of(linked("1234", "24 34", { 4: { learner: true } }))).toStartWith("healthy: Can lose 1");
+});
+
 test("a single local member is labelled neutrally, unless something else is wrong", () => {
   const alone = (more: Partial<JudgedMember>, cluster = {}) =>
     judge({ self: "1", members: [member("1", { isLocal: true, ...more })], alarms: [], ...cluster });

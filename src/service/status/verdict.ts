@@ -39,6 +39,7 @@ import {
   type VerdictCause,
 } from "./verdict-types";
 import { type Slowness, slownessOf } from "./slowness";
+import { toleranceOf } from "./tolerance";
 
 export const verdictKinds = [
   /** All voting members are in sync, the cluster can tolerate a failure, and no condition has failed or is overdue. */
@@ -260,7 +261,7 @@ function judgeStarted({
   const hasForeignPeers = foreignPeersIn(conditions) !== undefined;
   const silent = members.filter((member) => !isFresh(member));
   const quorum = majorityOf(voters.length);
-  const spare = answering.length - quorum;
+  const { spare, cause: cut } = toleranceOf(answering, voters.length);
   const absences = silent.map((member) => `${unreachable([member])}.`);
   if (fenced.length > 0) absences.unshift(`${outOfService([], fenced)}.`);
   const reasons = [...absences];
@@ -292,6 +293,7 @@ function judgeStarted({
   }
   if (own.leader === undefined && own.isFenced !== true)
     reasons.push("This member has no leader, but other members do.");
+  if (cut !== undefined) reasons.push(cut);
   const blocked = blockedWrites(serving, alarms, isMigrationTarget, deployment);
   if (blocked !== undefined) return obstructed("read-only", blocked, reasons);
   const dangers = reasonsOf(conditions.filter(isUnhealthy));
@@ -351,6 +353,8 @@ function judgeStarted({
       growth("Add two members to tolerate one failure."),
     );
   }
+  if (spare === 0 && cut !== undefined)
+    return verdict("at-risk", cut, ["One failure can stop writes. Check the network and the peer ports."]);
   if (spare === 0) {
     return verdict(
       "at-risk",
@@ -358,5 +362,5 @@ function judgeStarted({
       growth("Add a third member to tolerate one failure."),
     );
   }
-  return verdict("healthy", `Can lose ${spare} of ${voters.length} voting members.`);
+  return verdict("healthy", `Can lose ${spare} of ${voters.length} voting members.`, reasons);
 }

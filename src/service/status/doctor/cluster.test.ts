@@ -168,3 +168,12 @@ test("doctor does not warn about an addition by name, unless it is held up or ot
   expect(problems(4, "disk")).toStartWith("warn: The intended size is 4");
   expect(problems(5, "missing-members")).toStartWith("warn: The intended size is 5");
 });
+
+test("doctor claims no tolerance while the followers cannot reach each other", () => {
+  const report = reportWith({ reaches: ["1"] });
+  const members = report.members.map((one) => ({ ...one, figures: { ...one.figures!, uptimeSeconds: 60 } }));
+  expect(examineCluster({ overview: { ...report, members } })[0]).toMatchObject({
+    state: "warn",
+    text: expect.stringContaining("Can lose 0 of 3 voting members. The connection between m2 and m3 is down"),
+  });
+});

@@ -1,11 +1,11 @@
 /** Examines a running cluster, using the status that its members report. */
-import { spareOf } from "../../../base/domain/majority";
 import { plural } from "../../../base/text/format";
 import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/loopback";
 import { type Deployment, recoveryAdvice } from "../advice";
 import { foreignPeersIn } from "../conditions/list";
 import { type Answering, measuredConditions, nameOf, names } from "../conditions/measured";
 import type { ClusterReport } from "../report";
+import { toleranceOf } from "../tolerance";
 import { canWrite, named, outOfService } from "../verdict-types";
 import { conditionFindings } from "./conditions";
 import {
@@ -32,9 +32,13 @@ function quorum(
     foreign?.remedy ?? ((managed !== undefined || fenced.length > 0) && verdict.reasons.join(" "));
   const voters = members.filter(({ learner }) => !learner);
   const silent = members.filter(({ figures }) => figures === null);
-  const answering = voters.filter((voter) => voter.figures !== null && voter.fenced !== true).length;
-  const spare = spareOf(answering, voters.length);
-  const text = `${outOfService(silent, fenced)}, leaving ${answering} of ${plural(voters.length, "voting member")}`;
+  const answering = voters.flatMap(({ figures, ...voter }) => {
+    if (figures === null || voter.fenced === true) return [];
+    const roundTripsMs = Object.fromEntries(figures.reaches.map((id) => [id, 0]));
+    return { ...voter, uptimeMs: 1_000 * figures.uptimeSeconds, roundTripsMs };
+  });
+  const { spare, cause } = toleranceOf(answering, voters.length);
+  const text = `${outOfService(silent, fenced)}, leaving ${answering.length} of ${plural(voters.length, "voting member")}`;
   if (spare < 0)
     return fail(
       "quorum",
@@ -56,6 +60,12 @@ function quorum(
         "quorum",
         `Replication to ${named(behind)} is lagging.`,
         "Check the disk, CPU and network there.",
+      );
+    if (cause !== undefined)
+      return warn(
+        "quorum",
+        `Can lose ${spare} of ${voters.length} voting members. ${cause}`,
+        "See the ports check.",
       );
     const found = judgeVoters(voters.length, deployment);
     return found.state === "ok" || foreign?.remedy === undefined ? found : { ...found, fix: foreign.remedy };
