@@ -93,7 +93,7 @@ export async function chooseBootstrap(
   const etcdDefaultDirectory = before === undefined && usesDefault ? `${options.name}.etcd` : undefined;
   // Check for existing data even if there is a saved join plan (`before`). The plan file is kept after a join, so this
   // may be an old member that was started with a wrong --wal-dir.
-  refuseOtherData({ dataDirectory, walDirectory, etcdDefaultDirectory }, io.disk);
+  refuseOtherData({ ...options, etcdDefaultDirectory }, io.disk);
   if (before === undefined && options.bootstrapProblem !== undefined)
     throw new BootstrapError(options.bootstrapProblem);
   if (before === undefined && io.restore !== undefined)

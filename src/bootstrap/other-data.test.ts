@@ -23,7 +23,13 @@ function refusal(walDirectory?: string): string {
   try {
     const etcdDefaultDirectory = join(directory, "default.etcd");
     refuseOtherData(
-      { dataDirectory: join(directory, "data"), walDirectory, etcdDefaultDirectory },
+      {
+        dataDirectory: join(directory, "data"),
+        walDirectory,
+        etcdDefaultDirectory,
+        name: "a",
+        initialAdvertisePeerUrls: ["http://a:2380"],
+      },
       systemDisk(),
     );
     return "begins";
@@ -67,5 +73,7 @@ describe("a member without data", () => {
   test("does not bootstrap next to its own database if the log is elsewhere", () => {
     put("data/state-1/state.db");
     expect(refusal()).toContain("start it with its previous --wal-dir");
+    expect(refusal()).toMatch(/keelson snapshot restore .*data --data-dir NEW --name a .* http:..a:2380`/);
+    expect(refusal("wal")).toEndWith("start it with --data-dir NEW --wal-dir NEW-WAL");
   });
 });

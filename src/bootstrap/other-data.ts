@@ -3,6 +3,7 @@
  * refuse to start. It must not start empty.
  */
 import { join } from "node:path";
+import { shellQuoted } from "../base/text/shell-words";
 import { readJoinPlan } from "../member/membership/join-plan";
 import { hasDatabase, hasOwnData, unfinishedReplacement } from "./previous-data";
 import { unfinishedName } from "../member/snapshots/generations";
@@ -73,11 +74,33 @@ export function refuseEtcdData(places: DataPlaces, disk: Disk): void {
   }
 }
 
+interface LostLog extends Omit<DataPlaces, "etcdDefaultDirectory"> {
+  readonly name: string;
+  readonly initialAdvertisePeerUrls: readonly string[];
+}
+
+/** The empty `log` directory tells the restore that the log is lost, and not in a `--wal-dir`. */
+export function lostLogAdvice({
+  dataDirectory,
+  walDirectory,
+  name,
+  initialAdvertisePeerUrls,
+}: LostLog): string {
+  const places = `--data-dir NEW${walDirectory === undefined ? "" : " --wal-dir NEW-WAL"}`;
+  const command =
+    `mkdir -p ${shellQuoted(join(dataDirectory, "log"))} && keelson snapshot restore ${shellQuoted(dataDirectory)} ` +
+    `${places} --name ${shellQuoted(name)} --initial-advertise-peer-urls ${shellQuoted(initialAdvertisePeerUrls.join())}`;
+  return (
+    "If the log is lost and this is the only member, recover its database, possibly without the latest writes: " +
+    `stop the member, run \`${command}\`, and start it with ${places}`
+  );
+}
+
 /**
  * Throws if a member without a Raft log finds existing data: either etcd's files, or its own database, as after a start
  * with the wrong --wal-dir. Otherwise the member would start empty and look healthy.
  */
-export function refuseOtherData(places: DataPlaces, disk: Disk): void {
+export function refuseOtherData(places: DataPlaces & LostLog, disk: Disk): void {
   const { dataDirectory, walDirectory } = places;
   refuseEtcdData(places, disk);
   if (disk.list(dataDirectory).includes(unfinishedName)) {
@@ -89,7 +112,8 @@ export function refuseOtherData(places: DataPlaces, disk: Disk): void {
   if (hasDatabase(dataDirectory, disk)) {
     throw new Error(
       `${dataDirectory} contains a member's database, but its Raft log is not in ` +
-        `${walDirectory ?? join(dataDirectory, "log")}; start it with its previous --wal-dir`,
+        `${walDirectory ?? join(dataDirectory, "log")}; start it with its previous --wal-dir. ` +
+        lostLogAdvice(places),
     );
   }
 }

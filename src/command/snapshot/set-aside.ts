@@ -18,7 +18,7 @@ import { systemDisk } from "../../storage/disk";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import { openKeyRingWith } from "../../storage/encryption/open-ring";
 import { SnapshotWriter } from "../../storage/etcd-files/snapshot-writer";
-import { lockFileName } from "../../storage/lock";
+import { isLocked, lockFileName } from "../../storage/lock";
 import { BadSnapshot, half, type Progress, snapshotToDatabase } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
 import { LogDamagedError, logExists, openLog } from "../../storage/wal/open-log";
@@ -30,15 +30,15 @@ type Say = (text: string) => void;
 
 const sweepRows = 10_000;
 
-/** A data directory itself does not count, because a member may be writing to it. */
+/** A data directory itself counts only if it has lost its log, and no member is writing to it. */
 export function isSetAside(
   path: string,
   { backup, toRevision, toTime }: ValuesOf<typeof pointFlags>,
 ): boolean {
-  if (!existsSync(`${path}/.`) || existsSync(join(path, lockFileName))) return false;
+  if (!existsSync(`${path}/.`) || isLocked(path)) return false;
   const disk = systemDisk();
-  if (!hasDatabase(path, disk) && !(existsSync(`${path}/log/.`) && logExists(join(path, "log"), disk)))
-    return false;
+  const hasLog = existsSync(`${path}/log/.`) && logExists(join(path, "log"), disk);
+  if (hasLog ? existsSync(join(path, lockFileName)) : !hasDatabase(path, disk)) return false;
   if ((backup ?? toRevision ?? toTime) === undefined) return true;
   throw new BadUsage(
     `--backup, --to-revision and --to-time require a backup destination, but ${path} contains a member's data`,
