@@ -27,6 +27,7 @@ import type { Fork } from "../../state/managed-record";
 import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
 import { saysFull } from "../first-state";
+import { lostLogAdvice } from "../other-data";
 import { forceDelay, forceRefusal, spentFlag } from "./forcing";
 import { rivalObstacle } from "./foreign-peers";
 import { Forming } from "./forming";
@@ -294,13 +295,19 @@ export class ManagedNode {
       return { reason: "configuration", message };
     }
     if (isFounding) return this.#found(founded);
+    const advice = () =>
+      lostLogAdvice({ ...this.#options, walDirectory, initialAdvertisePeerUrls: this.#options.peerUrls });
     if (volume.hasDatabase() && (member === undefined || member.walDirectory !== walDirectory)) {
       const message =
         `${dataDirectory} contains a database, but its Raft log is not in ${volume.logDirectory}; start ` +
-        "the member with its previous --wal-dir, or empty the data directory";
+        `the member with its previous --wal-dir, or empty the data directory. ${advice()}`;
       return { reason: "configuration", message };
     }
-    return this.#find(isEmpty ? "its volume is empty" : "its Raft log is missing");
+    const waiting = await this.#find(isEmpty ? "its volume is empty" : "its Raft log is missing");
+    // No other member could repair it.
+    const isSole = (volume.note.members?.length ?? this.#options.size) === 1 && !this.#contacts.isClaimed;
+    if (waiting === undefined || !isSole || !volume.hasDatabase()) return waiting;
+    return { ...waiting, message: `the Raft log is missing from ${volume.logDirectory}. ${advice()}` };
   }
 
   /** Started as it is, a restore for a cluster of one would become a separate cluster on each machine. */
