@@ -1,7 +1,7 @@
 /** Members that are added, removed and replaced by name, with all checks of the simulator. */
 import { expect, test } from "bun:test";
 import type { NamedChange } from "../../../src/member/managed/protocol";
-import type { Machine } from "./machine";
+import { logDirectory, type Machine } from "./machine";
 import { never, play, type Story } from "./story";
 
 type Five = [Machine, Machine, Machine, Machine, Machine];
@@ -156,4 +156,48 @@ test("changes by name are refused while a member runs an older release", () => {
     },
     older,
   );
+});
+
+test("a cluster that has shrunk to one member explains how to recover from a lost log", () => {
+  play({}, (story, simulation, machines) => {
+    const [m0, m1, m2] = machines as Five;
+    m0.flag = 3;
+    changeTo(story, [m0, m1], { remove: "m2" });
+    story.settles();
+    changeTo(story, [m0], { remove: "m1" });
+    story.settles();
+    simulation.pass(3_000);
+    for (const machine of [m0, m1, m2]) simulation.forked.add(machine);
+    story.harm(m0, () => {
+      const image = m0.image();
+      const files = [...image.files].filter(([path]) => !path.startsWith(logDirectory));
+      m0.replaceVolume({ ...image, files: new Map(files) });
+    });
+    story.until(() => m0.node?.waiting !== undefined);
+    expect(m0.node!.waiting!.message).toContain("keelson snapshot restore /data --data-dir NEW --name m0");
+  });
+});
+
+test("no member is removed while only its vote keeps a quorum beside a hung disk", () => {
+  play({}, (story, simulation) => {
+    const [hung, other] = story.followers as [Machine, Machine];
+    simulation.quietUntilMs = simulation.clock.monotonicMs() + 20_000;
+    simulation.pass(3_000);
+    hung.stall = { fromMs: simulation.clock.monotonicMs(), untilMs: simulation.quietUntilMs };
+    expect(request(story, { remove: other.name })).toContain(`because ${hung.name} is lagging`);
+    const removal = story.call(story.leader, ({ membership }) => membership.remove(other.member!.id));
+    expect(removal).toMatchObject({ refusal: "unhealthy" });
+    expect(story.steps).toEqual([]);
+  });
+});
+
+test("the leader is not removed while its followers cannot reach each other", () => {
+  play({}, (story, simulation) => {
+    const [one, other] = story.followers as [Machine, Machine];
+    simulation.network.cut(one, other);
+    expect(request(story, { remove: story.leader.name })).toContain(
+      `${one.name} has no connection to ${other.name}`,
+    );
+    changeTo(story, [story.leader, one], { remove: other.name });
+  });
 });

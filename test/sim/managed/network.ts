@@ -39,6 +39,11 @@ export class MachineNetwork {
     this.applyCuts();
   }
 
+  cut(one: Machine, other: Machine): void {
+    this.#cuts.push([one, other], [other, one]);
+    this.applyCuts();
+  }
+
   /** Links are between member ids, so this must also be called when a member has started. */
   applyCuts(): void {
     for (const [{ host: from }, { host: to }] of this.#cuts)
