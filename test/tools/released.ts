@@ -13,6 +13,7 @@ export const releases = {
   "0.2.0": { commit: "2c1b7407e2fbf306d428a589ae7b2d737a3f5424", featureLevel: 4 },
   "0.3.0": { commit: "a00bda2d99efb68e639b509ec8690feca6508e39", featureLevel: 5 },
   "0.4.0": { commit: "4649ff37ce6fa2b68f40b966fdffd7e0a7c1c983", featureLevel: 6 },
+  "0.5.0": { commit: "fda4b5c3255ec344dd33948459daf02622d746a5", featureLevel: 7 },
 } as const;
 
 export type Release = keyof typeof releases;
