@@ -1,0 +1,55 @@
+/** An operator's command must neither split a managed cluster nor take its quorum. */
+import { afterEach, expect, test } from "bun:test";
+import { put } from "../tools/backups";
+import type { ClusterMember } from "../tools/cluster";
+import { isFullLevel } from "../tools/level";
+import { type ManagedCluster, readiness, startManagedCluster } from "../tools/managed-cluster";
+import {
+  commandOn,
+  expectRefusedAfterLoss,
+  makeLeader,
+  removals,
+  untilSafeToStop,
+} from "../tools/member-guard";
+import { until } from "../tools/until";
+
+let cluster: ManagedCluster;
+afterEach(() => cluster.kill());
+
+test("a forced recovery is refused while members that --peers does not list have a quorum", async () => {
+  cluster = await startManagedCluster({ size: 3 });
+  const [first, ...replaced] = cluster.members as [ClusterMember, ...ClusterMember[]];
+  const firstFlags = cluster.managedFlags(first);
+  await makeLeader(cluster, first);
+  for (const old of replaced) {
+    const added = await cluster.newMember();
+    await untilSafeToStop(first, old.name);
+    const replacing = await commandOn(first, `managed replace ${old.name} ${added.name}`);
+    expect(replacing.code, replacing.output).toBe(0);
+    await cluster.launch(added);
+    await cluster.voters(cluster.running.filter((member) => member !== old));
+    await old.kill();
+  }
+  const before = await cluster.voters();
+
+  await first.stop();
+  await first.launch({ begin: firstFlags, flags: ["--force-new-cluster-on=m1"] });
+  let state = "";
+  await until("m1 has decided", async () => /^ok$|would split/.test((state = await readiness(first))));
+  expect(state).toContain("would split the cluster");
+
+  await put(cluster.members.at(-1)!.clientUrl, "key", "written meanwhile");
+  await first.stop();
+  await first.launch({ begin: firstFlags });
+  expect(await cluster.voters()).toEqual(before);
+  expect(await (await fetch(`${first.clientUrl}/api/v1/kv/key`)).text()).toBe("written meanwhile");
+});
+
+test.each(removals.slice(0, isFullLevel ? undefined : 1))(
+  "without writes, a follower whose directory was just emptied does not count: $command",
+  async (removal) => {
+    cluster = await startManagedCluster({ size: 3 });
+    await makeLeader(cluster, cluster.members[0]!);
+    await expectRefusedAfterLoss(cluster, removal);
+  },
+);
