@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { hardeningLevel, newestLevel } from "../../src/base/feature-level";
 import type { OverviewJson } from "../../src/rest/operations/overview";
 import { untilMembersAgree } from "../tools/agreement";
+import { reasonsBesidesSlowness } from "../tools/conditions";
 import { ensureReleased, releases, testedReleases } from "../tools/released";
 import { freePorts, keelsonCommand, scratchDir, Server } from "../tools/server";
 import { until, untilAnswered } from "../tools/until";
@@ -101,10 +102,7 @@ async function prepare(release: readonly string[]): Promise<void> {
 async function expectHealthyOrSlow(program: readonly string[]): Promise<void> {
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
-  const slowness = /latency on|stalls repeatedly|is CPU-bound|round-trip time|^One client|is still verifying/;
-  const reasons = verdict.reasons.filter(
-    (reason) => reason !== verdict.slowness?.fix && !slowness.test(reason),
-  );
+  const reasons = reasonsBesidesSlowness(verdict);
   expect({ kind: verdict.kind, code, reasons, endpointProblems }, verdict.sentence).toEqual({
     ...(verdict.kind === "slow" ? { kind: "slow", code: 1 } : { kind: "healthy", code: 0 }),
     reasons: [],

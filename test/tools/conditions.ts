@@ -1,4 +1,5 @@
 /** Waits for a condition in the status of a running cluster. */
+import type { OverviewJson } from "../../src/rest/operations/overview";
 import { until } from "./until";
 
 /** Waits until some member's condition, written as "state: text", contains `part`. */
@@ -23,4 +24,10 @@ export async function untilCondition(
       cause,
     });
   });
+}
+
+/** A busy machine can cause the verdict "slow", which overrides "at-risk". These are the reasons that it would hide. */
+export function reasonsBesidesSlowness({ reasons, slowness }: OverviewJson["verdict"]): string[] {
+  const slow = /latency on|stalls repeatedly|is CPU-bound|round-trip time|^One client|is still verifying/;
+  return reasons.filter((reason) => reason !== slowness?.fix && !slow.test(reason));
 }

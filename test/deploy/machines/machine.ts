@@ -24,6 +24,7 @@ export class Machine {
     mkdirSync(this.home);
     const files = scratchDir("etc");
     this.#log = join(files, "log");
+    writeFileSync(this.#log, "");
     const mounts = ["hosts", "resolv.conf"].map((name) => {
       writeFileSync(join(files, name), host.files[name]!);
       return `mount --bind ${join(files, name)} /etc/${name}`;
@@ -50,6 +51,11 @@ export class Machine {
   async stop(): Promise<void> {
     const child = this.#running!;
     if (child.kill("SIGINT")) await once(child, "exit");
+  }
+
+  /** Changes only what the machine calls itself. The others still resolve its old name. */
+  async setHostName(name: string): Promise<void> {
+    await this.run(`printf %s ${name} > /proc/sys/kernel/hostname`);
   }
 
   log(): string {
