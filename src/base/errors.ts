@@ -323,6 +323,9 @@ export class StoreError extends Error {
   }
 }
 
+/** Starts the answer of a process that runs no member. Unlike after other `Unavailable` errors, a write can be sent again. */
+export const notServingText = "keelson: this member is not serving: ";
+
 /** A quota has refused the request, and nothing was applied. */
 export class QuotaError extends StoreError {
   constructor(readonly breach: QuotaBreach) {

@@ -1,5 +1,5 @@
 /** The responses of one gRPC call, to be read with `for await`. */
-import { GrpcCode, messageOf, StoreError } from "../base/errors";
+import { GrpcCode, messageOf, notServingText, StoreError } from "../base/errors";
 import { decodeMessage, FieldCutter } from "../proto/layout-codec";
 import type { CallHandler, Stream } from "./grpc-stream";
 
@@ -73,7 +73,10 @@ export class Responses<Response> implements CallHandler {
   end(code: number, text: string, fromServer: boolean): void {
     const isWhole = this.#inPrefix && this.#missingBytes === prefixBytes && this.#cutter.isBetweenFields;
     if (!fromServer) this.stop(this.#options.lost(text));
-    else if (code !== GrpcCode.ok) this.stop(new StoreError(code as GrpcCode, text, !isIndefinite(code)));
+    else if (code !== GrpcCode.ok)
+      this.stop(
+        new StoreError(code as GrpcCode, text, !isIndefinite(code) || text.startsWith(notServingText)),
+      );
     else this.stop(isWhole ? undefined : this.#options.lost("the response is truncated"));
   }
 

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import type { Duplex } from "node:stream";
-import { GrpcCode, StoreError } from "../base/errors";
+import { GrpcCode, notServingText, StoreError } from "../base/errors";
 import type { ServerOptions } from "../config/server-options";
 import { waitingAnswer } from "../console/waiting-page";
 import { Catalogue } from "../metrics/catalogue";
@@ -99,7 +99,7 @@ export class WaitingApis {
 
   #unavailable(): StoreError {
     const { message } = this.#state();
-    return new StoreError(GrpcCode.unavailable, `keelson: this member is not serving: ${message}`);
+    return new StoreError(GrpcCode.unavailable, notServingText + message);
   }
 
   #accept(socket: Duplex): void {

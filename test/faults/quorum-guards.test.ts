@@ -3,7 +3,7 @@ import { afterEach, expect, test } from "bun:test";
 import { put } from "../tools/backups";
 import type { ClusterMember } from "../tools/cluster";
 import { isFullLevel } from "../tools/level";
-import { type ManagedCluster, readiness, startManagedCluster } from "../tools/managed-cluster";
+import { type ManagedCluster, readiness, startManagedCluster, waitsWith } from "../tools/managed-cluster";
 import {
   commandOn,
   expectRefusedAfterLoss,
@@ -28,6 +28,10 @@ test("a forced recovery is refused while members that --peers does not list have
     expect(replacing.code, replacing.output).toBe(0);
     await cluster.launch(added);
     await cluster.voters(cluster.running.filter((member) => member !== old));
+    // Clients may still list the removed member first.
+    await waitsWith(old, "removed");
+    const written = await commandOn({ clientUrl: `${old.clientUrl},${first.clientUrl}` }, "ctl put a b");
+    expect(written.output).toBe("OK\n");
     await old.kill();
   }
   const before = await cluster.voters();

@@ -9,7 +9,7 @@ import { keelsonCommand } from "./server";
 import { until } from "./until";
 
 /** Runs a command of this build against a member. */
-export async function commandOn({ clientUrl }: ClusterMember, words: string) {
+export async function commandOn({ clientUrl }: Pick<ClusterMember, "clientUrl">, words: string) {
   const command = [...keelsonCommand(), ...words.split(" "), "--endpoints", clientUrl];
   const child = Bun.spawn(command, { stdin: "ignore", stderr: "pipe" });
   const [out, error, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
