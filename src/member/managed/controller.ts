@@ -98,7 +98,7 @@ export class Controller {
     this.#sinceMs = parts.clock.monotonicMs();
   }
 
-  /** What the leader waits for, and why members that have asked to join must wait. */
+  /** What the leader waits for, why members that have asked to join must wait, and what an operator must fix. */
   waiting(): Waiting[] {
     const applicants = this.#recentApplicants().map(([member, { waiting }]) => ({ ...waiting, member }));
     const { self, state } = this.#parts;
@@ -109,14 +109,19 @@ export class Controller {
     const isStalled =
       own?.reason === "catching-up" &&
       notices.some(({ reason, member }) => reason === "disk" && member === own.member);
-    return [...(own === undefined || isStalled ? [] : [own]), ...applicants, ...notices];
+    return [
+      ...(own === undefined || isStalled ? [] : [own]),
+      ...applicants,
+      ...notices,
+      ...this.#staleFlags(),
+    ];
   }
 
   /**
    * Warns about flags with which less than a quorum could form a second cluster, if they lose their data while no member
    * can reach them. Any other stale list needs the loss of a quorum's data first.
    */
-  staleFlags(): Waiting[] {
+  #staleFlags(): Waiting[] {
     const { size: places = 0, expected = [] } = this.#record.read() ?? {};
     // A pending replacement holds a place only until it votes.
     const size = places - expected.filter(({ replaces }) => replaces !== undefined).length;

@@ -99,11 +99,7 @@ export class ManagedCluster {
     const { calls, clock } = parts;
     this.#hadLeaderAtMs = clock.monotonicMs();
     calls.answer(probeMethod, (acknowledged) => this.#probe(acknowledged));
-    calls.answer(waitingMethod, () => [
-      ...this.#waitingOf(this.#leading()),
-      ...this.notices,
-      ...this.#leading().staleFlags(),
-    ]);
+    calls.answer(waitingMethod, () => [...this.#waitingOf(this.#leading()), ...this.notices]);
     calls.answerLazily(requestMethod, (request, from) => this.#leading().answer(from, request()));
   }
 
@@ -162,11 +158,10 @@ export class ManagedCluster {
     this.#parts.raft.otherVoterRemoved(id);
   }
 
-  /** Like {@link waiting}, with what the leader knows if it answers, and its warning about stale flags. */
+  /** Like {@link waiting}, with what the leader knows if it answers. */
   async waitingInCluster(): Promise<Waiting[]> {
     const { view, calls, electionTimeoutMs } = this.#parts;
-    if (view.isLeader || view.leader === noMember || !this.isEnabled)
-      return [...this.waiting, ...(this.#controller?.staleFlags() ?? [])];
+    if (view.isLeader || view.leader === noMember || !this.isEnabled) return this.waiting;
     try {
       const answer = await calls.callLeader(waitingMethod, undefined, electionTimeoutMs);
       return [...this.waiting, ...answer];
