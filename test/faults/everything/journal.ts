@@ -18,6 +18,10 @@ export const checkNames = [
   "byte limit",
   "write rate limit",
   "mistake has no effect",
+  "no warning about settings",
+  "removed member stays out",
+  "member keeps its name",
+  "needed member is not given up",
 ] as const;
 type CheckName = (typeof checkNames)[number];
 

@@ -11,7 +11,7 @@ import type { Journal } from "./journal";
 import type { Secrets } from "./secrets";
 
 /**
- * Three members, one for scaling up, and one address for a copied volume. Each machine offers a different cipher suite,
+ * Three members, and two spares for new members and copied volumes. Each machine offers a different cipher suite,
  * so that the forwarders can tell from the ClientHello who connects. The members agree on TLS 1.3, which ignores it.
  */
 const machines = [
@@ -40,6 +40,35 @@ export const temporaryDirectory = ({ dataDir }: ClusterMember): string => `${dat
 
 export const retainedRevisions = 50;
 
+/** The values of `--peers` and `--cluster-size`. */
+export interface Discovery {
+  readonly peers: string;
+  readonly size: number;
+}
+
+export const discoveryOf = (members: readonly ClusterMember[]): Discovery => ({
+  peers: members.map(({ peerUrl }) => peerUrl).join(),
+  size: members.length,
+});
+
+/** The process keeps its id, so that signals reach it. */
+const underHostName = (name: string): string[] => [
+  "unshare",
+  "--uts",
+  "sh",
+  "-c",
+  'printf %s "$0" > /proc/sys/kernel/hostname && exec "$@"',
+  name,
+];
+
+let maySetHostName: boolean | undefined;
+
+/** A UTS namespace requires privileges. */
+export function canSetHostName(): boolean {
+  return (maySetHostName ??=
+    Bun.which("unshare") !== null && Bun.spawnSync([...underHostName("m1"), "true"]).success);
+}
+
 export class Members {
   readonly network = new Network();
   /** The members that clients use. The array is updated in place, so that running clients see each change. */
@@ -48,8 +77,15 @@ export class Members {
   readonly wasPlain = new Set<ClusterMember>();
   /** Members that run without compression. */
   readonly uncompressed = new Set<ClusterMember>();
-  /** `--cluster-size`, and the number of entries in `--peers`. */
-  size = 3;
+  /** What each machine was given on its first day. Nobody updates it when the members change. */
+  readonly discovery = new Map<ClusterMember, Discovery>();
+  /**
+   * The host names of the members that run without `--name`, until they are wiped. Unless {@link canSetHostName}, they
+   * get that of this machine.
+   */
+  readonly hostNames = new Map<ClusterMember, string>();
+  /** A peer URL that no member ever has. */
+  unusedPeerUrl = "";
   readonly #cluster: Cluster;
   readonly #peerPorts: number[] = [];
   readonly #clientPorts: number[] = [];
@@ -77,7 +113,14 @@ export class Members {
       this.#clientPorts.push(await this.network.forward(name, () => member.clientPort, "clients"));
       mkdirSync(temporaryDirectory(member));
     }
-    this.serve(this.all.slice(0, this.size));
+    const unusedPort = await this.network.forward(
+      "nobody",
+      () => 0,
+      () => undefined,
+    );
+    this.unusedPeerUrl = `https://127.0.0.1:${unusedPort}`;
+    this.serve(this.all.slice(0, 3));
+    this.listCurrentPeers(this.serving);
   }
 
   get all(): readonly ClusterMember[] {
@@ -86,6 +129,17 @@ export class Members {
 
   get serving(): ClusterMember[] {
     return this.all.filter(({ name }) => this.endpoints.some(({ member }) => member === name));
+  }
+
+  /** Between actions, these machines are stopped and empty. */
+  get spares(): ClusterMember[] {
+    const { serving } = this;
+    return this.all.filter((member) => !serving.includes(member));
+  }
+
+  /** Gives empty machines the flags of a first start with the current members. */
+  listCurrentPeers(machines: readonly ClusterMember[]): void {
+    for (const machine of machines) this.discovery.set(machine, discoveryOf(this.serving));
   }
 
   /** The revisions that auto compaction has asked for, including those with an unknown outcome. */
@@ -114,11 +168,12 @@ export class Members {
     this.journal.note(`start ${member.name} ${flags.join(" ")}`);
     this.journal.count("process starts");
     if (this.secrets.masterKey === undefined) this.wasPlain.add(member);
-    const peers = this.all.slice(0, this.size).map(({ peerUrl }) => peerUrl);
+    const { peers, size } = this.discovery.get(member)!;
+    const hostName = this.hostNames.get(member);
     const begin = [
-      `--name=${member.name}`,
-      `--peers=${peers.join(",")}`,
-      `--cluster-size=${this.size}`,
+      ...(hostName === undefined ? [`--name=${member.name}`] : []),
+      `--peers=${peers}`,
+      `--cluster-size=${size}`,
       `--initial-advertise-peer-urls=${member.peerUrl}`,
       `--listen-peer-urls=https://127.0.0.1:${member.peerPort}`,
       `--listen-client-urls=${member.clientUrl},${secureUrl(member)}`,
@@ -134,7 +189,13 @@ export class Members {
       ...this.secrets.flags(),
       ...this.destinations.flags(),
     ];
-    const server = await member.launch({ begin, flags, env: { TMPDIR: temporaryDirectory(member) } });
+    const wrapper = hostName !== undefined && canSetHostName() ? underHostName(hostName) : [];
+    const server = await member.launch({
+      begin,
+      flags,
+      wrapper,
+      env: { TMPDIR: temporaryDirectory(member) },
+    });
     void server.exit().then((status) => {
       if (mayExit || this.#expectedExits.has(server)) return;
       const lastLines = server.log().trimEnd().split("\n").slice(-3).join("\n");
@@ -175,6 +236,8 @@ export class Members {
     this.journal.note(`wipe ${member.name}`);
     rmSync(member.dataDir, { recursive: true, force: true });
     this.wasPlain.delete(member);
+    // An empty volume has no stored name.
+    this.hostNames.delete(member);
     this.willBeRepaired(member);
   }
 

@@ -17,6 +17,16 @@ interface CallOptions {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
+export interface CommandResult {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+/** Everything that a command has printed, on one line. */
+export const outputOf = ({ stdout, stderr }: CommandResult): string =>
+  `${stdout} ${stderr}`.replaceAll(/\s+/g, " ").trim();
+
 export interface ListedMember {
   readonly id: string;
   readonly name: string;
@@ -45,7 +55,7 @@ export class Operator {
   ) {}
 
   /** Runs a `keelson` command. The variables that configure the tests are not passed to it. */
-  async keelson(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
+  async keelson(...args: string[]): Promise<CommandResult> {
     const env = { PATH: process.env["PATH"], TMPDIR: process.env["TMPDIR"], ...this.calendar.env };
     const child = Bun.spawn([...keelsonCommand(), ...args], {
       env,
@@ -59,6 +69,24 @@ export class Operator {
       child.stderr.text(),
     ]);
     return { code, stdout, stderr };
+  }
+
+  /** Runs a command as root against a member. One attempt. */
+  async command(words: readonly string[], at: ClusterMember): Promise<CommandResult> {
+    this.journal.note(`keelson ${words.join(" ")} at ${at.name}`);
+    const result = await this.keelson(...words, ...this.connectionFlags(at));
+    this.journal.note(`exit code ${result.code}: ${outputOf(result)}`);
+    return result;
+  }
+
+  /** Repeats a command until it succeeds, so it must be idempotent. Returns its standard output. */
+  repeatCommand(words: readonly string[], at: ClusterMember): Promise<string> {
+    return this.journal.until(`keelson ${words.join(" ")} succeeds`, async () => {
+      const result = await this.command(words, at);
+      if (result.code === 0) return result.stdout;
+      await Bun.sleep(1_000);
+      throw new Error(outputOf(result));
+    });
   }
 
   anyMember(): ClusterMember {

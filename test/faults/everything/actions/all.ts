@@ -4,11 +4,13 @@ import { age } from "./aging";
 import * as backups from "./backups";
 import * as features from "./features";
 import * as keys from "./keys";
+import * as membership from "./membership";
 import * as recoveries from "./recoveries";
 import * as restarts from "./restarts";
+import * as stalls from "./stalls";
 import * as volumes from "./volumes";
 
-/** Seed N starts with the Nth action, so any range of this many seeds runs each one. Add new actions at the end. */
+/** Seed N starts with the Nth action, so any range of this many seeds runs each one. */
 export const actions: Readonly<Record<string, Action>> = {
   "wipe-volume": volumes.wipeVolume,
   "force-member-behind": recoveries.forceMemberBehind,
@@ -20,6 +22,13 @@ export const actions: Readonly<Record<string, Action>> = {
   "restore-store": recoveries.restoreStore,
   "restore-keys": recoveries.restoreKeys,
   "start-unmounted": recoveries.startUnmounted,
+  "add-and-remove": membership.addAndRemove,
+  "remove-and-add": membership.removeAndAdd,
+  "replace-member": membership.replaceMember,
+  "force-with-stale-peers": membership.forceWithStalePeers,
+  "change-host-name": membership.changeHostName,
+  "remove-beside-stalled": stalls.removeBesideStalled,
+  "scale-beside-stalled": stalls.scaleBesideStalled,
   "rotate-master-key": keys.rotateMasterKey,
   "rotate-kms-key": keys.rotateKmsKey,
   "rotate-data-keys": keys.rotateDataKeys,

@@ -54,14 +54,13 @@ export const switchAuthentication: Action = {
 export const switchQuota: Action = {
   async run(world) {
     const { tenant, operator } = world;
-    const path = `/quotas?prefix=${tenantPrefix}`;
     await tenant.paused(async () => {
       // Requests whose outcome is unknown must not arrive while there is no quota.
       await world.weather.calm();
       await world.settle();
-      await operator.remove(path);
+      await operator.remove(`/quotas?prefix=${tenantPrefix}`);
       await operator.send("PUT", `/kv/${oversizedKey}`, markedValue("oversized", tenantQuota.bytes));
-      await operator.send("PUT", path, tenantQuota);
+      await operator.send("PUT", `/quotas?prefix=${tenantPrefix}`, tenantQuota);
       await world.settle();
       tenant.forgetCharges();
       await tenant.attempt("pipelined writes");

@@ -7,9 +7,9 @@ import { markedValue, pick, shuffled } from "../draw";
 import { operatorPrefix } from "../epoch";
 import type { Action, World } from "../world";
 
-const forceFlag = ({ name }: ClusterMember): string[] => [`--force-new-cluster-on=${name}`];
+export const forceFlag = ({ name }: ClusterMember): string[] => [`--force-new-cluster-on=${name}`];
 const namesOf = (members: readonly ClusterMember[]): string[] => members.map(({ name }) => name);
-const forcedOrRefused = /^ok$|force-new-cluster-on (?!is checking)/;
+export const forcedOrRefused = /^ok$|force-new-cluster-on (?!is checking)/;
 
 /** The member to name in the flag, and the others. */
 function split({ members, rng }: World): [ClusterMember, ClusterMember[]] {
@@ -58,7 +58,7 @@ async function surviveForce(
   for (const member of majority) await world.epoch.checkKept(member);
   await (hasForced ? members.wipe(named) : members.stop(named));
   await members.launch(named);
-  members.serve(members.all.slice(0, members.size));
+  members.serve([named, ...majority]);
   if (!hasForced) return;
   // The second cluster has started its own series, which a later restore must not choose.
   for (const { destination, series } of await world.schedule.archived()) {
@@ -120,6 +120,8 @@ export const forceSurvivor: Action = {
     await members.stop(survivor, "stop");
     for (const member of lost) await members.wipe(member);
     members.serve([survivor, ...lost]);
+    // The forced member drops the others from its member list, so they have to find it.
+    members.listCurrentPeers(lost);
     await members.launchAll(members.serving, forceFlag(survivor));
     await continueFrom(world, epoch.timeline(), received);
     // The last step of the manual: remove the flag.
@@ -140,6 +142,7 @@ async function restoreAfterLoss(
   const { series } = (await schedule.archived()).find((one) => one.destination === destination)!;
   await world.closeEpoch();
   for (const member of members.serving) await members.wipe(member);
+  members.listCurrentPeers(members.serving);
   await beforeRestore?.();
   // One of the current keys must be enough.
   world.secrets.write("identities", pick(rng, schedule.keys!).text);
@@ -170,11 +173,11 @@ export const startUnmounted: Action = {
   },
 };
 
-/** Opens a revision of the archived log on a member, and runs `use` with the path of that preview. */
+/** Opens a revision of the archived log on a member, and runs `use` with the ID of that preview. */
 async function withPreview(
   world: World,
   revision: number,
-  use: (path: string, at: ClusterMember) => Promise<true>,
+  use: (id: string, at: ClusterMember) => Promise<true>,
 ): Promise<void> {
   const { operator, schedule, destinations, journal, rng } = world;
   const query = new URLSearchParams({ destination: pick(rng, destinations.all), revision: String(revision) });
@@ -193,7 +196,7 @@ async function withPreview(
     try {
       await operator.finish(job, at);
       await world.plainData.checkMember(at);
-      return await use(`/previews/${id}`, at);
+      return await use(id, at);
     } finally {
       await operator.call("DELETE", `/previews/${id}`, { at }).catch(() => {});
     }
@@ -209,8 +212,8 @@ export const restoreStore: Action = {
     await epoch.write(operator.anyMember());
     const { revision } = epoch.recorder;
     await world.closeEpoch();
-    await withPreview(world, revision, (path, at) =>
-      operator.runJob(`${path}/restore`, { at, body: { withUsers: false } }),
+    await withPreview(world, revision, (id, at) =>
+      operator.runJob(`/previews/${id}/restore`, { at, body: { withUsers: false } }),
     );
     await continueFrom(world, epoch.timeline(), revision, revision);
     const { restores } = await operator.send<{ restores: { id: string; confirmed: boolean }[] }>(
@@ -231,8 +234,8 @@ export const restoreKeys: Action = {
     await schedule.archived();
     const { revision } = await operator.send<{ revision: string }>("PUT", `/kv/${key}`, value);
     await operator.send("PUT", `/kv/${key}`, "a mistake");
-    await withPreview(world, Number(revision), (path, at) =>
-      operator.runJob(`${path}/copy`, { at, body: { prefix: operatorPrefix } }),
+    await withPreview(world, Number(revision), (id, at) =>
+      operator.runJob(`/previews/${id}/copy`, { at, body: { prefix: operatorPrefix } }),
     );
     const { keys } = await operator.send<{ keys: { value: string }[] }>(
       "GET",

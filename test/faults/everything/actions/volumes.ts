@@ -1,11 +1,13 @@
 /** Scaling, repairs, and mistakes with volumes. */
 import { cpSync, renameSync, rmSync } from "node:fs";
+import type { ManagedJson } from "../../../../src/rest/operations/managed";
 import type { ClusterMember } from "../../../tools/cluster";
 import { readiness } from "../../../tools/managed-cluster";
 import { pick, shuffled } from "../draw";
+import { discoveryOf } from "../members";
 import type { Action, World } from "../world";
 
-const anyToRepair = ({ members, rng }: World): ClusterMember =>
+export const anyToRepair = ({ members, rng }: World): ClusterMember =>
   members.leastRepaired(shuffled(rng, members.serving));
 
 /** Starts a member without data behind slow links, and sends it requests while it has not caught up. */
@@ -65,42 +67,54 @@ export const removeRunningMember: Action = {
   },
 };
 
-async function scale(world: World, size: number): Promise<void> {
+/** Scaling down removes the members whose names sort last. Returns them. */
+async function shrink(world: World, size: number): Promise<ClusterMember[]> {
   const { members, operator } = world;
   const before = members.serving;
-  const after = members.all.slice(0, size);
-  members.size = Math.max(members.size, size);
   await operator.send("PUT", "/managed/size", { size });
-  await members.launchAll(after.filter(({ running }) => !running));
+  members.serve(before.slice(0, size));
+  await world.settle();
+  for (const member of before.slice(size)) world.anonymous.sweep(member);
+  return before.slice(size);
+}
+
+async function grow(world: World, added: readonly ClusterMember[]): Promise<void> {
+  const { members, operator } = world;
+  const after = [...members.serving, ...added];
+  await operator.send("PUT", "/managed/size", { size: after.length });
+  const { excluded = [] } = await operator.send<ManagedJson>("GET", "/managed");
+  // Scaling alone does not bring back a name that an operator has removed.
+  for (const { name } of added)
+    if (excluded.includes(name)) await operator.send("PUT", `/managed/members/${name}`);
+  await members.launchAll(added.filter(({ running }) => !running));
   members.serve(after);
   await world.settle();
-  members.size = size;
-  for (const member of before.slice(size)) world.anonymous.sweep(member);
 }
 
 export const scaleUp: Action = {
   async run(world) {
-    await scale(world, 4);
-    await scale(world, 3);
-    await world.members.wipe(world.members.all[3]!);
+    const { members } = world;
+    const spare = members.spares[0]!;
+    members.discovery.set(spare, discoveryOf([...members.serving, spare]));
+    await grow(world, [spare]);
+    for (const removed of await shrink(world, 3)) await members.wipe(removed);
   },
 };
 
 /** The removed members keep running, and rejoin. */
 export const scaleDown: Action = {
   async run(world) {
-    await scale(world, pick(world.rng, [1, 2]));
-    await scale(world, 3);
+    await grow(world, await shrink(world, pick(world.rng, [1, 2])));
   },
 };
 
-const idsOf = async ({ operator }: World): Promise<string> =>
+export const idsOf = async ({ operator }: World): Promise<string> =>
   (await operator.listed())
     .map(({ name, id, peerUrls }) => `${name} ${id} ${peerUrls.join()}`)
     .sort()
     .join(", ");
 
-async function checkSameMembers(world: World, mistake: string, before: string): Promise<void> {
+export async function checkSameMembers(world: World, mistake: string, before: string): Promise<void> {
   const after = await idsOf(world);
   world.journal.check(
     "mistake has no effect",
@@ -113,7 +127,7 @@ export const startCopy: Action = {
   isCalm: true,
   async run(world) {
     const { members, operator, journal, rng } = world;
-    const spare = members.all.at(-1)!;
+    const spare = members.spares.at(-1)!;
     const original = pick(rng, [await operator.leader(), pick(rng, members.serving)]);
     const before = await idsOf(world);
     original.server!.signal("SIGSTOP");
@@ -121,6 +135,7 @@ export const startCopy: Action = {
     cpSync(original.dataDir, spare.dataDir, { recursive: true });
     original.server!.signal("SIGCONT");
     if (members.wasPlain.has(original)) members.wasPlain.add(spare);
+    members.discovery.set(spare, members.discovery.get(original)!);
     await members.launch(spare, [`--name=${original.name}`]);
     await members.reaches(spare, /./);
     await journal.linger(4_000);

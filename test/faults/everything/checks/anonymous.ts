@@ -159,7 +159,7 @@ export class Anonymous {
     const other = this.listed.find(({ name }) => name !== member.name) ?? this.listed[0];
     if (!this.#isEnabled || !member.running || other === undefined) return;
     const client = new GrpcClient(member.clientUrl);
-    const target = { url: member.clientUrl, client, other, spareUrl: this.members.all.at(-1)!.peerUrl };
+    const target = { url: member.clientUrl, client, other, spareUrl: this.members.unusedPeerUrl };
     const answers = chosen.map(async ([name, probe]) => {
       const succeeded = await probe(target).catch(() => undefined);
       if (succeeded !== undefined)
