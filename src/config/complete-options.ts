@@ -21,7 +21,7 @@ import {
   logStreams,
 } from "./flags";
 import { priorityOf } from "./leader-priority";
-import { withManagedDefaults } from "./managed-flags";
+import { isLocalCluster, withManagedDefaults } from "./managed-flags";
 import type { Endpoint, ServerOptions } from "./server-options";
 import { checkSecureFlags } from "./secure-flags";
 import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings } from "./settings";
@@ -81,7 +81,7 @@ export function buildOptions(
   const dataDirectory =
     textOf("data-dir") ||
     (textOf("peers")
-      ? managedDataDirectory(textOf("name"), hostName)
+      ? managedDataDirectory(textOf("name"), hostName, isLocalCluster(present))
       : `${textOf("name") || "default"}.keelson`);
   const stored =
     textOf("peers") && !textOf("name") ? storedMember(noteIn(dataDirectory), hostName) : undefined;

@@ -134,7 +134,11 @@ export function advertisedAt(host: string, listeners: readonly Endpoint[]): stri
   return [...new Set(wildcards.map(({ scheme, port }) => urlOf(scheme, host, port!)))];
 }
 
-export function isLoopbackSource({ host }: PeerSource): boolean {
+export function isLocalCluster(settings: Settings): boolean {
+  return new Given(settings).value("peers").every(isLoopbackSource);
+}
+
+export function isLoopbackSource({ host }: Pick<PeerSource, "host">): boolean {
   return isLoopbackHost(host);
 }
 

@@ -59,5 +59,8 @@ test("a member finds its data when --name is dropped", () => {
 test("a member finds its data when --name is added, but another member does not take it", () => {
   store("default.keelson", { member: { name: "db-1" }, members });
   expect(optionsOn("db-1", "--name=db-1").dataDirectory).toBe("default.keelson");
-  expect(optionsOn("db-1", "--name=db-2").dataDirectory).toBe("db-2.keelson");
+  for (const name of ["db-1.example", "DB-1", "other"])
+    expect(() => optionsOn("db-1", `--name=${name}`)).toThrow("--data-dir is required");
+  expect(optionsOn("db-1", "--name=m2", "--peers=127.0.0.1:1,127.0.0.1:2").dataDirectory).toBe("m2.keelson");
+  expect(optionsOn("laptop", "--name=db-2").dataDirectory).toBe("db-2.keelson");
 });

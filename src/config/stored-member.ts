@@ -60,15 +60,18 @@ const hasData = (directory: string): boolean =>
 
 /**
  * The data directory without `--data-dir`. It depends on whether `--name` is given, but a member must find its data when that
- * flag is added or dropped. Throws {@link BadUsage} if the member might start empty beside its data.
+ * flag is added, changed or dropped. Throws {@link BadUsage} if the member might start empty beside its data.
  */
-export function managedDataDirectory(givenName: string, hostName: string): string {
+export function managedDataDirectory(givenName: string, hostName: string, isLocalCluster: boolean): string {
   const usual = `${givenName || "default"}.keelson`;
   if (hasData(usual)) return usual;
-  if (givenName !== "")
-    return noteIn("default.keelson").member?.name === givenName ? "default.keelson" : usual;
-  const others = directoriesHere().filter(hasData);
-  const own = others.find((one) => one.toLowerCase() === `${nameOfHost(hostName)}.keelson`);
+  const nameIn = (directory: string) => noteIn(directory).member?.name ?? directory.replace(/\.keelson$/, "");
+  // Members that share a machine have directories side by side.
+  const ownNames = new Set([givenName, ...(isLocalCluster ? [] : [hostName])].map(nameOfHost));
+  const others = directoriesHere().filter(
+    (one) => hasData(one) && (givenName === "" || ownNames.has(nameOfHost(nameIn(one)))),
+  );
+  const own = others.find((one) => nameIn(one) === (givenName || nameOfHost(hostName)));
   if (own !== undefined || others.length === 0) return own ?? usual;
   throw new BadUsage(
     `--data-dir is required, because ${others.join(", ")} may contain this member's data; specify that directory, or ` +
