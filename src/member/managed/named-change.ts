@@ -114,7 +114,7 @@ function quorumLoss({ add, remove }: NamedChange, facts: ChangeFacts): Waiting |
   const down = rest.flatMap(({ ID, name }) => (facts.isConnected(ID) ? [] : name));
   const fix =
     down.length > 0
-      ? `; start or remove ${down.join(", ")} first`
+      ? `; start or remove ${down.join(", ")} first, or fix the network`
       : voters.length <= (add === remove ? 2 : 1)
         ? "; add another member first"
         : `, because ${problem}; fix that first`;

@@ -222,10 +222,12 @@ function shrink(surplus: readonly Place[], facts: Facts): Action {
   const voters = votersOf(facts);
   const own = surplus.find(({ member }) => member?.ID === self);
   if (own !== undefined) {
-    const to = voters
-      .filter((voter) => facts.isInSync(voter.ID) && !surplus.some(({ member }) => member === voter))
-      .map(({ ID }) => ID);
+    const staying = voters.filter((voter) => !surplus.some(({ member }) => member === voter));
+    const to = staying.map(({ ID }) => ID).filter(facts.isInSync);
     if (to.length === 0) return blocked("none of the remaining members can take over as leader");
+    const problem = facts.quorumProblem(staying);
+    if (problem !== undefined)
+      return blocked(`the cluster would lose quorum without ${own.name} (${problem})`);
     if (record.handover === own.name) return { kind: "hand-over", to };
     return { kind: "update", record: { ...record, handover: own.name } };
   }
@@ -233,8 +235,11 @@ function shrink(surplus: readonly Place[], facts: Facts): Action {
   const next = surplus.findLast(({ member }) => !facts.isInSync(member!.ID)) ?? surplus.at(-1)!;
   const rest = voters.filter((voter) => voter !== next.member);
   // A damaged member still votes, but its repair will need a quorum without it.
-  const inSync = rest.filter(({ ID }) => facts.isInSync(ID));
-  const problem = facts.quorumProblem(inSync, rest.length);
+  const behind = rest.filter(({ ID }) => !facts.isInSync(ID));
+  const inSync = rest.filter((voter) => !behind.includes(voter));
+  const problem =
+    facts.quorumProblem(rest) ??
+    (facts.quorumProblem(inSync, rest.length) && `not in sync: ${behind.map(({ name }) => name).join(", ")}`);
   if (problem !== undefined)
     return blocked(`the cluster would lose quorum without ${next.name} (${problem})`);
   return remove(next, record);
