@@ -183,8 +183,12 @@ export class Forming {
     if (this.#contacts.isClaimed)
       return wait(
         "discovery",
-        "a running cluster has a member with this name, or has removed one, but --peers does not resolve to that cluster; " +
-          "check --peers and --cluster-size",
+        "not forming a new cluster, because an existing one has, or had, a member at this address; waiting for its members",
+      );
+    if (options.isRecovering === true)
+      return wait(
+        "configuration",
+        "waiting for the member that --force-new-cluster-on names; to form a new cluster instead, remove the flag",
       );
     const incomplete = incompleteness(survey);
     if (incomplete !== undefined) return withStaleList(incomplete);

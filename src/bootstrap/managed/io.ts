@@ -21,6 +21,8 @@ export interface NodeOptions {
   readonly dataDirectory: string;
   readonly walDirectory?: string | undefined;
   readonly forceNewCluster?: boolean | undefined;
+  /** True if `--force-new-cluster-on` names any member. */
+  readonly isRecovering?: boolean | undefined;
   readonly logSegmentBytes?: number | undefined;
 }
 

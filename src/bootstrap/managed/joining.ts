@@ -90,7 +90,8 @@ export class Joining {
       const isListed = survey.discovered.some(
         (url) => options.peerUrls.includes(url) || survey.answers.get(url)?.incarnation === this.#incarnation,
       );
-      if (!isListed && options.hasPartialList !== true) return notListed(options);
+      const isClaimed = wanted.some(({ url }) => survey.announcers.includes(url));
+      if (!isListed && !isClaimed && options.hasPartialList !== true) return notListed(options);
     }
     const { url, voterUrls } = leaders[0] ?? wanted[io.rng.below(wanted.length)]!;
     if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });

@@ -37,6 +37,7 @@ export const RequestShape = Type.Union([
   /** A member tells the machine at the peer URL of an unreachable or former member that the cluster exists. */
   Type.Object({
     kind: Type.Literal("cluster-exists"),
+    /** Up to release 0.5.0, a machine with another name ignores the request. */
     name: NameShape,
     /** The sender's. Up to release 0.5.0, it may be absent. */
     peerUrls: Type.Optional(PeerUrlsShape),

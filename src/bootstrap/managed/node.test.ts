@@ -334,3 +334,10 @@ test("bad options, a newer managed.json and malformed requests are refused", () 
   for (const body of [Buffer.from("{"), encodeJson({ kind: "join", request: { name: "b" } })])
     expect(() => site.clock.settle(node.answer(body))).toThrow("peer message");
 });
+
+test("no cluster forms while --force-new-cluster-on names a member that is not in --peers", () => {
+  const site = new Site();
+  const peers = ["a", "b", "c"].map((host) => site.start(host, { isRecovering: true }));
+  site.clock.run(20_000);
+  for (const { node } of peers) expect(node.waiting?.message).toContain("--force-new-cluster-on");
+});

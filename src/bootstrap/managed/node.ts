@@ -36,7 +36,7 @@ import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
 import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./restored-data";
 import { removalClaims, removed, supervise } from "./supervision";
-import { Contacts, incompleteness, type Survey } from "./survey";
+import { announceMs, Contacts, incompleteness, type Survey } from "./survey";
 import { newVolumeId, Volume, type VolumeNote } from "./volume";
 
 /** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
@@ -102,6 +102,19 @@ export class ManagedNode {
       this.#restoreProgress,
     );
     this.#joining = new Joining(options, io, this.#volume, this.#incarnation);
+    this.#announceWhileStarting();
+  }
+
+  /** A start can take longer than the time for which empty volumes listen, and this may be the last copy of the data. */
+  #announceWhileStarting(): void {
+    if (this.#isClosed) return;
+    const isMember =
+      this.#memberId !== undefined &&
+      this.#trouble?.cause !== "removed" &&
+      this.#refusal?.reason !== "duplicate";
+    if (this.#member === undefined && isMember)
+      this.#contacts.announceTo(this.#contacts.others, this.#options.peerUrls[0]!);
+    this.#io.clock.after(announceMs, () => this.#announceWhileStarting());
   }
 
   /** Why {@link prepare} is waiting. */
@@ -128,7 +141,8 @@ export class ManagedNode {
       case "hello":
         return encodeJson(this.#hello(member, request.memberId));
       case "cluster-exists":
-        if (request.name === this.#options.name) this.#contacts.announce(request.peerUrls?.[0]);
+        // The name is not compared, because a wiped machine may have another one.
+        this.#contacts.heard(request.peerUrls?.[0]);
         return encodeJson({});
       case "join": {
         const stopped: JoinAnswer = {
@@ -283,7 +297,7 @@ export class ManagedNode {
       if (trouble !== undefined && this.#isForced()) {
         const message =
           `--force-new-cluster-on requires an intact member, but ${reasonOf(trouble)}; specify another ` +
-          "member, or remove the flag";
+          "member, or remove the flag and restore a backup";
         return { reason: "configuration", message };
       }
       return trouble === undefined ? this.#checkBeforeStart(identity) : this.#find(reasonOf(trouble));

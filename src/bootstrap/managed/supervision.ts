@@ -1,5 +1,4 @@
 /** What a managed process does beside its running member. */
-import { Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
 import { hexId, noMember } from "../../base/ids";
@@ -10,11 +9,10 @@ import type { MemberWith } from "../../member/member";
 import { confirmsRead, ForeignPeers, foreignWaiting } from "./foreign-peers";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Hello } from "./messages";
-import { ask, type Contacts, type Survey } from "./survey";
+import { announceMs, type Contacts, type Survey } from "./survey";
 import { isKept, type Volume, type VolumeNote } from "./volume";
 
 const intervalMs = 2_000;
-const announceMs = 500;
 /** Former members are mostly gone for good. This is still within the time for which an empty volume listens. */
 const announceToFormerMs = 1_000;
 /** A serving member waits this many surveys, so that a foreign peer that has just started stops first. */
@@ -203,12 +201,9 @@ export async function supervise(
     );
   }
 
-  /**
-   * A wiped machine must find the cluster, and must not form another one, whatever its `--peers` lists. All members tell
-   * it, because it may have been the leader.
-   */
-  const announcing = new Set<string>();
   let announcedMs = 0;
+
+  /** All members do this, because the wiped machine may have been the leader. */
   function announceCluster(): void {
     const { record } = member.managed;
     const members = member.state.cluster.members();
@@ -219,16 +214,8 @@ export async function supervise(
     // DNS gives a former member the current list.
     const isFormerDue = (announcedMs += announceMs) % announceToFormerMs === 0 && options.settleMs === 0;
     const former = record && isFormerDue ? formerAddresses({ record, members }) : [];
-    const peerUrls = members.find(({ ID }) => ID === member.id)?.peerURLs.slice(0, 1) ?? [
-      ...options.peerUrls,
-    ];
-    for (const { name: addressee, peerUrl } of [...absent, ...former]) {
-      if (announcing.has(peerUrl)) continue;
-      announcing.add(peerUrl);
-      const request = { kind: "cluster-exists", name: addressee, peerUrls } as const;
-      const done = () => announcing.delete(peerUrl);
-      ask(io, peerUrl, request, Type.Unknown(), 2 * announceMs).then(done, done);
-    }
+    const own = members.find(({ ID }) => ID === member.id)?.peerURLs ?? options.peerUrls;
+    contacts.announceTo([...absent, ...former], own[0]!);
     if (!member.stopping) cancelAnnouncing = io.clock.after(announceMs, announceCluster);
   }
 

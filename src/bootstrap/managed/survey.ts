@@ -1,5 +1,5 @@
 /** Finds out who else is there, and asks each of them what its volume holds. */
-import type { Static, TSchema } from "@sinclair/typebox";
+import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import { printable } from "../../member/managed/admission";
 import type { Waiting } from "../../member/managed/protocol";
@@ -13,10 +13,13 @@ import type { Volume, VolumeNote } from "./volume";
 const urlsMax = 128;
 /** A member that has said that its cluster exists is believed, and asked, for this long. */
 const announcementMs = 10_000;
+export const announceMs = 500;
 
 export interface Survey {
   /** The result of discovery. Only these can be the founders of a new cluster. */
   readonly discovered: readonly string[];
+  /** The members that have announced their cluster to this machine. */
+  readonly announcers: readonly string[];
   /** Why discovery failed. */
   readonly problem: string | undefined;
   readonly answers: ReadonlyMap<string, Hello>;
@@ -30,6 +33,8 @@ export class Contacts {
   members: VolumeNote["members"];
   /** When each member last said that its cluster exists, by its peer URL if it gave one. */
   readonly #announced = new Map<string | undefined, number>();
+  /** The peer URLs to which an announcement is on its way. */
+  readonly #announcing = new Set<string>();
 
   constructor(
     private readonly options: NodeOptions,
@@ -37,11 +42,31 @@ export class Contacts {
     private readonly volume: Volume,
   ) {}
 
-  announce(url: string | undefined): void {
+  /** A wiped machine must find the cluster, and must not form another one, whatever its `--peers` lists. */
+  announceTo(addressees: readonly { name: string; peerUrl: string }[], ownUrl: string): void {
+    for (const { name, peerUrl } of addressees) {
+      if (this.#announcing.has(peerUrl)) continue;
+      this.#announcing.add(peerUrl);
+      const request: ManagedRequest = { kind: "cluster-exists", name, peerUrls: [ownUrl] };
+      const done = () => this.#announcing.delete(peerUrl);
+      ask(this.io, peerUrl, request, Type.Unknown(), 2 * announceMs).then(done, done);
+    }
+  }
+
+  /** The other members, as far as they are stored. */
+  get others(): { name: string; peerUrl: string }[] {
+    const members = (this.members ?? this.volume.note.members ?? []).filter(
+      ({ name }) => name !== this.options.name,
+    );
+    // Names are missing until a new member has caught up. Only earlier releases read them.
+    return members.map(({ name, peerUrls }) => ({ name: name || "unknown", peerUrl: peerUrls[0]! }));
+  }
+
+  heard(url: string | undefined): void {
     if (this.#announcers().length < urlsMax) this.#announced.set(url, this.io.clock.monotonicMs());
   }
 
-  /** Whether a running cluster has recently claimed this machine as a current or former member. */
+  /** Whether a cluster has recently claimed this machine as a current or former member. */
   get isClaimed(): boolean {
     return this.#announcers().length > 0;
   }
@@ -57,19 +82,15 @@ export class Contacts {
    * Asks `--peers`, the stored members, the founders that this volume has promised, and the members that have announced
    * themselves. `timeoutMs` limits discovery, and then the requests. With `memberId`, they say what they know of that member.
    */
-  survey(timeoutMs: number, memberId?: string): Promise<Survey> {
+  async survey(timeoutMs: number, memberId?: string): Promise<Survey> {
     const { name, isRenamed } = this.options;
     const { members, founded, promise, volumeId } = this.volume.note;
     const founders = (promise?.formation ?? founded)?.founders.filter((one) => one.volumeId !== volumeId);
     // On another machine, this volume may be a copy, whose original runs at the stored address.
     const others = (this.members ?? members)?.filter((one) => one.name !== name || isRenamed === true);
-    const urls = [...(others ?? founders ?? []).map(({ peerUrls }) => peerUrls[0]), ...this.#announcers()];
-    return survey(
-      this.io,
-      timeoutMs,
-      urls.filter((url) => url !== undefined),
-      memberId,
-    );
+    const announcers = this.#announcers().filter((url) => url !== undefined);
+    const urls = [...(others ?? founders ?? []).map(({ peerUrls }) => peerUrls[0]!), ...announcers];
+    return { ...(await survey(this.io, timeoutMs, urls, memberId)), announcers };
   }
 }
 
@@ -78,7 +99,7 @@ async function survey(
   timeoutMs: number,
   urls: readonly string[],
   memberId?: string,
-): Promise<Survey> {
+): Promise<Omit<Survey, "announcers">> {
   let discovered: readonly string[] = [];
   let problem: string | undefined;
   try {

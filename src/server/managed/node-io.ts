@@ -36,6 +36,7 @@ export function nodeOptionsOf(
     dataDirectory,
     walDirectory,
     forceNewCluster,
+    isRecovering: Boolean(options.effectiveFlags["force-new-cluster-on"]),
     get peerUrls() {
       return discovery.advertised.initialAdvertisePeerUrls;
     },

@@ -62,7 +62,9 @@ test("a removal that would lose quorum is refused, and a dead member is removed 
   play({}, (story, simulation, machines) => {
     const [m0, m1, m2, m3] = machines as Five;
     stop(story, m1);
-    expect(request(story, { remove: "m2" })).toEndWith("lose quorum without m2; start or remove m1 first");
+    expect(request(story, { remove: "m2" })).toEndWith(
+      "lose quorum without m2; start or remove m1 first, or fix the network",
+    );
     expect(story.steps).toEqual([]);
     changeTo(story, [m0, m2, m3], { add: "m3", remove: "m1" });
     story.settles();
@@ -199,5 +201,51 @@ test("the leader is not removed while its followers cannot reach each other", ()
       `${one.name} has no connection to ${other.name}`,
     );
     changeTo(story, [story.leader, one], { remove: other.name });
+  });
+});
+
+test("scaling does not move the leader if the remaining members cannot reach each other", () => {
+  play({}, (story, simulation, machines) => {
+    const [m0, m1, m2] = machines as Five;
+    story.call(story.leader, ({ priority }) => priority.moveForOperator(m2.member!.id));
+    simulation.network.cut(m0, m1);
+    simulation.scale(2);
+    simulation.pass(10_000);
+    expect(story.status(m2)).toContain("m0 has no connection to m1");
+    expect(story.steps).toEqual(["size-changed"]);
+  });
+});
+
+/** Grows a cluster of two to three, and leaves the founders with their first flags. */
+function growWithoutFlags(story: Story, [m0, m1, m2]: Five): void {
+  m0.firstFlags = m1.firstFlags = { peers: [m0, m1], size: 2 };
+  changeTo(story, [m0, m1, m2], { add: "m2" });
+  story.settles();
+  story.simulation.pass(3_000);
+}
+
+test("wiped founders form no cluster while the last member with data is being forced", () => {
+  play({ size: 2 }, (story, simulation, machines) => {
+    const [m0, m1, m2] = machines as Five;
+    growWithoutFlags(story, machines as Five);
+    for (const machine of machines) simulation.forked.add(machine);
+    story.force(m2);
+    for (const machine of [m0, m1]) story.wipe(machine);
+    story.regroups([m2, m0, m1]);
+  });
+});
+
+test("a wiped member rejoins under another name, and although its --peers does not list it", () => {
+  play({ size: 2 }, (story, _simulation, machines) => {
+    const [m0, m1, m2] = machines as Five;
+    growWithoutFlags(story, machines as Five);
+    m2.firstFlags = { peers: [m0, m1], size: 2 };
+    story.wipe(m2);
+    story.settles();
+    m0.firstFlags = { peers: [m0], size: 1 };
+    m0.nameFlag = "renamed";
+    story.wipe(m0);
+    story.settles();
+    expect(story.steps).toContain("promoted renamed");
   });
 });
