@@ -54,6 +54,8 @@ export interface Mark {
 
 export interface Roll {
   readonly mark: Mark;
+  /** If false, nothing can be spared, and the reports only explain why. */
+  readonly isCommitted: boolean;
   readonly members: readonly Witness[];
 }
 
@@ -104,7 +106,7 @@ export function obstacleOf(
 export function quorumCheckOf(roll: Roll | undefined): QuorumCheck {
   return (records, total = records.length) => {
     if (!isMajority(records.length, total)) return "too few voting members would remain";
-    if (roll === undefined) return "the cluster cannot commit a write";
+    if (roll === undefined) return "there is no leader";
     const staying = records.map(
       (record) => roll.members.find(({ id }) => id === hex16(record.ID)) ?? witnessOf(record, undefined),
     );
@@ -112,7 +114,8 @@ export function quorumCheckOf(roll: Roll | undefined): QuorumCheck {
       const obstacle = obstacleOf(voter, staying, roll.mark, majorityOf(total));
       return obstacle === undefined ? [] : `${voter.name} ${obstacle}`;
     });
-    return isMajority(staying.length - obstacles.length, total) ? undefined : obstacles.sort().join(", ");
+    if (!isMajority(staying.length - obstacles.length, total)) return obstacles.sort().join(", ");
+    return roll.isCommitted ? undefined : "the cluster cannot commit a write";
   };
 }
 
@@ -166,7 +169,7 @@ export class QuorumGuard {
     return isAsked ? decision(quorumCheckOf(await this.rollCall())) : first;
   }
 
-  /** Commits an entry, and asks all members for it. Undefined if it cannot be committed. */
+  /** Commits an entry, and asks all members for it. Undefined without a leader. */
   rollCall(): Promise<Roll | undefined> {
     const { clock, member } = this.#parts;
     const delayMs = Math.max(0, this.#startedAtMs + intervalMs - clock.monotonicMs());
@@ -181,11 +184,11 @@ export class QuorumGuard {
     const { self, raft, state, peers, member, clock, electionTimeoutMs } = this.#parts;
     if (raft.briefStatus().leader === noMember) return undefined;
     const written = Promise.try(() => member.propose(noOperation));
-    if (!(await unlessExpected(Promise.race([written, member.pause(2 * electionTimeoutMs)]))))
-      return undefined;
+    const isCommitted =
+      (await unlessExpected(Promise.race([written, member.pause(2 * electionTimeoutMs)]))) !== undefined;
     const mark = { term: raft.briefStatus().term, index: state.appliedIndex };
     // The fastest voters have committed the entry. The others get some time, also to connect after a start.
-    const endMs = clock.monotonicMs() + electionTimeoutMs;
+    const endMs = clock.monotonicMs() + (isCommitted ? electionTimeoutMs : 0);
     const members = state.cluster.members();
     const connected = members.flatMap(({ ID }) =>
       ID === self || peers.activeSinceMs(ID) !== undefined ? hex16(ID) : [],
@@ -199,7 +202,7 @@ export class QuorumGuard {
           return witnessOf(record, report);
       }
     };
-    return { mark, members: await Promise.all(members.map(ask)) };
+    return { mark, isCommitted, members: await Promise.all(members.map(ask)) };
   }
 
   async #evidenceOf(id: MemberId, others: string[]): Promise<Evidence | undefined> {

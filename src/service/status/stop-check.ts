@@ -1,4 +1,5 @@
 /** Answers "is it safe to stop this member?". Nothing is cached: each voter is asked for each answer. */
+import { isMajority } from "../../base/domain/majority";
 import { refuse } from "../../base/errors";
 import { digestLevel } from "../../base/feature-level";
 import { hex16, type MemberId } from "../../base/ids";
@@ -35,8 +36,11 @@ export class StopCheck {
     const known = { clusterId: hex16(member.clusterId), ...stopped };
     if (namesake !== undefined)
       return { ...known, ...unknownVerdict(wanted, "several members have this name; specify the member ID") };
-    if (roll === undefined)
-      return { ...known, ...unknownVerdict(stopped.name, "the responding member cannot reach a quorum") };
+    const isolated = {
+      ...known,
+      ...unknownVerdict(stopped.name, "the responding member cannot reach a quorum"),
+    };
+    if (roll === undefined) return isolated;
 
     const voters = members.filter(({ isLearner }) => !isLearner);
     const reportOf = async ({ ID, name }: MemberRecord): Promise<ReportingVoter> => {
@@ -50,7 +54,10 @@ export class StopCheck {
     if (this.#votersNow() !== voters.map(({ ID }) => ID).join())
       return { ...known, ...unknownVerdict(stopped.name, "the membership has just changed; try again") };
     const all = voters.map(({ ID }) => reports.find(({ id }) => id === hex16(ID)) ?? asked!);
-    return { ...known, ...judgeStop(asked!, all, roll.mark) };
+    const verdict = { ...known, ...judgeStop(asked!, all, roll.mark) };
+    // Members that respond, but cannot commit, may say why.
+    const hasAnswers = isMajority(all.filter(({ report }) => report !== undefined).length, all.length);
+    return roll.isCommitted || (hasAnswers && verdict.answer === "unsafe") ? verdict : isolated;
   }
 
   #votersNow(): string {
