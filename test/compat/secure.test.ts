@@ -230,14 +230,14 @@ test("a restart without --secure is refused", async () => {
   }
 });
 
-test("a member whose host name has changed rejoins, and its certificate has the new name and those of --tls-san", async () => {
+test("a member whose host name has changed keeps its name, and its certificate has the new host name and those of --tls-san", async () => {
   const wrapper = ["unshare", "--map-root-user", "--uts", "sh", "-c", 'hostname renamed && exec "$@"', "sh"];
   const begin = cluster.managedFlags(m3).filter((flag) => !flag.startsWith("--name="));
   await cluster.launch(m3, { wrapper, begin, flags: ["--tls-san=lb.example"] });
   await cluster.serving();
   const askAs = (serverName: string) => ask(m3, "/api/v1/members", {}, { ...cluster.rootTls, serverName });
   for (const name of ["renamed", "lb.example"])
-    expect(await (await askAs(name)).text()).toContain('"renamed"');
+    expect(await (await askAs(name)).text()).toContain('"name":"m3"');
   await expect(askAs("other.example")).rejects.toThrow("other.example");
 });
 
@@ -250,7 +250,7 @@ test("a wiped member is repaired and the secret is rotated without losing a writ
     await cluster.launch(m3);
     await cluster.voters();
   });
-  expect((await cluster.voters())["m3"]).not.toBe(before["renamed"]!);
+  expect((await cluster.voters())["m3"]).not.toBe(before["m3"]!);
 
   const oldTls = cluster.rootTls;
   const [old, next] = [readFileSync(cluster.secretFile, "utf8"), randomBytes(32).toHex()];
