@@ -183,7 +183,7 @@ export class Forming {
     if (this.#contacts.isClaimed)
       return wait(
         "discovery",
-        "not forming a new cluster, because an existing one has, or had, a member at this address; waiting for its members",
+        `not forming a new cluster, because an existing one has or had a member at this address; see ${survey.announcers.toSorted().join(", ") || "its members"}`,
       );
     if (options.isRecovering === true)
       return wait(

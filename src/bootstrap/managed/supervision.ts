@@ -138,6 +138,8 @@ export async function supervise(
     contacts.members = members;
     // On a full disk, the note may not name the member yet.
     if (own?.memberId !== hexId(member.id) || isOver) return;
+    // A directory whose files were replaced may belong to other data now.
+    if (member.storage.restartFiles.hasLostData) return;
     await store({ ...volume.note, member: { ...own, name }, members }, "cannot store the member list");
   }
 

@@ -58,7 +58,7 @@ export class Contacts {
     const members = (this.members ?? this.volume.note.members ?? []).filter(
       ({ name }) => name !== this.options.name,
     );
-    // Names are missing until a new member has caught up. Only earlier releases read them.
+    // Names are missing until a new member has caught up. Only earlier releases compare them.
     return members.map(({ name, peerUrls }) => ({ name: name || "unknown", peerUrl: peerUrls[0]! }));
   }
 
