@@ -74,6 +74,8 @@ test("the page of each member has its role, and follows its term and applied ind
       return shown.join() === `${status["term"]},${status["raftIndex"]}`;
     });
   }
+  await page.getByRole("link", { name: "Check whether it is safe to stop" }).click();
+  await says(page, "#stop-check", "voting members would remain healthy");
   await page.context().close();
 });
 

@@ -57,12 +57,15 @@ export const member: Page = {
     const shown = memberOf(view, request.path["id"]);
     const argument = memberArgument(view, shown);
     const follower = followerOf(view, shown.id);
-    const stop = isSilent(shown) || shown.name === "" ? undefined : await services.stopCheck.of(shown.id);
+    const isRunning = !isSilent(shown) && shown.name !== "";
     const isAskable = request.may.root && isFresh(shown);
     const lines = isAskable ? await services.logs.of(BigInt(`0x${shown.id}`), request.call) : undefined;
     // An empty form token means that this is a live update, which runs every second.
     // Live updates skip the settings, because reading them queries all members.
     const showsSettings = request.may.root && shown.name !== "" && request.formToken !== "";
+    // This check writes to the Raft log, so it runs only on request.
+    const checksStop = isRunning && request.query.text("check") === "stop" && request.formToken !== "";
+    const stop = checksStop ? await services.stopCheck.of(shown.id) : undefined;
     return {
       title: nameOf(shown),
       trail: [{ text: "Members", href: "/ui/members" }],
@@ -79,7 +82,6 @@ export const member: Page = {
               <Tag>{roleText(shown, view)}</Tag>
               {shown.id === view.self && <span class="muted">Serving this page</span>}
             </p>
-            {stop !== undefined && <p class={stop.answer === "safe" ? "muted" : undefined}>{stop.message}</p>}
             {isSilent(shown) && <Silence member={shown} nowMs={nowMs} />}
             {shown.name === "" && (
               <p class="muted">
@@ -95,6 +97,14 @@ export const member: Page = {
               </p>
             )}
           </Live>
+          {isRunning && (
+            <p id="stop-check">
+              {stop && `${stop.message} `}
+              <a href={`/ui/members/${shown.id}?check=stop`}>
+                {stop ? "Check again" : "Check whether it is safe to stop"}
+              </a>
+            </p>
+          )}
           <Live id="start" as="div" still>
             {shown.name === "" && !isManaged(view) && (
               <StartIt
