@@ -94,7 +94,7 @@ test("the commands of managed mode work for a cluster of one, and those of its r
       .replace("keelson status", ""),
     manualBlock("credentials for a client"),
     "[ -s credentials/web.crt ]",
-    `${manualBlock("managed restore").trimEnd()} --name db-1 --check`,
+    `${manualBlock("managed restore").trimEnd()} --name db-1 --data-dir empty --check`,
   ]);
   expect(problem).toBe("");
 });
