@@ -59,7 +59,9 @@ test("any member of a healthy cluster can be stopped", async () => {
     safe: true,
     after: { spare: 0 },
   });
-  expect((await new Visitor(members[1]!.url).get(`/ui/members/${id}`)).text).toContain("Safe to stop m0");
+  expect((await new Visitor(members[1]!.url).get(`/ui/members/${id}?check=stop`)).text).toContain(
+    "Safe to stop m0",
+  );
   expect(await ask("m9")).toMatchObject({ code: 2, out: expect.stringContaining("member not found") });
   expect((await ask("")).code).toBe(128);
 });
