@@ -124,13 +124,14 @@ export class ReadmeCluster {
     return eventually(async () => expect(await this.get(name, "/readyz"), name).toContain(text));
   }
 
-  /** Waits until the status is healthy and every member has compared its settings. No command may warn about them. */
+  /** Waits until the status is healthy and every member has compared its settings and peers. No command may warn about them. */
   async expectHealthyWithoutWarning(): Promise<void> {
     await eventually(async () => {
       const { verdict, conditions = [] } = JSON.parse(await this.keelson("status -w json")) as OverviewJson;
-      expect(conditions.filter(({ name }) => name === "shared-settings")).toMatchObject(
-        this.#members.map(() => ({ state: "verified" })),
-      );
+      for (const wanted of ["shared-settings", "peers"])
+        expect(conditions.filter(({ name }) => name === wanted)).toMatchObject(
+          this.#members.map(() => ({ state: "verified" })),
+        );
       expect(verdict.kind, verdict.sentence).toBeOneOf(["healthy", "slow"]);
       // A removed machine that is still running is mentioned, but does not change the verdict.
       const reasons = reasonsBesidesSlowness(verdict);
