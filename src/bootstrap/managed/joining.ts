@@ -147,7 +147,7 @@ export class Joining {
     const note = {
       volumeId: volume.note.volumeId,
       member: memberNote(plan, this.#options),
-      // The answer has no names. They are stored once the member has caught up.
+      // The leader sends only addresses. The names are stored once this member has caught up.
       members: plan.members.map(({ peerUrls }) => ({ name: "", peerUrls: [...peerUrls] })),
       wasAdmitted: true,
       ...(fork && { fork }),

@@ -86,8 +86,8 @@ export function lagOf(index: number, mark: Mark): string | undefined {
 }
 
 /**
- * Why `voter` does not count. It must be connected to `needed` of the `staying` voters, including itself, or to all that
- * can sync. They need each other for an election.
+ * Why a voter does not count towards the quorum. It must have synced the guard's entry. To win an election, it must also
+ * reach `needed` of the `staying` voters that have synced it, counting itself, or all of them if there are fewer.
  */
 export function obstacleOf(
   { id, report }: Witness,

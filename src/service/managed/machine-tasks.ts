@@ -47,7 +47,7 @@ export function startTasks(cluster: Cluster, name: string, isRepair: boolean): M
   return isLocal(members) ? onLoopback(cluster, [name]) : onNewMachine(cluster, name, isRepair);
 }
 
-/** The same tasks for `keelson scale`, which knows no names. Only what starts a member is listed as a command. */
+/** The tasks of `startTasks` for `keelson scale`, which has no member names. `commands` has only the start commands. */
 export function newMembers(growth: Growth): NewMembers {
   const { settings, members, count, size } = growth;
   if (count === 0) return { instructions: [], commands: [] };

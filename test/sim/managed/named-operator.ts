@@ -39,7 +39,7 @@ export class NamedOperator {
     for (const machine of simulation.chosen) machine.firstFlags ??= this.#flagsFor(machine);
   }
 
-  /** As the console prints them. With only itself in `--peers`, the successor of a single member would form a cluster. */
+  /** The flags that the console prints for a new member. The successor of a single member must not list only itself. */
   #flagsFor(added: Machine): NonNullable<Machine["firstFlags"]> {
     const { chosen, machines, judge } = this.simulation;
     if (chosen!.length > 1) return { peers: chosen!, size: chosen!.length };
