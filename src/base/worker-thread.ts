@@ -70,10 +70,10 @@ export class WorkerThread<Job, Details = never> {
    * Rejects all waiting jobs immediately. The Worker is terminated only after its current job has cleaned up. Otherwise
    * the job's files would stay open and keep their disk space.
    */
-  close(reason: string): void {
+  close(reason: string | Error): void {
     if (this.isClosed) return;
     Atomics.store(this.#unwanted, 0, 1);
-    this.#rejectAll(this.errorOf(reason));
+    this.#rejectAll(typeof reason === "string" ? this.errorOf(reason) : reason);
     this.#endWhenIdle();
   }
 

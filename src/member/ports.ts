@@ -119,7 +119,7 @@ export interface Ports {
   startDatabaseJobs(path: string, state: StateMachine): DatabaseJobs;
   /**
    * Begins a snapshot of the committed data in the database at `path`. Compaction must not remove rows from the table
-   * `revisions` until the callback `closed` has run. The returned `close` may be called before `ready` resolves.
+   * `revisions` until the callback `closed` has run, or `copyToDisk` has resolved. The returned `close` may be called before `ready` resolves.
    */
   beginSnapshot(
     path: string,

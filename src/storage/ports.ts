@@ -51,11 +51,21 @@ export interface PinnedSnapshot extends ExportFacts {
   fileSha256(): Promise<string>;
   /** Writes and syncs a new file, encrypted if a data key is active, and returns its {@link digest}. Leaves no file after a failure. */
   writeFile(path: string, progress?: ReportProgress): Promise<Uint8Array>;
-  /** Releases the snapshot. Calls that are still pending reject. */
-  close(reason?: string): void;
+  /** Releases the snapshot. Pending and later calls reject. */
+  close(reason?: string | Error): void;
 }
 
-export type StartingSnapshot = Pick<PinnedSnapshot, "close"> & { readonly ready: Promise<PinnedSnapshot> };
+/** A `sequential` reader never goes back, so what it has read need not be copied. */
+export type SnapshotUse = "sequential" | "random";
+
+export interface StartingSnapshot extends Pick<PinnedSnapshot, "close"> {
+  readonly ready: Promise<PinnedSnapshot>;
+  /**
+   * Copies the snapshot to a temporary file, after which it no longer reads the database. Reads continue meanwhile.
+   * `isUrgent` is called before each few megabytes, and may throw. After a failure, the snapshot works as before.
+   */
+  copyToDisk(use: SnapshotUse, isUrgent: () => boolean): Promise<void>;
+}
 
 /** Reads the committed rows of the live database for a scrub. Calls reject if a row does not match its checksum. */
 export interface RowReader {

@@ -323,6 +323,7 @@ export const beginSnapshot: Ports["beginSnapshot"] = (_path, closed) => {
   return {
     ready: Promise.reject(new DatabaseJobError("etcd's snapshot format is not simulated")),
     close() {},
+    async copyToDisk() {},
   };
 };
 

@@ -9,6 +9,7 @@ import { RestartFiles } from "../integrity/restart-files";
 import { Scrub } from "../integrity/scrub";
 import { OnlineRestore } from "../restore/online-restore";
 import { CurrentDatabase } from "../snapshots/current-database";
+import type { GiveWayParts } from "../snapshots/give-way";
 import { PinnedSnapshots } from "../snapshots/pinned";
 import { SnapshotTransfers } from "../snapshots/transfers";
 import type { ClusterParts } from "./cluster";
@@ -19,7 +20,11 @@ import type { LeaseParts } from "./leases";
 import type { RequestParts } from "./requests";
 
 type Host = HostOf<typeof Housekeeping> &
-  HostOf<typeof OnlineRestore> & { readonly hub: WatchHub; readonly quotas: Pick<QuotaLimiter, "charges"> };
+  HostOf<typeof OnlineRestore> & {
+    readonly hub: WatchHub;
+    readonly quotas: Pick<QuotaLimiter, "charges">;
+    readonly space: ReturnType<GiveWayParts["space"]>;
+  };
 
 export interface StorageParts {
   readonly housekeeping: Housekeeping;
@@ -114,6 +119,7 @@ export function assembleStorage(
       core.ports.beginSnapshot(path, closed, onDamage, core.keyRing.keys),
     databasePath: () => database.path,
     holding: () => housekeeping.holding,
+    space: () => member.space,
     observer: core.options.observer,
     onDamage: (error) => parts.damage.note(error),
   });

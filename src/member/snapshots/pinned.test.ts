@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
-import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../../test/tools/until";
@@ -16,6 +16,8 @@ let target: string;
 let state: StateMachine;
 let pinned: PinnedSnapshots;
 let fatal: unknown[];
+let spareBytes: number;
+let held: { bytes: number; isAtLimit: boolean; isUrgent: boolean };
 
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "keelson-pinned-"));
@@ -23,12 +25,16 @@ beforeEach(() => {
   const path = join(directory, "state.db");
   state = StateMachine.open(openStateDatabase(path));
   fatal = [];
+  spareBytes = Infinity;
+  held = { bytes: 0, isAtLimit: false, isUrgent: false };
   pinned = new PinnedSnapshots({
     state,
     clock: systemClock,
     beginSnapshot,
     databasePath: () => path,
     holding: () => false,
+    space: () => ({ hasSpareBytes: (bytes = 0) => bytes <= spareBytes, held }),
+    report() {},
     observer: undefined,
     fatal: (error) => fatal.push(error),
   });
@@ -88,6 +94,62 @@ test("a snapshot is unaffected by later writes and compactions, and holds no tra
   expect(hashOf(StateMachine.open(back))).toEqual(hash);
   snapshot.close();
   expect(state.compactionStep(1_000).waiting).toBe(false);
+});
+
+/** Makes a compaction wait that would remove every row. */
+function needSpace(): void {
+  remove(state, "k", "l");
+  compact(state, state.revision);
+  held.isUrgent = true;
+}
+
+test.each(["random", "sequential"] as const)(
+  "a %s reader continues from a copy once compaction needs the rows",
+  async (use) => {
+    fill(10);
+    const reference = await pinned.pin();
+    const expected = await reference.read(0, reference.bytes);
+    reference.close();
+    const snapshot = await pinned.pin(undefined, use);
+    const [files, head] = [readdirSync(directory), await snapshot.read(0, 3_000_001)];
+    needSpace();
+    await until("the rows are released", () => state.store.pins.count === 0);
+    while (!state.compactionStep(1_000).done);
+    state.flush();
+    expect(Buffer.concat([head, await snapshot.read(head.length, Infinity)]).equals(expected)).toBe(true);
+    if (use === "random") expect(Buffer.compare(await snapshot.read(0, head.length), head)).toBe(0);
+    expect(readdirSync(directory)).toEqual(files);
+
+    spareBytes = -1;
+    await until(
+      "the copy is dropped",
+      async () => (await failureOf(snapshot.read(snapshot.bytes, 1))) !== undefined,
+    );
+    expect(String(await failureOf(snapshot.digest()))).toContain("writes needed the disk space");
+  },
+);
+
+test("without space for a copy, a snapshot continues until writes are at risk", async () => {
+  fill(5);
+  const snapshot = await pinned.pin();
+  spareBytes = 0;
+  needSpace();
+  await Bun.sleep(250);
+  expect([state.store.pins.count, (await snapshot.read(0, 10)).length]).toEqual([1, 10]);
+  held.isAtLimit = true;
+  await until("the rows are released", () => state.store.pins.count === 0);
+  expect(String(await failureOf(snapshot.read(0, 10)))).toContain(
+    "not enough disk space for a temporary copy",
+  );
+});
+
+test("a new snapshot waits for a compaction that readers have delayed", async () => {
+  held.isUrgent = true;
+  const pinning = pinned.pin();
+  await Bun.sleep(20);
+  expect(state.store.pins.count).toBe(0);
+  held.isUrgent = false;
+  expect((await pinning).revision).toBe(state.revision);
 });
 
 test("an existing file is not overwritten", async () => {

@@ -1,15 +1,18 @@
-/** Makes snapshots for clients, in etcd's format. While a snapshot is open, compaction removes no database rows. */
+/**
+ * Makes snapshots for clients, in etcd's format. Compaction removes no database rows until a snapshot is closed, or
+ * `give-way.ts` has copied it.
+ */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { Ports } from "../ports";
-import type { PinnedSnapshot } from "../../storage/ports";
-import type { Clock, OnCancel } from "../../base/ports";
+import type { PinnedSnapshot, SnapshotUse } from "../../storage/ports";
+import type { OnCancel } from "../../base/ports";
 import type { Pin } from "../../state/mvcc/pins";
 import type { StateMachine } from "../../state/state-machine";
 import type { WorkObserver } from "../work-observer";
+import { giveWay, type GiveWayParts } from "./give-way";
 
-interface PinnedParts {
+interface PinnedParts extends GiveWayParts {
   readonly state: StateMachine;
-  readonly clock: Clock;
   readonly beginSnapshot: Ports["beginSnapshot"];
   readonly databasePath: () => string;
   /** True while the database must not be written. */
@@ -32,9 +35,10 @@ export class PinnedSnapshots {
   }
 
   /** A snapshot with everything that was applied before this call. The caller must close it. */
-  async pin(onCancel?: OnCancel): Promise<PinnedSnapshot> {
-    const { clock, beginSnapshot, databasePath, observer } = this.#parts;
-    while (this.#mustWait) await this.#pause();
+  async pin(onCancel?: OnCancel, use: SnapshotUse = "random"): Promise<PinnedSnapshot> {
+    const { clock, beginSnapshot, databasePath, observer, space } = this.#parts;
+    // Otherwise overlapping snapshots could block compaction forever, however short each one is.
+    while (this.#mustWait(space().held.isUrgent)) await this.#pause();
     const pin = this.#commitAndPin();
     const startedAtMs = clock.monotonicMs();
     const snapshot = beginSnapshot(
@@ -47,6 +51,7 @@ export class PinnedSnapshots {
       this.#parts.onDamage,
     );
     this.#open.add(snapshot);
+    giveWay(this.#parts, snapshot, pin, use, () => this.#open.has(snapshot));
     onCancel?.(() => snapshot.close());
     return snapshot.ready;
   }
@@ -56,7 +61,7 @@ export class PinnedSnapshots {
    * the database's path. Compaction removes no rows until `read` has finished.
    */
   async whilePinned<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
-    while (this.#mustWait) await this.#pause();
+    while (this.#mustWait(false)) await this.#pause();
     const pin = this.#commitAndPin();
     try {
       return await read(this.#parts.databasePath());
@@ -65,9 +70,9 @@ export class PinnedSnapshots {
     }
   }
 
-  get #mustWait(): boolean {
+  #mustWait(forCompaction: boolean): boolean {
     const { state, holding } = this.#parts;
-    return !this.#stopped && !state.journal.commitRefused && (state.pending || holding());
+    return !this.#stopped && !state.journal.commitRefused && (forCompaction || state.pending || holding());
   }
 
   #pause(): Promise<void> {

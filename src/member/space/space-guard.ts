@@ -7,7 +7,8 @@ import type { Command } from "../../proto/gen/keelson/command_pb";
 import { needsWritableLog, spaceBytesOf } from "../../state/commands";
 import type { StateMachine } from "../../state/state-machine";
 import { emptyStateBytes } from "../../storage/sqlite";
-import type { Disk } from "../../base/ports";
+import type { CancelTimer, Clock, Disk } from "../../base/ports";
+import { HeldHistory } from "./held-history";
 import type { Shortage } from "./shortage";
 
 /** A write is stored three times: in the Raft log, in SQLite's WAL and, after a checkpoint, in the database file. */
@@ -25,9 +26,11 @@ const uncompressedShareMax = 1 / 2;
  */
 const lateSlackShare = 1 / 16;
 const slackShareMax = 1 / 9;
+const tightCheckMs = 100;
 
 interface SpaceGuardOptions {
   readonly state: StateMachine;
+  readonly clock: Clock;
   readonly disk: Disk;
   /** The directories of the data and of the log. */
   readonly directories: readonly string[];
@@ -54,9 +57,9 @@ export interface DiskSpace {
   readonly sizeBytes: number;
 }
 
-/** Returns the free bytes of a disk, minus a reserve for SQLite commits, deletes and restarts. */
-function spareBytesOf({ freeBytes, sizeBytes }: DiskSpace): number {
-  return freeBytes - Math.min(diskReserveBytes, sizeBytes * reserveShare);
+/** The free space that is kept for SQLite commits, deletes and restarts. */
+function reserveBytesOf({ sizeBytes }: DiskSpace): number {
+  return Math.min(diskReserveBytes, sizeBytes * reserveShare);
 }
 
 /**
@@ -67,9 +70,10 @@ function spareBytesOf({ freeBytes, sizeBytes }: DiskSpace): number {
 export class SpaceGuard {
   /** Counts the writes that the quota has refused. */
   quotaRefusals = 0;
+  readonly held: HeldHistory;
   readonly #options: SpaceGuardOptions;
   #disks: readonly DiskSpace[] = [];
-  /** Free disk bytes as last measured, minus the reserve (see `spareBytesOf`) and minus `checkpointBytes`. */
+  /** Free disk bytes as last measured, minus the reserve and minus `checkpointBytes`. */
   #spareBytes = Number.POSITIVE_INFINITY;
   /** The estimated disk space needed by the writes accepted since the last measurement (see `copiesOfWrite`). */
   #writtenBytes = 0;
@@ -91,6 +95,7 @@ export class SpaceGuard {
 
   constructor(options: SpaceGuardOptions) {
     this.#options = options;
+    this.held = new HeldHistory(options.state, options.quotaBytes);
   }
 
   /**
@@ -126,13 +131,11 @@ export class SpaceGuard {
 
   /** Measures the free disk space and updates `#isShort`. If measuring fails, the last measurement is used. */
   #measureDisks(neededBytes: number): void {
-    const { disk, directories, checkpointBytes, state, warn, shortage } = this.#options;
+    const { checkpointBytes, state, warn, shortage } = this.#options;
     try {
-      this.#disks = directories.map((path) => ({
-        freeBytes: disk.freeBytes(path),
-        sizeBytes: disk.sizeBytes(path),
-      }));
-      this.#spareBytes = Math.min(...this.#disks.map(spareBytesOf)) - checkpointBytes();
+      this.#disks = this.#readDisks();
+      this.#spareBytes =
+        Math.min(...this.#disks.map((disk) => disk.freeBytes - reserveBytesOf(disk))) - checkpointBytes();
       this.#writtenBytes = 0;
       this.#measurementFailed = false;
     } catch (error) {
@@ -143,6 +146,38 @@ export class SpaceGuard {
     if (isShort === this.#isShort) return;
     this.#isShort = isShort;
     shortage.check();
+  }
+
+  #readDisks(): DiskSpace[] {
+    const { disk, directories } = this.#options;
+    return directories.map((path) => ({ freeBytes: disk.freeBytes(path), sizeBytes: disk.sizeBytes(path) }));
+  }
+
+  /**
+   * Whether work other than clients' writes may take `bytes` more, or keep what it has. It leaves twice the reserve, so
+   * that it has time to give its space back before a write is refused. Otherwise the disk is "tight".
+   */
+  hasSpareBytes(bytes = 0): boolean {
+    try {
+      const neededBytes = bytes + this.#options.checkpointBytes();
+      return this.#readDisks().every((disk) => disk.freeBytes - 2 * reserveBytesOf(disk) >= neededBytes);
+    } catch {
+      // `#measureDisks` logs the error.
+      return !this.#isShort;
+    }
+  }
+
+  /** Calls `listener` each time the disk becomes tight, until the result is called. */
+  onTight(listener: () => void): CancelTimer {
+    let hadSpace = this.hasSpareBytes();
+    const check = (): void => {
+      cancel = this.#options.clock.after(tightCheckMs, check);
+      const hasSpace = this.hasSpareBytes();
+      if (hadSpace && !hasSpace) listener();
+      hadSpace = hasSpace;
+    };
+    let cancel = this.#options.clock.after(tightCheckMs, check);
+    return () => cancel();
   }
 
   /**
@@ -174,7 +209,8 @@ export class SpaceGuard {
     this.#slackBytes = Math.floor(
       Math.min(lateSlackShare * (state.conversion.lateBytes ?? 0), slackShareMax * Math.max(0, countedBytes)),
     );
-    this.#usedBytes = countedBytes - this.#slackBytes;
+    this.held.update(bytes);
+    this.#usedBytes = bytes - this.uncountedBytes;
     this.#admittedBytes = 0;
   }
 
@@ -226,12 +262,15 @@ export class SpaceGuard {
     return this.#usedBytes;
   }
 
-  /** Bytes that do not count toward the quota: space that compression will free, or has left unused within pages. */
+  /**
+   * Bytes that do not count toward the quota: space that compression will free or has left unused within pages, and
+   * compacted history that a reader has held.
+   */
   get uncountedBytes(): number {
-    return this.#exemptBytes + this.#slackBytes;
+    return this.#exemptBytes + this.#slackBytes + this.held.bytes;
   }
 
-  /** True if free disk space is below the reserve (see `spareBytesOf`), or SQLite cannot commit for lack of space. */
+  /** True if free disk space is below the reserve, or SQLite cannot commit for lack of space. */
   get isShort(): boolean {
     return this.#isShort;
   }

@@ -474,7 +474,7 @@ export class Backups {
       rng: systemRng,
       origin,
       uploadProblem,
-      pin: () => member.storage.snapshots.pin(),
+      pin: () => member.storage.snapshots.pin(undefined, "sequential"),
     };
     return (this.#scheduler = new loaded.Scheduler(parts, destinations));
   }

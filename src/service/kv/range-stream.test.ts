@@ -106,6 +106,40 @@ test("a streaming reader that stalls keeps its revision, but compacted rows only
   world.clock.settle(member.stop());
 });
 
+test("a reader that keeps reading slowly outlasts a compaction, but not once the space is needed", () => {
+  const world = new World(1);
+  const member = world.start({ quotaBytes: 1_000_000 });
+  const kv = new KvService(member, { txnOpsMax: 128, requestBytesMax: 10 });
+  const write = (key: string, bytes: number) =>
+    world.clock.settle(
+      kv.put(
+        create(PutRequestSchema, { key: Buffer.from(key), value: new Uint8Array(bytes) }),
+        new FakeCall(),
+      ),
+    );
+  for (let at = 0; at < 500; at++) write(`k${at}`, 100);
+  const requests = (async function* () {
+    yield create(RangeRequestSchema, { key: Buffer.from("k"), rangeEnd: Buffer.from("l") });
+  })();
+  let failure: unknown;
+  kv.rangeStream({ ...stalled, requests, drained: () => member.pause(900) }, new FakeCall()).catch(
+    (error: unknown) => (failure = error),
+  );
+  const churn = (rounds: number) => {
+    for (let round = 0; round < rounds; round++) {
+      write("other", 20_000);
+      const revision = BigInt(member.state.revision);
+      world.clock.settle(kv.compact(create(CompactionRequestSchema, { revision }), new FakeCall()));
+      world.clock.run(1_000);
+    }
+  };
+  churn(15);
+  expect(failure).toBeUndefined();
+  churn(100);
+  expect(String(failure)).toContain("required revision has been compacted");
+  world.clock.settle(member.stop());
+});
+
 /** Returns the parts of one response, as a client receives them that reads at once. */
 function parts(world: World, kv: KvService, shape: Shape): RangeResponse[] {
   const received: RangeResponse[] = [];

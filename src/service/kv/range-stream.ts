@@ -23,7 +23,7 @@ import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
 import { Gate } from "../../api/gate";
 import type { FairGate } from "../../member/scheduling/fair-gate";
 
-type Host = MemberWith<"health" | "quotas" | "requests" | "state">;
+type Host = MemberWith<"health" | "quotas" | "requests" | "space" | "state">;
 
 /**
  * The maximum number of keys in a stream's first message. For later messages, the limit is doubled or halved to bring
@@ -130,16 +130,18 @@ export class RangeStreams {
   }
 
   /**
-   * Waits until the client can receive more. Throws if the client has stalled for `stalledReaderMs` and revision `at`
-   * has been compacted. Otherwise the stream could keep compacted data on disk for ever. Also throws after that time if
-   * other streams wait to be opened.
+   * Waits until the client can receive more. Throws if revision `at` has been compacted, and either its space is needed
+   * or the client has stalled for `stalledReaderMs`. Also throws after that time if other streams wait to be opened.
    */
   async #drained(stream: Stream, at: Revision): Promise<void> {
     const drained = stream.drained().then(() => true);
+    const { state, space } = this.#member;
     for (let waitedMs = 0; ; waitedMs += stalledLookMs) {
+      if (state.compactedRevision > at && (space.held.isUrgent || !space.hasSpareBytes()))
+        throw refuse("compacted");
       if (await Promise.race([drained, this.#member.pause(stalledLookMs).then(() => false)])) return;
       if (waitedMs < stalledReaderMs) continue;
-      if (this.#member.state.compactedRevision > at) throw refuse("compacted");
+      if (state.compactedRevision > at) throw refuse("compacted");
       if (this.#open.waiting > 0) throw refuse("overloaded");
     }
   }

@@ -66,8 +66,7 @@ const hashesMax = 2;
 
 export class MaintenanceService {
   /**
-   * Limits the snapshots that are sent at the same time. Each one needs a Worker thread, and keeps
-   * compaction from removing rows.
+   * Limits the snapshots that are sent at the same time. Each one needs a Worker thread, and may need a copy on disk.
    */
   readonly #snapshots = new Gate(snapshotsMax, waitingSnapshotsMax);
   readonly #hashes = new Gate(hashesMax, waitingRangesMax);
@@ -233,7 +232,7 @@ export class MaintenanceService {
     if (this.member.stopping) throw refuse("stopped");
     let snapshot: PinnedSnapshot | undefined;
     try {
-      snapshot = await this.member.storage.snapshots.pin((listener) => call.onCancel(listener));
+      snapshot = await this.member.storage.snapshots.pin((listener) => call.onCancel(listener), "sequential");
       const taken = { takenAtMs: Date.now(), revision: snapshot.revision };
       const databaseBytes = snapshot.bytes - digestBytes;
       let offset = 0;

@@ -1,6 +1,6 @@
 /**
  * Temporary snapshots that exist only to be downloaded. Each is read from a pinned state of the database, so
- * it needs no copy on disk. It is released on request, after a minute without reads, or when the process
+ * it usually needs no copy on disk. It is released on request, after a minute without reads, or when the process
  * ends.
  */
 import { GrpcCode, StoreError } from "../../base/errors";
@@ -9,7 +9,7 @@ import type { JobContext } from "../jobs";
 import type { SnapshotInfo } from "./snapshot-info";
 import type { PinnedSnapshot } from "../../storage/ports";
 
-/** The maximum number of temporary snapshots. Physical compaction is paused while any of them exists. */
+/** The maximum number of temporary snapshots. Each needs a Worker thread, and may need a copy on disk. */
 const temporaryMax = 4;
 /**
  * A snapshot is removed if it is not read for this long. A client whose connection

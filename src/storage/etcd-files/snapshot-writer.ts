@@ -6,6 +6,7 @@ import type { ReportProgress } from "../../base/ports";
 import { FileEncoder } from "../encryption/sealed-file";
 import type { FilePart } from "./bolt-writer";
 import { type ExportFacts, type MemberEntries, planExport } from "./export";
+import type { PartCopy } from "./part-copy";
 
 const digestBytes = 32;
 /** Size of the shared buffer in which each `FilePart` is built. Only parts with megabyte-sized values need more. */
@@ -33,6 +34,10 @@ export class SnapshotWriter {
   #hashedParts = 0;
   readonly #scratch = Buffer.allocUnsafeSlow(scratchBytes);
   #digest: Uint8Array | undefined;
+  /** The next part for {@link copyNext}. */
+  #uncopied = 0;
+  /** Once the copy is complete, parts are read from it instead of the database. */
+  #copy: PartCopy | undefined;
   #last: { readonly at: number; readonly bytes: Buffer } | undefined;
 
   /** Plans a snapshot of the committed state. {@link planExport} explains `step` and what the caller must ensure. */
@@ -76,7 +81,7 @@ export class SnapshotWriter {
     if (this.#last?.at !== at) {
       // Clear the cache first. All parts share `#scratch`, so even a failed `make` may overwrite the cached bytes.
       this.#last = undefined;
-      this.#last = { at, bytes: this.#parts[at]!.make(this.#scratch) };
+      this.#last = { at, bytes: this.#copy?.read(at) ?? this.#parts[at]!.make(this.#scratch) };
       this.#step();
     }
     if (at === this.#hashedParts) {
@@ -84,6 +89,21 @@ export class SnapshotWriter {
       this.#hashedParts++;
     }
     return this.#last.bytes;
+  }
+
+  /** Adds a few megabytes to `copy`. Returns true when it is complete, so that compaction may remove rows again. */
+  copyNext(copy: PartCopy, skipsRead: boolean): boolean {
+    if (skipsRead) this.#uncopied = Math.max(this.#uncopied, this.#hashedParts - 1);
+    // The cached part may be in `#scratch`, which is overwritten here.
+    this.#last &&= { ...this.#last, bytes: Buffer.from(this.#last.bytes) };
+    for (let bytes = 0; bytes < syncBytes && this.#uncopied < this.#parts.length; this.#step()) {
+      const content = this.#parts[this.#uncopied]!.make(this.#scratch);
+      copy.add(this.#uncopied++, content);
+      bytes += content.length;
+    }
+    copy.sync();
+    if (this.#uncopied === this.#parts.length) this.#copy = copy;
+    return this.#copy !== undefined;
   }
 
   /** The SHA-256 with which the file ends. */

@@ -1,7 +1,6 @@
-/** A snapshot in etcd's format that needs no temporary file: a Worker generates its bytes on demand. */
+/** A snapshot in etcd's format whose bytes a Worker generates on demand. */
 import type { DataKeys } from "../../base/crypto/data-keys";
-import type { StartingSnapshot } from "../ports";
-import type { PinnedSnapshot } from "../ports";
+import type { PinnedSnapshot, StartingSnapshot } from "../ports";
 import type { WrittenFacts } from "../etcd-files/snapshot-writer";
 import { JobThread } from "./job-thread";
 import type { SnapshotJob } from "./snapshot-worker";
@@ -22,7 +21,7 @@ export function beginSnapshot(
     onDamage,
   );
   let isOpen = true;
-  const close = (reason = "the snapshot was aborted"): void => {
+  const close = (reason: string | Error = "the snapshot was aborted"): void => {
     if (!isOpen) return;
     isOpen = false;
     worker.run({ kind: "close" }).catch(() => {});
@@ -41,7 +40,16 @@ export function beginSnapshot(
       close,
     }));
   ready.catch(() => close());
-  return { ready, close };
+  const copyToDisk: StartingSnapshot["copyToDisk"] = async (use, isUrgent) => {
+    try {
+      for (let isDone = false; !isDone;)
+        isDone = await worker.run({ kind: "copy", use, isUrgent: isUrgent() });
+    } catch (error) {
+      worker.run({ kind: "drop-copy" }).catch(() => {});
+      throw error;
+    }
+  };
+  return { ready, close, copyToDisk };
 }
 
 async function* piecesOf(worker: JobThread<SnapshotJob>, end: number): AsyncGenerator<Uint8Array> {

@@ -3,7 +3,9 @@ import { Database } from "bun:sqlite";
 import { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../base/ports";
 import { keysOf, withKeys } from "../../state/database/sealer";
+import { PartCopy } from "../etcd-files/part-copy";
 import { SnapshotWriter } from "../etcd-files/snapshot-writer";
+import type { SnapshotUse } from "../ports";
 import { answerJobs } from "./job-thread";
 import { Moved } from "../../base/worker-thread";
 import { Pace, rateOf } from "./pace";
@@ -15,7 +17,8 @@ export type SnapshotJob =
   | { readonly kind: "read-into"; readonly offset: number; readonly target: SharedArrayBuffer }
   | { readonly kind: "digest" | "file-sha256" }
   | { readonly kind: "write"; readonly to: string }
-  | { readonly kind: "close" };
+  | { readonly kind: "copy"; readonly use: SnapshotUse; readonly isUrgent: boolean }
+  | { readonly kind: "drop-copy" | "close" };
 
 /**
  * A client waits for a streamed snapshot, so that pauses only above this rate of writes. Backups and snapshot files
@@ -25,6 +28,7 @@ const busyRowsPerSecond = 1_000;
 
 let database: Database | undefined;
 let writer: SnapshotWriter | undefined;
+let copy: PartCopy | undefined;
 let pace: Pace;
 const rowsPerSecond = rateOf(
   () => (database!.query("SELECT max(sequence) FROM revisions").values()[0]![0] as number | null) ?? 0,
@@ -47,12 +51,19 @@ function perform(job: SnapshotJob, tell: ReportProgress): unknown {
       return writer!.fileSha256();
     case "write":
       return writer!.writeFile(job.to, tell, keysOf(database!));
+    case "copy":
+      return writer!.copyNext((copy ??= new PartCopy(database!.filename)), job.use === "sequential");
+    case "drop-copy":
     case "close":
-      return database?.close(true);
+      copy?.close();
+      copy = undefined;
+      return job.kind === "close" ? database?.close(true) : undefined;
   }
 }
 
 answerJobs((job: SnapshotJob, tell, unwanted) => {
-  pace = new Pace(unwanted, () => rowsPerSecond() > (job.kind === "read-into" ? busyRowsPerSecond : 0));
+  const isUrgent = job.kind === "copy" && job.isUrgent;
+  const busyAbove = job.kind === "read-into" ? busyRowsPerSecond : 0;
+  pace = new Pace(unwanted, () => !isUrgent && rowsPerSecond() > busyAbove);
   return perform(job, tell);
 });

@@ -1,0 +1,81 @@
+/**
+ * Keeps a snapshot with a slow reader from blocking compaction. The snapshot is copied to disk, and the reader continues
+ * with the copy. If the disk has no space for that, the snapshot is aborted before a write would be refused.
+ */
+import { GrpcCode, messageOf, StoreError } from "../../base/errors";
+import type { Clock } from "../../base/ports";
+import type { Pin } from "../../state/mvcc/pins";
+import type { StateMachine } from "../../state/state-machine";
+import type { SnapshotUse, StartingSnapshot } from "../../storage/ports";
+import type { MemberEvents } from "../options";
+import type { SpaceGuard } from "../space/space-guard";
+
+export interface GiveWayParts {
+  readonly state: Pick<StateMachine, "compactionPending">;
+  readonly clock: Clock;
+  readonly space: () => Pick<SpaceGuard, "hasSpareBytes"> & {
+    readonly held: Pick<SpaceGuard["held"], "bytes" | "isAtLimit" | "isUrgent">;
+  };
+  readonly report: MemberEvents["log"];
+}
+
+const checkMs = 100;
+/** Unless space is needed, compaction waits this long for a reader. Most finish earlier, and then cost no copy. */
+const patienceMs = 10_000;
+/** A copy stops this far before the disk gets tight, so that it makes no other job give up its space. */
+const marginBytes = 16 * 1024 ** 2;
+const noSpace = "there is not enough disk space for a temporary copy";
+
+/** Watches `snapshot` for as long as `isOpen` returns true. Releases `pin` once the snapshot has been copied. */
+export function giveWay(
+  { state, clock, space, report }: GiveWayParts,
+  snapshot: StartingSnapshot,
+  pin: Pin,
+  use: SnapshotUse,
+  isOpen: () => boolean,
+): void {
+  let stage: "reading" | "copying" | "copied" = "reading";
+  let waitedMs = 0;
+  let whyNotCopied = "writes were faster than its temporary copy";
+
+  async function copy(): Promise<void> {
+    stage = "copying";
+    try {
+      await snapshot.copyToDisk(use, () => {
+        if (!space().hasSpareBytes(marginBytes)) throw new Error(noSpace);
+        return space().held.isUrgent;
+      });
+      stage = "copied";
+      pin.release();
+      report(
+        "info",
+        "copied a snapshot to a temporary file, so that compaction need not wait for its reader",
+      );
+    } catch (error) {
+      whyNotCopied = messageOf(error);
+    }
+  }
+
+  function problem(): string | undefined {
+    const { held } = space();
+    if (stage === "copied")
+      return space().hasSpareBytes() ? undefined : "writes needed the disk space of its temporary copy";
+    if (!state.compactionPending) return undefined;
+    if (stage === "reading" && (held.isUrgent || (waitedMs += checkMs) >= patienceMs)) void copy();
+    if (held.isAtLimit) return `compaction could not wait any longer, and ${whyNotCopied}`;
+    return held.bytes === 0 || space().hasSpareBytes()
+      ? undefined
+      : `compaction could not wait any longer, and ${noSpace}`;
+  }
+
+  function check(): void {
+    if (!isOpen()) return;
+    const cause = problem();
+    if (cause === undefined) return void clock.after(checkMs, check);
+    const message = `the snapshot was aborted during a slow transfer: ${cause}; free up disk space on the member, or use a faster connection`;
+    report("warn", message);
+    snapshot.close(new StoreError(GrpcCode.resourceExhausted, message));
+  }
+
+  clock.after(checkMs, check);
+}
