@@ -19,7 +19,7 @@ function stage(isFlooded = false, refusals = 0) {
         return state.journal.flushedIndex;
       },
     }),
-    isDiskShort: () => false,
+    isDiskTight: () => false,
     scheduler: { isFlooded },
     loggedBytes: () => state.journal.flushedIndex * mebibyte,
     truncateLog: async (index) => void seen.cuts.push(index),

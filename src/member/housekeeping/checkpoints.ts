@@ -12,7 +12,7 @@ interface CheckpointsParts {
   readonly options: Pick<MemberOptions, "bounds" | "checkpointEntries" | "observer">;
   readonly clock: Clock;
   readonly jobs: () => Pick<DatabaseJobs, "checkpoint">;
-  readonly isDiskShort: () => boolean;
+  readonly isDiskTight: () => boolean;
   readonly scheduler: { readonly isFlooded: boolean };
   /** Bytes written to the Raft log since startup. Used as an estimate of the bytes written to SQLite's WAL. */
   readonly loggedBytes: () => number;
@@ -44,7 +44,7 @@ const checkpointRewrittenBytes = 2 * 1024 ** 2;
 const truncateBytes = 64 * 1024 ** 2;
 /** While there are new entries, the log is truncated at least this often. */
 const truncateIntervalMs = 60_000;
-const shortDiskTruncateIntervalMs = 3_000;
+const tightDiskTruncateIntervalMs = 3_000;
 /** The option `checkpointEntries` triggers a truncation only if the previous one was at least this long ago. */
 const truncatePauseMs = 30_000;
 
@@ -97,16 +97,19 @@ export class Checkpoints {
     const dueBytes = isSmall ? smallCheckpointLoggedBytes : checkpointLoggedBytes;
     const isDue =
       loggedBytes - this.#checkpointedAtBytes >= dueBytes || this.#rewrittenBytes >= checkpointRewrittenBytes;
-    if (isDue) this.#start();
+    if (!isDue) return;
+    // Another `truncateBytes` might not fit, least of all if the log has been held for somebody who is slow.
+    this.#isTruncationDue ||= this.#parts.isDiskTight();
+    this.#start();
   }
 
   /** Call this once a second. */
   tick(): void {
-    const { state, options, clock, isDiskShort } = this.#parts;
+    const { state, options, clock, isDiskTight } = this.#parts;
     const ageMs = clock.monotonicMs() - this.#truncatedAtMs;
     const entries = state.journal.flushedIndex - this.#coveredIndexAtTruncation;
     const pauseMs = options.bounds?.checkpointPauseMs ?? truncatePauseMs;
-    const intervalMs = isDiskShort() ? shortDiskTruncateIntervalMs : truncateIntervalMs;
+    const intervalMs = isDiskTight() ? tightDiskTruncateIntervalMs : truncateIntervalMs;
     // If SQLite could not commit because the disk is full, a checkpoint helps: afterwards SQLite can overwrite its WAL
     // instead of growing it.
     const isWanted = entries > 0 || state.journal.commitRefused;

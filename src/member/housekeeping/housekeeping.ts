@@ -39,7 +39,7 @@ import { WritePace } from "./write-pace";
 interface HousekeepingHost extends CompactingMember {
   readonly state: StateMachine;
   readonly options: MemberOptions;
-  readonly space: Pick<SpaceGuard, "isShort" | "disks" | "measureDatabase">;
+  readonly space: Pick<SpaceGuard, "isShort" | "hasSpareBytes" | "disks" | "measureDatabase">;
 }
 
 interface HousekeepingParts {
@@ -92,7 +92,7 @@ export class Housekeeping {
     });
     const checkpoints = new Checkpoints({
       ...shared,
-      isDiskShort: () => member.space.isShort,
+      isDiskTight: () => member.space.isShort || !member.space.hasSpareBytes(),
       scheduler: parts.scheduler,
       loggedBytes: parts.loggedBytes,
       truncateLog: (coveredIndex) => this.#truncateLog(coveredIndex),
@@ -221,7 +221,7 @@ export class Housekeeping {
   /** The log keeps all entries after this index, because they are not archived yet. */
   get keepForArchive(): LogIndex | undefined {
     const { member, log } = this.#parts;
-    const holds = holdsLogForArchive(member.state.namedRecords, log.sizeBytes, member.space.isShort);
+    const holds = holdsLogForArchive(member.state.namedRecords, log.sizeBytes, !member.space.hasSpareBytes());
     return holds ? this.archivedIndex : undefined;
   }
 
@@ -315,8 +315,8 @@ const heldLogBytesMax = 1024 ** 3;
  * Whether the Raft log keeps the entries that are not archived yet. This depends only on stored state, because the log
  * can be truncated before a starting member runs its scheduler.
  */
-function holdsLogForArchive(records: Records, logBytes: number, isDiskShort: boolean): boolean {
-  if (isDiskShort || logBytes >= heldLogBytesMax) return false;
+function holdsLogForArchive(records: Records, logBytes: number, isDiskTight: boolean): boolean {
+  if (isDiskTight || logBytes >= heldLogBytesMax) return false;
   try {
     return (storedSchedule(records)?.schedule?.logInterval ?? "off") !== "off";
   } catch {

@@ -52,6 +52,8 @@ interface Offer {
   readonly compressedName: string;
   /** The followers whose download was interrupted, and until when each may resume it. */
   readonly interrupted: Map<MemberId, number>;
+  /** Whether the disk had space to spare when the image was opened. */
+  readonly hadSpace: boolean;
   usedAtMs: number;
 }
 
@@ -196,7 +198,7 @@ export class SnapshotSender {
     return name === offer.compressedName && isLinkBound ? this.#compressIfUseful(piece) : piece;
   }
 
-  /** Withdraws a snapshot after a read error. Its downloads fail, and the followers are later offered a new one. */
+  /** Withdraws a snapshot. Its downloads fail, and the followers are later offered a new one. */
   #lost(offer: Offer, error: unknown): void {
     if (this.#offer !== offer) return;
     this.#dropOffer();
@@ -236,6 +238,8 @@ export class SnapshotSender {
     this.#watchSendings();
     this.#serve();
     const offer = this.#offer;
+    // The old pages of an image take space for as long as its slowest follower needs.
+    if (offer?.hadSpace === true && this.#diskIsTight) return this.#lost(offer, "writes need its disk space");
     if (offer === undefined || this.#sending.size > 0) return;
     const unusedMs = this.#parts.clock.monotonicMs() - offer.usedAtMs;
     const isUnused = unusedMs >= keepUnusedMs && offer.interrupted.size === 0;
@@ -325,6 +329,7 @@ export class SnapshotSender {
         dataName: dataName(digest),
         compressedName: compressedName(digest),
         interrupted: new Map<MemberId, number>(),
+        hadSpace: !this.#diskIsTight,
         usedAtMs: clock.monotonicMs(),
       };
       this.#offer = offer;

@@ -11,7 +11,7 @@ import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import { previewsFolderName } from "../../member/encryption/files";
 import type { MemberWith } from "../../member/member";
-import type { ReportProgress } from "../../base/ports";
+import type { CancelTimer, ReportProgress } from "../../base/ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { hardeningLevel } from "../../base/feature-level";
 import type { RestoredAccess } from "../../state/auth/restored-access";
@@ -75,6 +75,8 @@ interface Held {
   usedAtMs: number;
   /** The number of jobs and requests that are using the preview. */
   users: number;
+  /** Set once the preview is open. */
+  stopWatching?: CancelTimer;
 }
 
 /**
@@ -231,19 +233,29 @@ export class Previews {
    */
   async #receive(pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, path: string): Promise<void> {
     await using file = await open(path, "wx", 0o600);
+    const { space, storage } = this.#parts.member;
+    let isDropped = false;
+    // The sender may be stalled, so the space is freed without waiting for the next piece.
+    const stop = space.onTight(() => {
+      isDropped = true;
+      file.truncate().catch(() => {});
+    });
+    using _ = { [Symbol.dispose]: stop };
+    const requireKept = (): void => {
+      if (isDropped) throw new DatabaseFullError("the remaining space is needed for clients' writes");
+    };
     let checkedBytes = 0;
-    for await (const piece of encodePieces(pieces, this.#parts.member.storage.encryption.keys)) {
+    for await (const piece of encodePieces(pieces, storage.encryption.keys)) {
+      requireKept();
       if (checkedBytes < piece.length) {
         await file.datasync();
         checkedBytes = Math.max(receivedStepBytes, piece.length);
-        refuseWithoutSpace(
-          dirname(path),
-          checkedBytes + this.#parts.member.storage.housekeeping.checkpointBytes,
-        );
+        refuseWithoutSpace(dirname(path), checkedBytes + storage.housekeeping.checkpointBytes);
       }
       checkedBytes -= piece.length;
       await file.appendFile(piece);
     }
+    requireKept();
   }
 
   async *#piecesOf({ name, bytes }: SnapshotInfo, job: JobContext): AsyncGenerator<Uint8Array> {
@@ -271,6 +283,8 @@ export class Previews {
         facts: { ...facts, keys: same + changed + deleted },
         ...(warnings.length > 0 && { warnings }),
       };
+      if (this.#held.has(preview.id))
+        held.stopWatching = this.#parts.member.space.onTight(() => held.users === 0 && this.#close(held));
       return { preview: preview.id };
     } catch (cause) {
       const error = messageOf(cause).replaceAll(file, () => preview.source);
@@ -453,7 +467,7 @@ export class Previews {
     if (held !== undefined) return held;
     throw new StoreError(
       GrpcCode.notFound,
-      "the preview was not found on this member, or has expired; open it again",
+      "the preview was not found on this member, has expired, or was closed to free disk space; open it again",
     );
   }
 
@@ -511,7 +525,8 @@ export class Previews {
     }
   }
 
-  #close({ preview, snapshot }: Held): void {
+  #close({ preview, snapshot, stopWatching }: Held): void {
+    stopWatching?.();
     this.#held.delete(preview.id);
     snapshot.close();
     void this.#removeFiles(preview.id);
