@@ -4,6 +4,7 @@
  * status, a gateway body or a REST problem. Broken invariants are not refusals; see `assert.ts`.
  */
 import { breachText, type QuotaBreach } from "./domain/quota";
+import { PublicError, type PublicText, publicText } from "./text/public-text";
 
 /** The standard gRPC status codes. */
 export const GrpcCode = {
@@ -377,6 +378,14 @@ export function refuseApplied(result: {
 /** Whether `error` is a refusal that this process created, and its name is in `names`. */
 export function isRefusal(error: unknown, ...names: readonly RefusalName[]): error is StoreError {
   return error instanceof StoreError && error.refusal !== undefined && names.includes(error.refusal);
+}
+
+/** What a caller without the root role may learn about `error`. Log the error itself. */
+export function publicMessageOf(error: unknown): PublicText {
+  if (error instanceof PublicError) return error.message;
+  if (error instanceof StoreError && error.refusal !== undefined)
+    return refusals[error.refusal].text as PublicText;
+  return publicText`keelson: internal error; see the member's log`;
 }
 
 /** The message of a caught error, or any other thrown value as a string. */

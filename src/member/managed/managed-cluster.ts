@@ -1,4 +1,5 @@
 /** Managed mode as one running member sees it: the replicated record, requests to the leader, and its own health. */
+import { publicText } from "../../base/text/public-text";
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
 import { hexId, type MemberId, noMember } from "../../base/ids";
@@ -64,13 +65,10 @@ const leaderlessMs = 5_000;
 const damageAskMs = 2_000;
 const replayedMax = 50;
 
-export const lostQuorum: Waiting = {
+export const lostQuorum = {
   reason: "no-quorum",
-  message:
-    "this member cannot reach a leader; start the members that are down. If most members have lost their data, " +
-    "the cluster is not repaired automatically: set --force-new-cluster-on to one intact member, or " +
-    "empty all data directories and use --restore-from",
-};
+  message: publicText`this member cannot reach a leader; start the members that are down. If most members have lost their data, the cluster is not repaired automatically: set --force-new-cluster-on to one intact member, or empty all data directories and use --restore-from`,
+} satisfies Waiting;
 
 export class ManagedCluster {
   /** Set by the process while `--peers` leads only to another cluster. It explains why there is no leader. */
