@@ -32,7 +32,6 @@ type Schemas = Record<string, object>;
 /** The document of an app. Loading the plugin and converting the schemas would slow the start, so both wait for its first use. */
 export class OpenApiDocument {
   readonly #schemas: Schemas = {};
-  #text: Promise<string> | undefined;
 
   constructor(readonly app: AnyElysia) {}
 
@@ -60,11 +59,7 @@ export class OpenApiDocument {
   }
 
   /** Returns the document as JSON text. */
-  text(): Promise<string> {
-    return (this.#text ??= this.#write());
-  }
-
-  async #write(): Promise<string> {
+  async text(): Promise<string> {
     const { swagger } = await import("@elysiajs/swagger");
     const plugin = swagger({
       documentation: {

@@ -2,6 +2,7 @@
 import { type Context, Elysia, NotFoundError } from "elysia";
 import { basePath } from "../api/paths";
 import { assert } from "../base/assert";
+import { OnDemandThread } from "../base/worker-thread";
 import { type Answer, jsonHeaders } from "../api/http/answer";
 import { Problem } from "../api/http/problem";
 import { checkBody } from "./body-checks";
@@ -20,6 +21,10 @@ export interface RequestSteps {
 
 const documentPath = `${basePath}/openapi.json`;
 const methodsInOrder = ["GET", "HEAD", "PUT", "POST", "DELETE"];
+const documentWriter = new OnDemandThread<undefined>(
+  () => new Worker(new URL("./openapi-worker.ts", import.meta.url), { smol: true }),
+  0,
+);
 const hidden = { config: {}, detail: { hide: true } };
 
 /**
@@ -66,6 +71,7 @@ export class Router {
   readonly #app = new Elysia({ strictPath: true });
   readonly #document = new OpenApiDocument(this.#app);
   readonly #operations: readonly Operation[];
+  #text: Promise<string> | undefined;
 
   constructor(operations: readonly Operation[], steps: RequestSteps) {
     this.#operations = operations;
@@ -131,8 +137,16 @@ export class Router {
     );
   }
 
-  /** Returns the OpenAPI document as JSON text. */
+  /** Returns the OpenAPI document as JSON text. A failed attempt is not remembered. */
   document(): Promise<string> {
+    return (this.#text ??= documentWriter.run<string>(undefined).catch((error: unknown) => {
+      this.#text = undefined;
+      throw error;
+    }));
+  }
+
+  /** Blocks the thread, so only `openapi-worker.ts` calls it. */
+  writeDocument(): Promise<string> {
     return this.#document.text();
   }
 
