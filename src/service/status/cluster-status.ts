@@ -35,6 +35,7 @@ import type { ClusterView, ViewFacts } from "./cluster-view";
 import { type ClusterCondition, foreignPeersIn } from "./conditions/list";
 import { authDifferences, measuredConditions } from "./conditions/measured";
 import { reportedConditions } from "./conditions/reported";
+import { machineForUsers, statusForUsers } from "./for-users";
 import { RecentMachine } from "./recent-machine";
 import { type Examination, reportedFacts } from "./report";
 import { judge } from "./verdict";
@@ -224,6 +225,7 @@ export class ClusterStatus {
         ({ memberId, name }) => [hex16(idOf(memberId)), name] as const,
       ),
     ]);
+    const sight = visibilityOf(state.auth, call.caller);
     const members = records.map((record): MemberView => {
       const own = record.ID === id;
       const heard = own
@@ -247,7 +249,7 @@ export class ClusterStatus {
         peerUrls: record.peerURLs,
         clientUrls: record.clientURLs,
         newestLevel: this.#member.newestLevelOf(record.ID),
-        status: heard?.status,
+        status: heard && (sight.seesAll ? heard.status : statusForUsers(heard.status)),
         ageMs: heard === undefined ? undefined : nowMs - heard.atMs,
         silentMs: own || silentSinceMs === undefined ? undefined : nowMs - silentSinceMs,
         lagEntries: heard === undefined ? undefined : Math.max(0, commit - heard.status.applied),
@@ -262,7 +264,6 @@ export class ClusterStatus {
       this.#member.options.dataDirectory,
     );
     const backupOverdue = schedule?.overdue;
-    const sight = visibilityOf(state.auth, call.caller);
     const wallMs = this.#clock.wallMs();
     const reported = reportedConditions(members, wallMs, sight.seesAll);
     // Members that run in another cluster seem to be missing, but the advice to start them would be wrong.
@@ -360,8 +361,7 @@ export class ClusterStatus {
     const isRoot = this.#isRoot(call);
     for (const { id, response } of await this.#member.calls.callAll(machineMethod, undefined)) {
       if (response === undefined) continue;
-      const { settings, ...machine } = response;
-      found.set(hex16(id), { ...machine, ...(isRoot && settings && { settings }) });
+      found.set(hex16(id), isRoot ? response : machineForUsers(response));
     }
     return found;
   }

@@ -1,5 +1,6 @@
 /** Master keys, which wrap the key of the key ring. This file has the interface, and keys that Keelson holds itself. */
 import { hkdfSync } from "node:crypto";
+import { opaqueLabelOf } from "../../base/text/public-text";
 import { utf8Text } from "../../base/bytes";
 import { Cipher, keyBytes, Nonces, Place, positionOf } from "../../base/crypto/cipher";
 import { EncryptionKeyError } from "../../base/crypto/data-keys";
@@ -94,4 +95,9 @@ export function readMasterKeyFile(path: string, flag: string): LocalMasterKey {
     throw new EncryptionKeyError(`${source}: cannot read the key: ${messageOf(error)}`);
   }
   return localMasterKey(parseMasterKey(content, source), source);
+}
+
+/** A KMS chooses its own ids, which can name an account or a URL. Other ids are already digests. */
+export function publicKeyIdOf(id: string): string {
+  return id.startsWith("kms:") ? `kms:${opaqueLabelOf(id)}` : id;
 }
