@@ -1,7 +1,7 @@
 /** The bookkeeping of one RPC, over gRPC or the JSON gateway: caller, deadline, admission, memory and metrics. */
 import type { DescMethod } from "@bufbuild/protobuf";
 import { type ByteBudget, clientOf } from "../base/byte-budget";
-import { GrpcCode, refuse, StoreError } from "../base/errors";
+import { GrpcCode, messageOf, publicMessageOf, refuse, StoreError } from "../base/errors";
 import { Trace } from "../base/trace";
 import { KV, Lease, Maintenance } from "../proto/gen/etcd/rpc_pb";
 import { Health } from "../proto/gen/grpc/health_pb";
@@ -39,6 +39,15 @@ const openCallBytes = 2 * 1024;
 
 export function deadlineExceeded(): StoreError {
   return new StoreError(GrpcCode.deadlineExceeded, "context deadline exceeded", false);
+}
+
+/** The status for an error that is not a refusal. Its text may quote anything, so only RPCs for root return it. */
+export function unexpectedError(error: unknown, { permission }: Method): StoreError {
+  return new StoreError(
+    GrpcCode.unknown,
+    (permission === "root" ? messageOf : publicMessageOf)(error),
+    false,
+  );
 }
 
 export abstract class RpcCall<Core extends RpcCore> extends Cancelable implements Call {

@@ -39,6 +39,7 @@ export interface Problem {
   readonly detail?: unknown;
   readonly fix?: unknown;
   readonly outcome?: unknown;
+  readonly sealedCause?: unknown;
   readonly etcd?: { readonly message?: unknown } | null;
 }
 

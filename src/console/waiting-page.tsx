@@ -3,8 +3,9 @@
  * The console of a process that runs no member, for example after a total loss. It has no users, so nobody can sign in.
  * The page is therefore made only from what `/readyz` says, and from fixed advice.
  */
+import type { PublicText } from "../base/text/public-text";
 import type { Answer } from "../api/http/answer";
-import { type Deployment, settingName, settingSteps } from "../service/status/advice";
+import { type Deployment, inTermsOf, settingName, settingSteps } from "../service/status/advice";
 import { assetAnswer } from "./assets";
 import { LinkButton } from "./components/button";
 import { Prose } from "./components/prose";
@@ -15,11 +16,12 @@ import { cookiesOf } from "./session";
 import { HeadTags, Strip } from "./shell";
 import { themeCookie, themeOf } from "./theme";
 
-interface Wait {
+export interface PublicWait {
   readonly reason: string;
-  readonly message: string;
-  /** Set after a total loss. `message` names the same destination, and the settings of the same deployment. */
-  readonly totalLoss: { readonly destination: string; readonly deployment: Deployment } | undefined;
+  readonly sentence: PublicText;
+  /** Where to find the cause. */
+  readonly hint: PublicText;
+  readonly isTotalLoss: boolean;
 }
 
 interface WaitingRequest {
@@ -38,7 +40,11 @@ interface Explanation {
 const refreshSeconds = 5;
 
 /** Undefined unless a browser asks for a page of the console, or for one of its files. */
-export async function waitingAnswer(request: WaitingRequest, wait: Wait): Promise<Answer | undefined> {
+export async function waitingAnswer(
+  request: WaitingRequest,
+  wait: PublicWait,
+  deployment: Deployment,
+): Promise<Answer | undefined> {
   const { method, path } = request;
   const asset = await assetAnswer(path, request.header("accept-encoding"));
   if (asset !== undefined) return asset;
@@ -46,9 +52,9 @@ export async function waitingAnswer(request: WaitingRequest, wait: Wait): Promis
     /\btext\/html\b/i.test(request.header("accept") ?? "") && request.header("hx-request") === undefined;
   if (!wantsPage || !/^\/(?:ui(?:\/|$)|$)/.test(path)) return undefined;
   const theme = themeOf(cookiesOf(request.header("cookie")).get(themeCookie));
-  const { title, known, next, lastResort } = wait.totalLoss
-    ? afterTotalLoss(wait.totalLoss)
-    : whileWaiting(wait);
+  const { title, known, next, lastResort } = wait.isTotalLoss
+    ? afterTotalLoss(deployment)
+    : whileWaiting(wait, deployment);
   const markup = (
     <html lang="en" data-theme={theme}>
       <head>
@@ -61,7 +67,7 @@ export async function waitingAnswer(request: WaitingRequest, wait: Wait): Promis
             <h1 class="verdict-word">{title}</h1>
             <p class="verdict-sentence">This member is not serving clients.</p>
             <p>
-              <Prose text={known} />
+              <Prose text={`${known} ${wait.hint}.`} />
             </p>
           </div>
           <div class="remedies">
@@ -86,17 +92,18 @@ export async function waitingAnswer(request: WaitingRequest, wait: Wait): Promis
   };
 }
 
-function afterTotalLoss({ destination, deployment }: NonNullable<Wait["totalLoss"]>): Explanation {
+function afterTotalLoss(deployment: Deployment): Explanation {
   return {
     title: "Waiting for a restore",
-    known: `The members have no data. \`${destination}\` contains backups, so an empty cluster is not created.`,
+    known:
+      "The members have no data. The backup destination contains backups, so an empty cluster is not created.",
     next: (
       <>
         <p>
           If the data still exists, for example on disks that are not mounted, restart the members with it.
-          Otherwise, restore the latest backup:
+          Otherwise, restore the latest backup, with that destination in place of DESTINATION:
         </p>
-        <Instructions of={settingSteps(deployment, "restore-from", destination)} />
+        <Instructions of={settingSteps(deployment, "restore-from", "DESTINATION")} />
         <p class="muted">
           <Prose
             text={`Encrypted backups also require ${settingName(deployment, "restore-identity-file")}. Writes that were not backed up are not restored.`}
@@ -112,15 +119,13 @@ function afterTotalLoss({ destination, deployment }: NonNullable<Wait["totalLoss
   };
 }
 
-/** Messages are plain text, and may come from other releases. This finds where one turns to a remedy that gives up data. */
-const destructiveRemedy =
-  /[.;] (?=if [^.;,]*\blost\b|to start without|stop the members of one side)|, or (?=empty )/i;
+/** Finds where a sentence turns to a remedy that gives up data. */
+const destructiveRemedy = /\. (?=If [^.;,]*\blost\b)/;
 
 const startOthers =
   "Start the members that are down. If they are running, check their logs and the network between the members.";
 const keepRunning = "Leave all members running. The console opens when this member is ready.";
-const fixCause =
-  "Keep the data directory, and fix any problem that is named above. The member's log has the details.";
+const fixCause = "Keep the data directory, and fix the problem that the member's log names.";
 
 const explanations: Readonly<Record<string, readonly [title: string, next: string]>> = {
   starting: ["Starting", keepRunning],
@@ -132,7 +137,8 @@ const explanations: Readonly<Record<string, readonly [title: string, next: strin
   removed: ["Removed from the cluster", "Use the console of another member."],
 };
 
-function whileWaiting({ reason, message }: Wait): Explanation {
+function whileWaiting({ reason, sentence }: PublicWait, deployment: Deployment): Explanation {
+  const message = inTermsOf(deployment, sentence);
   const [title, next] = explanations[reason] ?? ["Not ready", fixCause];
   const turn = destructiveRemedy.exec(message) ?? undefined;
   const remedy = turn && message.slice(turn.index + turn[0].length);
@@ -143,7 +149,7 @@ function whileWaiting({ reason, message }: Wait): Explanation {
     lastResort:
       remedy === undefined ? undefined : (
         <LastResort title="give up data" risk="Acknowledged writes can be lost.">
-          <Instructions of={[`${remedy[0]!.toUpperCase()}${remedy.slice(1)}.`]} />
+          <Instructions of={[`${remedy}.`]} />
         </LastResort>
       ),
   };

@@ -1,5 +1,5 @@
 /** The metrics of scheduled backups. Values that come from replicated state are the same on all members. */
-import { createHash } from "node:crypto";
+import { opaqueLabelOf } from "../base/text/public-text";
 import type { DestinationStatus } from "../service/backups/backups";
 import { exportCounters, exportSamples, type NameWith } from "./component-metrics";
 import type { Metrics } from "./metrics";
@@ -21,11 +21,6 @@ const gauges: readonly Gauge[] = [
   ["keelson_snapshot_next_timestamp_seconds", ({ dueAtMs }) => seconds(dueAtMs)],
   ["keelson_snapshot_archived_timestamp_seconds", ({ archivedUntilMs }) => seconds(archivedUntilMs)],
 ];
-
-/** A stable label that does not reveal the destination: the first 8 hex digits of its SHA-256. */
-function opaqueLabelOf(destination: string): string {
-  return createHash("sha256").update(destination).digest("hex").slice(0, 8);
-}
 
 /**
  * Registers the backup metrics. Returns a function that counts one backup or archive attempt with its result. Metrics

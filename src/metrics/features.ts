@@ -1,4 +1,5 @@
 /** The metrics of optional features: etcd's feature gates, encryption at rest, managed mode, quotas and fair scheduling. */
+import { publicKeyIdOf } from "../storage/encryption/master-key";
 import { limitNames, replicatedPoolNames } from "../base/domain/quota";
 import type { ServerOptions } from "../config/server-options";
 import type { EncryptionStatus } from "../member/encryption/status";
@@ -41,7 +42,11 @@ export function showFeatures(
 }
 
 /** The metrics of encryption at rest. */
-export function showEncryption({ catalogue }: Metrics, encryption: { status(): EncryptionStatus }): void {
+export function showEncryption(
+  { catalogue }: Metrics,
+  encryption: { status(): EncryptionStatus },
+  isOpenToAll: () => boolean,
+): void {
   exportSamples(catalogue, "keelson_encryption_state", () => {
     const current = encryption.status().state;
     return encryptionStates.map((state) => ({ labels: { state }, value: Number(state === current) }));
@@ -53,7 +58,8 @@ export function showEncryption({ catalogue }: Metrics, encryption: { status(): E
   });
   exportSamples(catalogue, "keelson_encryption_master_key_info", () => {
     const { masterKeyId } = encryption.status();
-    return masterKeyId === undefined ? [] : [{ labels: { key_id: masterKeyId }, value: 1 }];
+    if (masterKeyId === undefined) return [];
+    return [{ labels: { key_id: isOpenToAll() ? masterKeyId : publicKeyIdOf(masterKeyId) }, value: 1 }];
   });
   exportValue(catalogue, "keelson_encryption_data_keys", () => encryption.status().dataKeyCount);
   exportValue(catalogue, "keelson_encryption_data_key_created_timestamp_seconds", () => {

@@ -45,7 +45,7 @@ const ownGroups: readonly Group[] = [
   [
     "Backups",
     /^keelson_snapshot_/,
-    "While authentication is enabled, the `destination` label contains the first 8 hexadecimal digits of the destination's SHA-256 hash.",
+    "While authentication is enabled, the `destination` label contains the first 8 hexadecimal digits of the destination's SHA-256 hash. A KMS's `key_id` is hashed in the same way, and `file` names a certificate's role instead of its path.",
   ],
   ["Encryption at rest", /^keelson_encryption_/],
   ["Managed mode", /^keelson_managed_/, "These metrics are exported only in [managed mode](members.md)."],

@@ -1,4 +1,5 @@
 /** Starts the APIs through which clients use a member, and stops them again. */
+import { publicText } from "../base/text/public-text";
 import { Admission, withConfirmation } from "../api/admission";
 import type { MemberView } from "../api/member-view";
 import { hex16 } from "../base/ids";
@@ -63,8 +64,8 @@ export function openMetricsPort(parts: HttpApiBasics, ports: ServerPorts): void 
   const basics = httpApiBasics(parts);
   const notOpen = () =>
     ports.applyFile?.isPendingFor(parts.member) === true
-      ? "--apply-file has not been applied yet; see the log for the reason"
-      : "the client ports are not open yet";
+      ? publicText`--apply-file has not been applied yet; see the log for the reason`
+      : publicText`the client ports are not open yet`;
   const notServing = () => (serving.has(parts.member) ? basics.health.notServing?.() : notOpen());
   const health = { ...basics.health, notServing };
   ports.metrics?.open({ http: createClientHttpServer({ ...basics, health, metricsOnly: true }) });

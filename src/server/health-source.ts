@@ -1,4 +1,5 @@
 /** What the health checks and the peer port read from a member. */
+import { publicText } from "../base/text/public-text";
 import { refuse } from "../base/errors";
 import { Member } from "../member/member";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
@@ -22,14 +23,15 @@ export function healthSource(member: Member): HealthSource {
     writeStall() {
       // The other stalls fail the linearizable read, or raise NOSPACE.
       const cause = member.health.stalls.current?.cause;
-      if (cause === "log-sync") return "an fsync of the Raft log is not completing";
-      return cause === "commit" ? "the leader cannot commit" : undefined;
+      if (cause === "log-sync") return publicText`an fsync of the Raft log is not completing`;
+      return cause === "commit" ? publicText`the leader cannot commit` : undefined;
     },
     notServing() {
-      if (member.fence.reason !== undefined) return `this member is fenced: ${member.fence.reason}`;
-      return member.hasData ? undefined : "this member has not received the cluster's data yet";
+      if (member.fence.reason !== undefined)
+        return publicText`this member is fenced: its data differs from that of the majority; see the member's log`;
+      return member.hasData ? undefined : publicText`this member has not received the cluster's data yet`;
     },
-    damage: () => member.health.damage.current,
+    isDamaged: () => member.health.damage.current !== undefined,
     hasLeader: () => member.view.leader !== 0n,
     isLearner: () => member.view.isLearner,
     serializableRead: async () => readKey(),
@@ -43,6 +45,14 @@ export function healthSource(member: Member): HealthSource {
     // reports the version that it is going to propose.
     versions: () => versionsOf(member, etcdClusterVersion),
   };
+}
+
+/**
+ * Whether authentication is known to be disabled. Every client is an administrator then, so labels of metrics and
+ * /debug/vars may quote the configuration.
+ */
+export function isOpenToAll(member: Member): boolean {
+  return member.hasData && !member.calls.isStarting && !member.state.auth.enabled;
 }
 
 export function versionsOf(member: Member, undecided?: string): Versions {

@@ -43,7 +43,7 @@ import { RateLimit } from "../rest/rate-limit";
 import { RestApi } from "../rest/rest";
 import type { Gateway } from "../transport/gateway/gateway";
 import type { Admission } from "../api/admission";
-import { healthSource } from "./health-source";
+import { healthSource, isOpenToAll } from "./health-source";
 import { consoleMeter, type MeterParts, restMeter } from "./request-meter";
 import type { Services } from "./services";
 import type { AuditLog } from "../service/audit/audit-log";
@@ -91,6 +91,7 @@ export function httpApiBasics({ options, log, member, metrics }: HttpApiBasics) 
     hostWhitelist: options.hostWhitelist,
     ownNames: ownNames(options),
     hidesCommandLine: options.managed?.isSecure === true,
+    isOpenToAll: () => isOpenToAll(member),
   };
 }
 
@@ -242,7 +243,7 @@ function startBackups(member: Member, options: ServerOptions, log: Logger, metri
   const count = showBackups(
     metrics,
     () => backups.local().destinations,
-    () => member.state.auth.enabled,
+    () => !isOpenToAll(member),
   );
   const backups: Backups = new Backups({ member, clock: systemClock, log, count }, options);
   return backups;

@@ -1,7 +1,6 @@
 /** Starts a complete server: one member, and the APIs through which clients use it. */
 import { resolve } from "node:path";
 import type { ServerOptions } from "../config/server-options";
-import type { CaSecrets } from "../base/crypto/secret-ca";
 import { type Logger } from "../base/log";
 import { removedMemberError } from "../member/data-directory";
 import type { Founding } from "../member/membership/bootstrap";
@@ -23,8 +22,10 @@ import { wrapSyncs } from "../storage/disk-wrap";
 import type { KeyRing } from "../storage/encryption/key-ring";
 import { fence } from "../storage/etcd-files/fence";
 import { type DirectoryLock, lockDirectory } from "../storage/lock";
+import type { SecretFile } from "../transport/peer/cluster-secret";
 import type { PeerTransport } from "../transport/peer/options";
 import { openClientApis, openMetricsPort, type Server } from "./client-apis";
+import { isOpenToAll } from "./health-source";
 import { mayWaitForKey, openKeyRing, waitingForKey } from "./key-ring";
 import { WaitingApis } from "./waiting-apis";
 import { bootstrapIo, dialableUrls, openPeers } from "./peer-port";
@@ -67,8 +68,9 @@ export async function withHost<Result>(
   output: Logger,
   ends: Pick<ServerEnds, "progressed" | "waitingForKey">,
   run: (host: ServerHost) => Promise<Result>,
-  secrets?: CaSecrets,
+  secretFile?: SecretFile,
 ): Promise<Result> {
+  const secrets = secretFile?.cas;
   const downgrade = downgradeProblem(options);
   if (downgrade !== undefined) throw new BootstrapError(downgrade);
   const log = withRecentLines(output, () => systemClock.wallMs());
@@ -85,9 +87,9 @@ export async function withHost<Result>(
     const host = { log, disk, lock, tls, ports };
     if (opened !== undefined) return await run({ ...host, keyRing: opened });
     // Liveness probes must succeed while the member waits for the master key, because a restart would not help.
-    const waitingApis = new WaitingApis(ports, options);
+    const waitingApis = new WaitingApis(ports, options, secretFile);
     const showWait = (message: string): void => {
-      waitingApis.waiting = { check: "master_key", reason: "master-key", message };
+      waitingApis.waiting = { reason: "master-key", message };
       ends.waitingForKey?.(message);
       ends.progressed?.();
     };
@@ -207,10 +209,10 @@ export async function serveMember(
     sampleMember(metrics, member);
     showFeatures(metrics, options);
     showManaged(metrics, member.managed);
-    showEncryption(metrics, member.storage.encryption);
+    showEncryption(metrics, member.storage.encryption, () => isOpenToAll(member));
     showQuotas(metrics, member);
     showScheduling(metrics, member.scheduler);
-    tls.showIn(metrics);
+    tls.showIn(metrics, () => isOpenToAll(member));
     if (tls.client !== undefined) tls.client.memberState = member.state;
     openMetricsPort({ options, log, member, metrics }, ports);
     const ready = member.ready(options.advertiseClientUrls).then(onReady);

@@ -39,7 +39,7 @@ test("a certificate that expires within 30 days is logged once, and its days lef
   const tls = openTls(optionsOf("--listen-client-urls=https://127.0.0.1:2379", ...flags), log);
   expect(log.lines.map(({ fields }) => fields)).toEqual([{ file: soon.certFile, days: 7 }]);
   const metrics = createMetrics({ extensive: false });
-  tls.showIn(metrics);
+  tls.showIn(metrics, () => true);
   const text = await metrics.text();
   expect(text).toMatch(
     new RegExp(`keelson_certificate_expiry_days{endpoint="client",file="${soon.certFile}"} 7\\.`),

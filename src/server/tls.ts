@@ -23,7 +23,8 @@ export interface ServerTls {
   readonly sharedCa: () => ReturnType<typeof sharedCaWarning>;
   /** Makes the certificates of `--secure` valid for the member's URLs. Managed members may find theirs late. */
   cover(advertised: Advertised): void;
-  showIn(metrics: Metrics): void;
+  /** Metrics need no login, so they name files by their role unless `isOpenToAll` returns true. */
+  showIn(metrics: Metrics, isOpenToAll: () => boolean): void;
 }
 
 /** Reads all certificates. Throws an error with the name of the file when one cannot be used. */
@@ -55,6 +56,7 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
         ({ file, atMs }) => ({
           endpoint,
           file,
+          role: roleOf(file, files!.settings),
           atMs,
           days: (atMs - Date.now()) / dayMs,
         }),
@@ -92,13 +94,20 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
     expiries,
     sharedCa,
     cover,
-    showIn: (metrics) =>
+    showIn: (metrics, isOpenToAll) =>
       metrics.onScrape(() => {
         // A client certificate that is no longer in use must not keep its alert firing.
         metrics.keelson.certificateDays.clear();
-        for (const { endpoint, file, days } of expiries()) {
-          metrics.keelson.certificateDays.of(endpoint, file).set(days);
+        for (const { endpoint, file, role, days } of expiries()) {
+          metrics.keelson.certificateDays.of(endpoint, isOpenToAll() ? file : role).set(days);
         }
       }),
   };
+}
+
+/** Certificates that are issued from the cluster secret have a description instead of a path. */
+function roleOf(file: string, { certFile, trustedCaFile, outgoing }: TlsSettings): string {
+  if (file === certFile) return "the certificate file";
+  if (file === trustedCaFile) return "the CA file";
+  return file === outgoing?.certFile ? "the outgoing certificate file" : file;
 }

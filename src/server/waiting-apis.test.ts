@@ -6,11 +6,13 @@ import { bindMethods } from "../api/methods";
 import { callOnce } from "../client/test-support";
 import type { ServerOptions } from "../config/server-options";
 import { lostQuorum } from "../member/managed/managed-cluster";
+import { waitReasons } from "../member/managed/protocol";
 import { RangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { GrpcServer } from "../transport/grpc/server";
 import { bindPorts } from "../transport/listener";
 import type { ServerPorts } from "./ports";
-import { WaitingApis, type WaitingState } from "./waiting-apis";
+import type { WaitingState } from "./public-wait";
+import { WaitingApis } from "./waiting-apis";
 
 function optionsOf(effectiveFlags: Record<string, string>): ServerOptions {
   const options: Partial<ServerOptions> = { effectiveFlags, settingOrigins: { peers: "KEELSON_PEERS" } };
@@ -26,7 +28,7 @@ const deployed = {
   },
   helm: { peers: "db.prod.svc", "restore-from-file": "/etc/keelson/config/restore-from" },
 };
-const totalLoss = {
+const totalLoss: WaitingState = {
   reason: "restore",
   message:
     "/mnt/<b> contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start",
@@ -53,14 +55,14 @@ async function seenWhile(waiting: WaitingState, flags: Record<string, string>) {
 }
 
 test.each([
-  ["flags", "--restore-from='/mnt/<b>'", "--prevent-empty-start", /KEELSON_|Helm/],
+  ["flags", "--restore-from=DESTINATION", "--prevent-empty-start", /KEELSON_|Helm/],
   [
     "systemd",
-    "KEELSON_RESTORE_FROM=/mnt/<b> in /etc/keelson/keelson.env",
+    "KEELSON_RESTORE_FROM=DESTINATION in /etc/keelson/keelson.env",
     "KEELSON_PREVENT_EMPTY_START",
     /--restore|--prevent|Helm/,
   ],
-  ["helm", "restoreFrom to /mnt/<b>", "backup.preventEmptyStart", /--restore|--prevent|KEELSON_/],
+  ["helm", "restoreFrom to DESTINATION", "backup.preventEmptyStart", /--restore|--prevent|KEELSON_/],
 ] as const)(
   "after a total loss, the console gives its advice in terms of %s",
   async (kind, restore, empty, foreign) => {
@@ -70,7 +72,7 @@ test.each([
     expect(destructive).toContain(empty);
     expect(readyz).toContain(empty);
     expect(html + readyz).not.toMatch(foreign);
-    expect(html).not.toMatch(/<b>|Live/);
+    expect(html).not.toMatch(/mnt|Live/);
   },
 );
 
@@ -84,9 +86,19 @@ test("an empty member without a quorum sets the forced recovery apart", async ()
 test("waiting members with the same /readyz show the same page", async () => {
   const other = { peers: "other.svc", name: "other-0", "data-dir": "/other" };
   expect(await seenWhile(totalLoss, other)).toEqual(await seenWhile(totalLoss, deployed.flags));
-  const silent = { reason: "unreachable", message: "no response from db-2" };
+  const silent: WaitingState = { reason: "unreachable", message: "no response from db-2" };
   for (const flags of Object.values(deployed))
     expect(await seenWhile(silent, flags)).toEqual(await seenWhile(silent, other));
+});
+
+test("no reason shows its message without the cluster secret", async () => {
+  for (const reason of [...waitReasons, "master-key"] as const)
+    for (const ending of ["", totalLoss.message, lostQuorum.message]) {
+      const { html, readyz } = await seenWhile({ reason, message: `MARKER ${ending}` }, deployed.flags);
+      expect(readyz).toContain(` failed: ${reason}: `);
+      expect(readyz).toEndWith("see the member's log\n");
+      expect(html + readyz).not.toContain("MARKER");
+    }
 });
 
 test("a gRPC client waits for a member that starts, but is told why a member cannot start", async () => {
@@ -106,7 +118,7 @@ test("a gRPC client waits for a member that starts, but is told why a member can
     );
     expect((await fetch(`${url}/readyz`)).status).toBe(503);
     apis.waiting = { reason: "disk", message: "the disk is full" };
-    expect(await range()).toContain("the disk is full");
+    expect(await range()).toContain("the data directory is full");
     client.open({ grpc });
     expect(await early).toMatchObject({ count: 7n });
   } finally {

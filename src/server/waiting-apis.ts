@@ -6,7 +6,7 @@ import { randomUUID } from "node:crypto";
 import type { Duplex } from "node:stream";
 import { GrpcCode, notServingText, StoreError } from "../base/errors";
 import type { ServerOptions } from "../config/server-options";
-import { waitingAnswer } from "../console/waiting-page";
+import { type PublicWait, waitingAnswer } from "../console/waiting-page";
 import { Catalogue } from "../metrics/catalogue";
 import { exportSamples } from "../metrics/component-metrics";
 import { settingsOf } from "../metrics/measures";
@@ -17,20 +17,15 @@ import { encodeGrpcMessage } from "../transport/grpc/metadata";
 import { problemDocument, problemHeaders, problemOf } from "../api/http/problem";
 import { Http2Session } from "../transport/http2/session";
 import type { HttpServerLike } from "../transport/listener";
+import type { SecretFile } from "../transport/peer/cluster-secret";
+import { causeHeader, sealCause } from "../transport/peer/sealed-cause";
 import {
   createSingleRequestServer,
   type PageAnswer,
   type PageRequest,
 } from "../transport/peer/single-request";
 import type { ServerPorts } from "./ports";
-import { backupsNamedIn } from "./restore-from/empty-start";
-
-export interface WaitingState {
-  /** The name of the failed check in `/readyz`. Default: "membership". */
-  readonly check?: string;
-  readonly reason: string;
-  readonly message: string;
-}
+import { publicWaitOf, type WaitingState } from "./public-wait";
 
 const starting: WaitingState = { reason: "starting", message: "the member is starting" };
 /** Clients then connect again, perhaps to another member. It also bounds what an idle connection can hold. */
@@ -42,12 +37,14 @@ export class WaitingApis {
   /** Undefined while the member starts. */
   waiting: WaitingState | undefined;
   readonly #ports: ServerPorts;
+  readonly #secrets: readonly Uint8Array[];
   readonly #deployment: Deployment;
   readonly #sessions = new Set<Http2Session>();
   readonly #budget = new OutputBudget(unsentBytesMax);
   readonly #metrics = new Catalogue();
 
-  constructor(ports: ServerPorts, options: ServerOptions) {
+  constructor(ports: ServerPorts, options: ServerOptions, secrets?: SecretFile) {
+    this.#secrets = secrets?.keys ?? [];
     this.#deployment = deploymentOf(settingsOf(options));
     this.#ports = ports;
     const metrics = this.#metrics;
@@ -79,15 +76,23 @@ export class WaitingApis {
     for (const session of this.#sessions) end(session);
   }
 
-  #state(): WaitingState {
-    const state = this.waiting ?? starting;
-    return { ...state, message: inTermsOf(this.#deployment, state.message) };
+  /** Every response is made from this, so that none can quote the cause. */
+  #public(): PublicWait {
+    return publicWaitOf(this.waiting ?? starting, this.#secrets.length > 0);
+  }
+
+  #sentence(): string {
+    const { sentence, hint } = this.#public();
+    return inTermsOf(this.#deployment, `${sentence}. ${hint}`);
+  }
+
+  #sealedCause(question: string | undefined): string | undefined {
+    const cause = inTermsOf(this.#deployment, (this.waiting ?? starting).message);
+    return question && sealCause(this.#secrets, question, cause);
   }
 
   async #consolePage(request: PageRequest): Promise<PageAnswer | undefined> {
-    const destination = backupsNamedIn(this.waiting?.message ?? "");
-    const totalLoss = destination === undefined ? undefined : { destination, deployment: this.#deployment };
-    const answer = await waitingAnswer(request, { ...this.#state(), totalLoss });
+    const answer = await waitingAnswer(request, this.#public(), this.#deployment);
     if (answer === undefined) return undefined;
     const { status, headers = {}, body } = answer;
     return {
@@ -98,8 +103,7 @@ export class WaitingApis {
   }
 
   #unavailable(): StoreError {
-    const { message } = this.#state();
-    return new StoreError(GrpcCode.unavailable, notServingText + message);
+    return new StoreError(GrpcCode.unavailable, notServingText + this.#sentence());
   }
 
   #accept(socket: Duplex): void {
@@ -127,7 +131,9 @@ export class WaitingApis {
 
   async #answer(request: PageRequest, hasMetrics: boolean): Promise<PageAnswer> {
     const { method, path } = request;
-    const { check = "membership", reason, message } = this.#state();
+    const { reason } = this.#public();
+    const check = reason === "master-key" ? "master_key" : "membership";
+    const message = this.#sentence();
     const error = this.#unavailable();
     if (/^\/livez(?:\/|$)/.test(path)) return page(200, "ok\n");
     if (/^\/readyz(?:\/|$)/.test(path)) return page(503, `[-]${check} failed: ${reason}: ${message}\n`);
@@ -139,7 +145,9 @@ export class WaitingApis {
       return page(503, JSON.stringify({ code: error.code, message: error.message }), "application/json");
     if (!path.startsWith("/api/"))
       return (await this.#consolePage(request)) ?? page(503, `${error.message}\n`);
-    const problem = problemOf(error);
+    const problem = problemOf(error, {
+      more: { sealedCause: this.#sealedCause(request.header(causeHeader)) },
+    });
     const body = JSON.stringify(
       problemDocument(problem, randomUUID(), method !== "GET" && method !== "HEAD"),
     );

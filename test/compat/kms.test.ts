@@ -9,6 +9,7 @@ import { type ClusterMember, startCluster } from "../tools/cluster";
 import { KmsPlugin } from "../tools/kms";
 import { readiness, startManagedCluster, waitsWith } from "../tools/managed-cluster";
 import { RestoreClient } from "../tools/restores";
+import { logs } from "../tools/secure-cluster";
 import { keelsonCommand, scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 
@@ -155,7 +156,8 @@ test("a member changes from a command to a KMS, to another KMS and to a file", a
     expect(await refusal("--encryption-key-command=echo password")).toContain("invalid key");
     // Without its key, the member must not continue to write unencrypted data.
     await member.launch({ flags: [`--encryption-key-command=${command}`] });
-    await waitsWith(member, "the command exited with code 1");
+    await waitsWith(member, "waiting for the master key");
+    await logs(member, "the command exited with code 1");
     writeFileSync(gate, "");
     await until("it is ready", async () => (await readiness(member)) === "ok");
     await untilAll(member, { state: "encrypted", masterKeyId: keyId });

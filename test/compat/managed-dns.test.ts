@@ -11,6 +11,7 @@ import { newSecretFile, readiness } from "../tools/managed-cluster";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 
+const secretFile = newSecretFile();
 const names = ["db-0", "db-1", "db-2"];
 
 /** Starts a member on an empty volume. `files` is mounted at /files. */
@@ -36,7 +37,7 @@ function startMember(host: Host, files: string, flags: readonly string[]): Conta
 function says({ hostname, address }: Host, text: string): Promise<void> {
   const clientUrl = `http://${address}:2379`;
   return until(`${hostname} says "${text}"`, async () => {
-    const body = await readiness({ clientUrl });
+    const body = await readiness({ clientUrl, secretFile });
     return text === "ok" ? body === text : body.includes(text);
   });
 }
@@ -64,7 +65,7 @@ isolatedTest(
     const records: { name: string; port: number }[] = [];
     const network = await startNetwork({ addresses, services: { [service]: records } });
     const files = scratchDir("files");
-    copyFileSync(newSecretFile(), join(files, "secret"));
+    copyFileSync(secretFile, join(files, "secret"));
     const flags = [`--peers=srv:${service}`, "--cluster-secret-file=/files/secret"];
     const hosts: Host[] = [];
     for (const hostname of names) hosts.push(await network.addHost({ hostname }));
@@ -115,8 +116,9 @@ isolatedTest(import.meta.path, "one DNS name, and peer certificates that have no
     "--peer-key-file=/files/peer.key",
     "--peer-trusted-ca-file=/files/ca.crt",
   ];
-  for (const host of hosts) startMember(host, files, ["--peers=cluster.test", ...tls]);
-  for (const host of hosts) await says(host, "DNS record not found");
+  const members = hosts.map((host) => startMember(host, files, ["--peers=cluster.test", ...tls]));
+  for (const member of members)
+    await until("it has asked DNS", () => member.logs().includes("DNS record not found"));
   addresses["cluster.test"] = hosts.map(({ address }) => address);
   for (const host of hosts) await says(host, "ok");
   expect(await membersAt(hosts[0]!)).toEqual(

@@ -40,7 +40,7 @@ test("a waiting member is alive, says why it is not ready, keeps systemd waiting
   });
   const why = `no response from ${absent.peerUrl}`;
   await waitsWith(member, why);
-  const says = expect.stringContaining(why);
+  const says = expect.stringContaining("a peer is unreachable, or rejects this member. For details, see");
   for (const url of [member.clientUrl, metricsUrl]) {
     expect(await page(`${url}/livez`)).toEqual([200, "ok\n"]);
     expect(await page(`${url}/readyz`)).toEqual([503, says]);
@@ -66,7 +66,11 @@ test("a waiting member is alive, says why it is not ready, keeps systemd waiting
   for (let next = await systemd.next(); next !== undefined; next = await systemd.next(50)) told.push(next);
   systemd.close();
   expect(told).toEqual(
-    expect.arrayContaining([expect.stringMatching(/^EXTEND_TIMEOUT_USEC=/), says, "STOPPING=1"]),
+    expect.arrayContaining([
+      expect.stringMatching(/^EXTEND_TIMEOUT_USEC=/),
+      expect.stringContaining(why),
+      "STOPPING=1",
+    ]),
   );
   expect(told).not.toContain("READY=1");
   expect(member.server!.log().split(why)).toHaveLength(2);

@@ -76,7 +76,7 @@ isolatedTest(
     await says(page, "main", "Erase the data, secrets and settings on db-3");
     expect(await page.locator("main").textContent()).not.toContain("--peers");
     expect(await findingsInEveryLook(page)).toEqual([]);
-    await prints(`curl -s --cacert ${caFile} https://db-2:2379/readyz`, "keelson managed add db-2");
+    await prints(`keelson status ${secret} --endpoints db-2 2>&1 || :`, "keelson managed add db-2");
 
     await on("db-4").stop();
     await on("db-4").run("rm -r ./*");

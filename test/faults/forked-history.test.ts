@@ -63,8 +63,9 @@ test("an unmanaged member refuses clients, and the status names it", async () =>
   const { first, newest } = await fork(cluster, (member) => member.launch());
   await newest.launch();
   await until("it says why it is not ready", async () =>
-    (await readiness(newest)).includes("is fenced: its log"),
+    (await readiness(newest)).includes("is fenced: its data differs"),
   );
+  expect(newest.server!.log()).toContain("its log");
   const refused = await fetch(`${newest.clientUrl}/v3/kv/range`, {
     method: "POST",
     body: JSON.stringify({ key: btoa("key"), serializable: true }),

@@ -2,6 +2,9 @@
 import { randomBytes } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { RestClient } from "../../src/client/rest-client";
+import { readSecretFile } from "../../src/transport/peer/cluster-secret";
+import { askCause } from "../../src/transport/peer/sealed-cause";
 import { Cluster, type ClusterMember, listed, type StartOptions } from "./cluster";
 import { scratchDir, type Server } from "./server";
 import { until } from "./until";
@@ -73,20 +76,35 @@ export class ManagedCluster extends Cluster {
   }
 }
 
-/** The body of `/readyz`: "ok", or the reason why not. Empty if the member does not answer. */
-export async function readiness({ clientUrl }: Pick<ClusterMember, "clientUrl">): Promise<string> {
+/**
+ * The body of `/readyz`: "ok", or the reason why not. Empty if the member does not answer. If it waits and has a cluster
+ * secret, the fixed sentence is replaced with the cause that `keelson status` would show.
+ */
+export async function readiness({
+  clientUrl,
+  server,
+  secretFile = server?.command.findLast((word) => word.startsWith("--cluster-secret-file="))?.split("=")[1],
+}: Pick<ClusterMember, "clientUrl"> & {
+  server?: Server | undefined;
+  secretFile?: string | undefined;
+}): Promise<string> {
   // Callers poll, and each check costs the member a linearizable read.
   await Bun.sleep(50);
+  const timeoutMs = 10_000;
   try {
-    return (
-      await (await fetch(`${clientUrl}/readyz`, { signal: AbortSignal.timeout(10_000) })).text()
-    ).trim();
+    const answer = await fetch(`${clientUrl}/readyz`, { signal: AbortSignal.timeout(timeoutMs) });
+    const text = (await answer.text()).trim();
+    const head = /^\[-\]\w+ failed: [\w-]+: (?=.*keelson status with)/.exec(text)?.[0];
+    if (head === undefined || secretFile === undefined) return text;
+    const client = new RestClient(clientUrl, { authorization: undefined, tls: undefined, timeoutMs });
+    const cause = await askCause(client, readSecretFile(secretFile, false).keys);
+    return head + (cause ?? "");
   } catch {
     return "";
   }
 }
 
-/** Waits until `/readyz` gives a reason that contains `text`. */
+/** Waits until {@link readiness} gives a reason that contains `text`. */
 export function waitsWith(member: ClusterMember, text: string): Promise<void> {
   return until(`${member.name} waits with "${text}"`, async () => (await readiness(member)).includes(text));
 }

@@ -16,7 +16,7 @@ export function readRandomSecrets(path: string, content?: Uint8Array): CaSecrets
     const lines = secretLinesOf(textOf(content ?? readSmallFile(path)));
     if (lines.length === 0) throw new Error(`the file is empty or has only comments; ${advice}`);
     return lines.map((line, at) => {
-      const bytes = decode(line.trim());
+      const bytes = decodeSecret(line.trim());
       if (bytes !== undefined && looksRandom(bytes)) return bytes;
       const which = lines.length === 1 ? "the secret" : `secret ${at + 1}`;
       // Check for a damaged copy first: generating a new secret would cut this member off from the others.
@@ -43,7 +43,7 @@ function textOf(content: Uint8Array): string {
   return readSavedText(content);
 }
 
-function decode(text: string): Uint8Array | undefined {
+export function decodeSecret(text: string): Uint8Array | undefined {
   if (/^[\da-f]{64}$/i.test(text)) return Uint8Array.fromHex(text);
   return /^[\w+/-]{43}=$/.test(text) ? Buffer.from(text, "base64") : undefined;
 }

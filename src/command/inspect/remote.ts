@@ -1,9 +1,11 @@
 /** Asks the REST API of a cluster, at whichever endpoint answers. */
 import type { ClientOptions } from "../../client/grpc-client";
 import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
-import { refusals } from "../../base/errors";
+import { messageOf, notServingText, refusals } from "../../base/errors";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { canWrite } from "../../service/status/verdict-types";
+import { askCause } from "../../transport/peer/sealed-cause";
+import { readSecretFile } from "../../transport/peer/cluster-secret";
 import { inPlace } from "../../config/bad-usage";
 import {
   authorizationOf,
@@ -39,12 +41,14 @@ export interface Survey {
 export class Remote {
   /** The endpoint whose answer was used for the previous request. */
   #preferred: string | undefined;
+  #secrets: readonly Uint8Array[] | undefined;
   readonly #closed = new AbortController();
 
   constructor(
     readonly options: ClientOptions,
     private readonly timeoutMs: number,
     private readonly isTimeoutFixed: boolean,
+    private readonly secretFile?: string,
   ) {}
 
   static async of(flags: ValuesOf<typeof remoteFlags>): Promise<Remote> {
@@ -55,7 +59,8 @@ export class Remote {
     // The variable is often set for all commands, so it does not shorten the slow requests.
     const isFixed = flags.commandTimeout !== undefined;
     const options = await readConnection(flags, process.env, complain);
-    return new Remote(options, timeoutMs, isFixed);
+    const secretFile = flags.clusterSecretFile ?? variableOf("cluster-secret-file", process.env)?.text;
+    return new Remote(options, timeoutMs, isFixed, secretFile);
   }
 
   /** Ends the requests that are under way. */
@@ -119,7 +124,20 @@ export class Remote {
         throw new Failure(exitCodes.down, `${endpoint}: ${reason}`);
       });
     if (Array.isArray(response.body?.members)) return response.body as Answer;
-    throw new Failure(exitCodes.attention, `${endpoint}: ${refusalOf(response)}`);
+    const refusal = refusalOf(response);
+    const cause = refusal.startsWith(notServingText)
+      ? await this.#causeAt(endpoint).catch(messageOf)
+      : undefined;
+    throw new Failure(exitCodes.attention, `${endpoint}: ${cause ?? refusal}`);
+  }
+
+  /** Why a member waits. It tells that only to holders of the cluster secret. */
+  async #causeAt(endpoint: string): Promise<string | undefined> {
+    if (!this.secretFile) return undefined;
+    // The file may be a pipe, so it is read only once.
+    this.#secrets ??= this.options.tls?.secrets ?? readSecretFile(this.secretFile, false).keys;
+    const cause = await askCause(this.clientOf(endpoint), this.#secrets);
+    return cause && notServingText + cause;
   }
 }
 

@@ -60,15 +60,14 @@ export async function runManagedServer(
   events: ManagedEvents,
 ): Promise<void> {
   const secrets = secretsOf(managed, output);
-  const cas = secrets?.cas;
-  await awaitWritableDirectories(options, output, cas, (message) => {
+  await awaitWritableDirectories(options, output, secrets, (message) => {
     events.waiting(message);
     events.progressed?.();
   });
   const run = async (host: ServerHost): Promise<void> => {
     const problem = peerAuthenticationProblem(options, host.tls.sharedCa() !== undefined);
     if (problem !== undefined) throw new BootstrapError(problem);
-    const waitingApis = host.waitingApis ?? new WaitingApis(host.ports, options);
+    const waitingApis = host.waitingApis ?? new WaitingApis(host.ports, options, secrets);
     waitingApis.open();
     await handleOtherData(options, host, events);
     if (managed.isSecure) rememberSecure(options, host);
@@ -77,7 +76,7 @@ export async function runManagedServer(
     );
     await new ManagedServer(options, host, events, waitingApis, { managed, secrets, restoreIo }).run();
   };
-  await withHost(options, output, events, run, cas);
+  await withHost(options, output, events, run, secrets);
 }
 
 function rememberSecure({ dataDirectory }: ServerOptions, { disk, log }: ServerHost): void {

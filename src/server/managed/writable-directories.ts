@@ -1,11 +1,11 @@
 /** Waits until the directories of a managed member can be written. A volume may be mounted or handed over late. */
 import { accessSync, constants } from "node:fs";
-import type { CaSecrets } from "../../base/crypto/secret-ca";
 import { messageOf } from "../../base/errors";
 import type { Logger } from "../../base/log";
 import type { ServerOptions } from "../../config/server-options";
 import { systemDisk } from "../../storage/disk";
 import { lockDirectory } from "../../storage/lock";
+import type { SecretFile } from "../../transport/peer/cluster-secret";
 import { bindServerPorts } from "../ports";
 import { openTls } from "../tls";
 import { WaitingApis } from "../waiting-apis";
@@ -33,19 +33,18 @@ function problemOf({ dataDirectory, walDirectory = dataDirectory }: ServerOption
 export async function awaitWritableDirectories(
   options: ServerOptions,
   log: Logger,
-  secrets: CaSecrets | undefined,
+  secrets: SecretFile | undefined,
   waiting: (message: string) => void,
 ): Promise<void> {
   let message = problemOf(options);
   if (message === undefined) return;
-  const ports = await (async () => bindServerPorts(options, log, openTls(options, log, secrets)))().catch(
-    (error: unknown) => {
-      // Self-signed certificates are stored in the data directory.
-      if (options.clientTls === undefined && options.peerTls === undefined) throw error;
-      log.warn("cannot answer probes while waiting for the data directory", { error: messageOf(error) });
-    },
-  );
-  const apis = ports ? new WaitingApis(ports, options) : undefined;
+  const ports = await (async () =>
+    bindServerPorts(options, log, openTls(options, log, secrets?.cas)))().catch((error: unknown) => {
+    // Self-signed certificates are stored in the data directory.
+    if (options.clientTls === undefined && options.peerTls === undefined) throw error;
+    log.warn("cannot answer probes while waiting for the data directory", { error: messageOf(error) });
+  });
+  const apis = ports ? new WaitingApis(ports, options, secrets) : undefined;
   apis?.open();
   try {
     for (let logged = ""; message !== undefined; message = problemOf(options)) {

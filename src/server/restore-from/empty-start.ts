@@ -1,5 +1,6 @@
 /** `--prevent-empty-start`. After a total loss, members often restart before anybody can ask for a restore. */
 import { basename, dirname, resolve } from "node:path";
+import { publicText } from "../../base/text/public-text";
 import { parseFileName } from "../../destination/destination";
 import { openStore } from "../../destination/open-store";
 import type { Store } from "../../destination/store";
@@ -11,13 +12,7 @@ const recheckMs = 5_000;
 /** The systemd unit of release 0.3.0 names this directory, but does not create it. */
 const unitDestination = "/var/backups/keelson";
 
-const containsBackups =
-  " contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start";
-
-/** The destination, if `message` says that the members wait because it contains backups. */
-export function backupsNamedIn(message: string): string | undefined {
-  return message.endsWith(containsBackups) ? message.slice(0, -containsBackups.length) : undefined;
-}
+export const containsBackups = publicText` contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start`;
 
 type Options = Pick<ServerOptions, "preventEmptyStart" | "s3" | "dataDirectory">;
 

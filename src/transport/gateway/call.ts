@@ -1,15 +1,14 @@
 /** What unary and streaming calls over HTTP/1.1 have in common: metadata, limits and the final status. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { DescMethod } from "@bufbuild/protobuf";
 import { InvariantError } from "../../base/assert";
 import { GrpcCode, StoreError } from "../../base/errors";
 import { grpcOverheadBytes } from "../../base/limits";
 import type { Logger } from "../../base/log";
 import type { ClientMetadata } from "../../api/admission";
-import { RpcCall, type RpcCore } from "../../api/rpc-call";
+import { RpcCall, type RpcCore, unexpectedError } from "../../api/rpc-call";
 import { certificateOf } from "../http/access/admin-access";
 import { type Caller, type Credentials, tokenIn, unauthenticated } from "../../api/caller";
-import type { BoundMethod } from "../../api/methods";
+import type { BoundMethod, Method } from "../../api/methods";
 import { httpStatus, metadataOf, parseGatewayTimeout } from "./headers";
 import { JsonSyntaxError } from "./json-scanner";
 import { remoteAddress } from "../remote-address";
@@ -64,13 +63,13 @@ export function writeError(response: ServerResponse, error: StoreError, wrap = f
 }
 
 /** Converts whatever was thrown to the status for the client. Logs it if it is unexpected. */
-function statusOf(error: unknown, core: GatewayCore, method: DescMethod): StoreError {
+function statusOf(error: unknown, core: GatewayCore, row: Method): StoreError {
   if (error instanceof StoreError) return error;
   if (error instanceof JsonSyntaxError) return new StoreError(GrpcCode.invalidArgument, error.message);
   const problem = error instanceof Error ? error : new Error(String(error));
-  core.log.error("a gateway call failed unexpectedly", { method: method.name, error: problem });
+  core.log.error("a gateway call failed unexpectedly", { method: row.desc.name, error: problem });
   if (problem instanceof InvariantError) core.onFatal(problem);
-  return new StoreError(GrpcCode.unknown, problem.message, false);
+  return unexpectedError(problem, row);
 }
 
 export abstract class GatewayCall extends RpcCall<GatewayCore> implements ClientMetadata, Credentials {
@@ -171,7 +170,7 @@ export abstract class GatewayCall extends RpcCall<GatewayCore> implements Client
   protected abstract writeFailure(status: StoreError): void;
 
   protected statusOf(error: unknown): StoreError {
-    return statusOf(error, this.core, this.method);
+    return statusOf(error, this.core, this.row);
   }
 
   protected fail(error: unknown): void {

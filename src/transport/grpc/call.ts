@@ -4,7 +4,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { InvariantError } from "../../base/assert";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import type { Answer } from "../../api/call";
-import { RpcCall } from "../../api/rpc-call";
+import { RpcCall, unexpectedError } from "../../api/rpc-call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import type { Http2Session } from "../http2/session";
 import type { HeaderList, Http2Stream, StreamReceiver } from "../http2/stream";
@@ -209,7 +209,7 @@ export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamRece
     }
     const text = messageOf(error);
     this.core.settings.log("error", "a handler failed", { method: this.row.path, error: text });
-    this.fail(new StoreError(GrpcCode.unknown, text, false));
+    this.fail(unexpectedError(error, this.row));
   }
 
   protected fail(status: StoreError): void {

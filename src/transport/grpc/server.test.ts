@@ -3,7 +3,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import * as grpc from "@grpc/grpc-js";
 import { InvariantError } from "../../base/assert";
 import { unreadResponses } from "../../base/byte-budget";
-import { GrpcCode, refusals, refuse } from "../../base/errors";
+import { GrpcCode, refusals, refuse, StoreError } from "../../base/errors";
 import type { PutRequest, RangeRequest, WatchRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import {
   PutRequestSchema,
@@ -39,7 +39,8 @@ class Kv {
   range(request: RangeRequest): ReturnType<Kv["answer"]> | EncodedMessage {
     const key = Buffer.from(request.key).toString();
     if (key === "") throw refuse("emptyKey");
-    if (key === "ütf") throw new Error("käputt: 100%\n");
+    if (key === "ütf") throw new StoreError(GrpcCode.unknown, "käputt: 100%\n");
+    if (key === "unexpected") throw new Error("cannot open /secret/path");
     if (key === "invariant") throw new InvariantError("impossible");
     if (key === "large") {
       // One field of 16 MiB in chunks of 256 KiB.
@@ -171,7 +172,14 @@ describe("unary calls", () => {
     });
   });
 
-  test("return any other error as Unknown with its message, including UTF-8 and control characters", async () => {
+  test("return any other error as Unknown, without its message", async () => {
+    expect(await unary(rangePath, keyed("unexpected"))).toMatchObject({
+      code: GrpcCode.unknown,
+      text: "keelson: internal error; see the member's log",
+    });
+  });
+
+  test("return a message with UTF-8 and control characters", async () => {
     expect(await unary(rangePath, keyed("ütf"))).toMatchObject({
       code: GrpcCode.unknown,
       text: "käputt: 100%\n",

@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, spyOn, test } from "b
 import { Duplex } from "node:stream";
 import { gunzipSync } from "node:zlib";
 import { create } from "@bufbuild/protobuf";
+import { refuse } from "../../base/errors";
 import { LeaseKeepAliveResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { hostName } from "./access/browser-access";
 import { MetricsPage, shownCommandLine } from "./monitoring/pages";
@@ -58,7 +59,10 @@ describe("/health", () => {
     expect((await get("/health")).body).toBe('{"health":"false","reason":"RAFT NO LEADER"}\n');
     expect((await get("/health?serializable=true")).status).toBe(200);
     httpServer.health.leader = true;
-    httpServer.health.read = () => Promise.reject(new Error("etcdserver: request timed out"));
+    httpServer.health.read = () => Promise.reject(new Error("cannot open /secret/path"));
+    for (const path of ["/health", "/readyz?verbose", "/readyz/in_sync"])
+      expect((await get(path)).body).toMatch(/^(?![^]*secret)[^]*see the member's log/);
+    httpServer.health.read = () => Promise.reject(refuse("timeout"));
     expect((await get("/health")).body).toBe(
       '{"health":"false","reason":"RANGE ERROR:etcdserver: request timed out"}\n',
     );

@@ -37,6 +37,8 @@ export interface ClientHttpServerOptions {
   readonly metricsOnly?: boolean;
   /** Removes /debug/vars, which needs no login. */
   readonly hidesCommandLine?: boolean;
+  /** Unless this returns true, /debug/vars omits the arguments. */
+  readonly isOpenToAll?: () => boolean;
   /**
    * etcd's --cors: origins whose pages may call this server; "*"
    * allows all. Default: only this server's own pages.
@@ -68,9 +70,9 @@ interface ClientHttpServer {
 
 /** Creates the HTTP/1.1 server. It does not listen itself: a listener passes connections to it. */
 export function createClientHttpServer(options: ClientHttpServerOptions): ClientHttpServer {
-  const { gateway, health, metrics, log, metricsOnly = false, healthTimeoutMs = 7_000 } = options;
-  const { waiting = new WaitingAnswers(), hidesCommandLine = false } = options;
-  const pages = createPages({ health, metrics, log, healthTimeoutMs, metricsOnly, hidesCommandLine });
+  const { gateway, metrics, log, metricsOnly = false, healthTimeoutMs = 7_000 } = options;
+  const { waiting = new WaitingAnswers() } = options;
+  const pages = createPages({ ...options, healthTimeoutMs, metricsOnly });
   const access = new BrowserAccess({
     cors: options.cors ?? (metricsOnly ? ["*"] : undefined),
     hostWhitelist: options.hostWhitelist ?? (metricsOnly ? ["*"] : undefined),

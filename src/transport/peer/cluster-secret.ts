@@ -1,7 +1,7 @@
 /** The secret that the members of a managed cluster share (`--cluster-secret-file`). */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { utf8Text } from "../../base/bytes";
-import { readRandomSecrets } from "../../base/crypto/random-secrets";
+import { decodeSecret, readRandomSecrets } from "../../base/crypto/random-secrets";
 import type { CaSecrets } from "../../base/crypto/secret-ca";
 import { messageOf } from "../../base/errors";
 import { pasteMistakeOf } from "../../base/files/paste-mistakes";
@@ -51,6 +51,8 @@ export interface SecretFile {
   readonly proofs: readonly Secret[];
   /** Identifies each secret to the other members. Keep the ids confidential: they would allow offline guessing. */
   readonly ids: string[];
+  /** The bytes of each secret, for `sealed-cause.ts`. They equal `cas`, if that is set. */
+  readonly keys: readonly Uint8Array[];
   /** Set for `--secure`. */
   readonly cas: CaSecrets | undefined;
 }
@@ -62,7 +64,9 @@ export function readSecretFile(path: string, isSecure: boolean, warn?: Warn): Se
   const proofs = naming(path, () => proofsIn(path, content, warn));
   const idOf = (line: string): string =>
     createHmac("sha256", line).update("keelson secret id").digest("hex").slice(0, 16);
-  return { cas, proofs, ids: secretsIn(content).map(idOf) };
+  const lines = secretsIn(content);
+  const keys = lines.map((line) => decodeSecret(line) ?? Buffer.from(line, "latin1"));
+  return { cas, proofs, keys, ids: lines.map(idOf) };
 }
 
 function naming<Result>(path: string, read: () => Result): Result {

@@ -136,7 +136,8 @@ async function recoverFromTotalLoss({ on, run, copy, untilSucceeds }: Operator):
     rmSync(join(on(name).root, "var/lib/keelson"), { recursive: true });
     await on(name).boot();
   }
-  await untilSucceeds("curl -s http://db-1:2381/readyz | grep /var/backups/keelson");
+  await untilSucceeds("curl -s http://db-1:2381/readyz | grep 'contains backups'");
+  expect(on("db-1").log()).toContain("/var/backups/keelson contains backups");
   await copy("key.txt", names.slice(1));
   const flags = `--restore-from /var/backups/keelson ${quoted("restore", "--restore-identity-file key.txt")}`;
   for (const name of names) await on(name).answer(`${install} -- ${flags}`);

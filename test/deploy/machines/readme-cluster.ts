@@ -121,7 +121,14 @@ export class ReadmeCluster {
   }
 
   untilWaiting(name: string, text: string): Promise<void> {
-    return eventually(async () => expect(await this.get(name, "/readyz"), name).toContain(text));
+    return eventually(async () => expect(await this.statusAt(name), name).toContain(text));
+  }
+
+  /** What `keelson status` prints for this endpoint alone. */
+  statusAt(name: string): Promise<string> {
+    return this.admin.run(
+      `keelson status --cluster-secret-file cluster.secret --endpoints ${urlOf(name)} 2>&1 || :`,
+    );
   }
 
   /** Waits until the status is healthy and every member has compared its settings and peers. No command may warn about them. */

@@ -80,7 +80,7 @@ async function replaceAll(cluster: ReadmeCluster): Promise<void> {
   for (const name of founders) await cluster.untilWaiting(name, "was removed by an operator");
   expect(await expectSettled(successors)).toEqual(ids);
   for (const name of founders) {
-    expect(await cluster.get(name, "/readyz")).toContain("was removed by an operator");
+    expect(await cluster.statusAt(name)).toContain("was removed by an operator");
     expect(await cluster.on(name).run("ls ./*.keelson")).not.toContain("state-");
   }
 

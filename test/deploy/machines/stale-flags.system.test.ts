@@ -140,9 +140,10 @@ machineTest(
       expect(answer).toMatch(/^ok$|was removed/m);
       return answer;
     });
-    expect(state).toContain("was removed by an operator");
+    expect(state).toContain("was removed");
+    await cluster.untilWaiting("db-1", "was removed by an operator");
     await cluster.expectHealthyWithoutWarning();
-    expect(await cluster.get("db-1", "/api/v1/kv/greeting")).toContain("was removed by an operator");
+    expect(await cluster.get("db-1", "/api/v1/kv/greeting")).toContain("was removed from the cluster");
     expect(await cluster.get("db-2", "/api/v1/kv/greeting")).toBe("hello");
     expect(await cluster.on("db-1").run("ls ./*.keelson")).not.toContain("state-");
     expect(advice).toMatch(/second cluster.*--peers \S*db-1\S+db-2\S+db-3\S+db-4\S* --cluster-size 4/);

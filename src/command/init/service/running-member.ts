@@ -8,6 +8,8 @@ import { fetchMember } from "../../../client/direct-fetch";
 import type { ClientOptions } from "../../../client/grpc-client";
 import type { ServerOptions } from "../../../config/server-options";
 import { isLocked, lockFileName } from "../../../storage/lock";
+import { readSecretFile } from "../../../transport/peer/cluster-secret";
+import { askCause } from "../../../transport/peer/sealed-cause";
 import { endpointOf, tlsToItself } from "../../health";
 import { Remote } from "../../inspect/remote";
 import { askSafeToStop } from "../../inspect/safe-to-stop";
@@ -123,7 +125,11 @@ export async function readinessOf(options: ServerOptions): Promise<Readiness> {
     const signal = AbortSignal.timeout(timeoutMs);
     const answer = await fetchMember(endpoint, "/readyz/in_sync", { signal }, tlsToItself(options));
     const reason = (await answer.text()).replaceAll(/^\[-\]\w+ failed: |^\[\+\].*/gm, "").trim();
-    return answer.ok ? { state: "in sync", reason: "" } : { state: "waiting", reason };
+    if (answer.ok) return { state: "in sync", reason: "" };
+    const secretFile = options.managed?.secretFile;
+    const secrets = secretFile === undefined ? [] : readSecretFile(secretFile, false).keys;
+    const client = new Remote({ endpoints: [endpoint], tls: tlsToItself(options) }, timeoutMs, true);
+    return { state: "waiting", reason: (await askCause(client.clientOf(endpoint), secrets)) ?? reason };
   } catch (error) {
     return { state: "unreachable", reason: connectionProblem(error, endpoint) };
   }

@@ -5,7 +5,7 @@ import { Rejection } from "./token-text";
 
 const valueCharactersMax = 80;
 
-export class Mismatch extends Rejection {
+export class Mismatch extends Rejection<"no rule matches"> {
   /** The short form, for the audit log. */
   readonly summary: string;
 

@@ -1,5 +1,6 @@
 /** What can be told about a token before it is verified. */
 import { tokenCharactersMax } from "../../../base/limits";
+import type { Literal } from "../../../base/text/public-text";
 
 export type Claims = Readonly<Record<string, unknown>>;
 
@@ -43,12 +44,12 @@ export function otherPurposeOf(header: Claims, claims: Claims): string | undefin
   return Object.keys(claims["events"] ?? {}).find((name) => name.includes(":"));
 }
 
-/** Why a token or a sign-in is not accepted. The message is one of a fixed set; `details` may quote claims. */
-export class Rejection extends Error {
+/** Why a token or a sign-in is not accepted. The sign-in page shows the message; `details` may quote claims. */
+export class Rejection<Reason extends string = string> extends Error {
   override readonly name = "Rejection";
 
   constructor(
-    reason: string,
+    reason: Literal<Reason>,
     readonly details: Readonly<Record<string, unknown>> = {},
   ) {
     super(reason);
@@ -56,4 +57,4 @@ export class Rejection extends Error {
 }
 
 /** The provider rejected the requested scopes, and the sign-in can be retried with others. */
-export class ScopesRefused extends Rejection {}
+export class ScopesRefused<Reason extends string> extends Rejection<Reason> {}

@@ -46,7 +46,7 @@ export async function verifySigned(
       return { claims: (await jwtVerify(token, jwk as JWK, options)).payload, key };
     } catch (error) {
       // Claims are checked after the signature. Any other error means that this key did not sign the token.
-      const { code, claim, payload } = error as { code?: string; claim?: string; payload: Claims };
+      const { code, claim, payload } = error as { code?: string; claim?: CheckedClaim; payload: Claims };
       if (code === "ERR_JWT_EXPIRED") throw expired(payload);
       if (claim !== undefined)
         throw new Rejection(`the claim ${claim} is missing or invalid`, { [claim]: payload[claim] });
@@ -58,4 +58,5 @@ export async function verifySigned(
   throw new Rejection("the signature is invalid", { kid });
 }
 
+type CheckedClaim = "iss" | "aud" | "sub" | "exp" | "nbf" | "iat";
 const expired = ({ sub, exp }: Claims): Rejection => new Rejection("the token has expired", { sub, exp });

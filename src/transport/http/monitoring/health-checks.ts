@@ -4,7 +4,8 @@ import { OncePerMinute } from "../../../base/log";
 import type { Metrics } from "../../../metrics/metrics";
 import { freezeMemberId } from "../../../base/domain/migration-freeze";
 import type { Alarm, HealthSource } from "./health-source";
-import { messageOf } from "../../../base/errors";
+import { messageOf, publicMessageOf } from "../../../base/errors";
+import { PublicError, type PublicText, publicText } from "../../../base/text/public-text";
 
 /** An answer to the client. */
 export interface Reply {
@@ -45,17 +46,18 @@ export type CheckType = keyof typeof checksOf;
 const writeCheck = "write_progress";
 /** Another such check. It cannot be excluded. */
 const servingCheck = "serving";
+const damage = publicText`the state database is damaged; see the member's log`;
 
 /** Says that CORRUPT does not mean corruption, if a migration has raised the only such alarm. */
-function freezeNote(alarms: readonly Alarm[]): string {
+function freezeNote(alarms: readonly Alarm[]): PublicText {
   const isFreeze = alarms.every(({ type, memberId }) => type !== "CORRUPT" || memberId === freezeMemberId);
-  return isFreeze ? " (frozen by a migration; the data is intact)" : "";
+  return isFreeze ? publicText` (frozen by a migration; the data is intact)` : publicText``;
 }
 
 /** Waits for a read. Rejects when it takes too long, so that a health probe always gets an answer. */
 function within(timeoutMs: number, read: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error("context deadline exceeded")), timeoutMs);
+    const timer = setTimeout(() => reject(new PublicError(publicText`context deadline exceeded`)), timeoutMs);
     read.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
@@ -72,15 +74,14 @@ export class HealthChecks {
   ) {
     this.#checks = {
       data_corruption: async () => {
-        const damage = source.damage?.();
-        if (damage !== undefined) throw new Error(damage);
+        if (source.isDamaged?.() === true) throw new PublicError(damage);
         if (source.alarms().some((alarm) => alarm.type === "CORRUPT"))
-          throw new Error(`alarm activated: CORRUPT${freezeNote(source.alarms())}`);
+          throw new PublicError(publicText`alarm activated: CORRUPT${freezeNote(source.alarms())}`);
       },
       serializable_read: () => within(timeoutMs, source.serializableRead()),
       linearizable_read: () => within(timeoutMs, source.linearizableRead()),
       non_learner: async () => {
-        if (source.isLearner()) throw new Error("not supported for learner");
+        if (source.isLearner()) throw new PublicError(publicText`not supported for learner`);
       },
       // The check gives its own reason when the time is up, so it gets a little longer.
       in_sync: () => within(1.1 * timeoutMs, source.inSync?.(timeoutMs) ?? source.linearizableRead()),
@@ -114,7 +115,7 @@ export class HealthChecks {
           this.#warn("cannot exclude unknown health check", { type, name });
       }
     }
-    const results: (readonly [string, string | undefined])[] = await Promise.all(
+    const results: (readonly [string, PublicText | undefined])[] = await Promise.all(
       chosen.map(async (name) => [name, await this.#result(type, name)] as const),
     );
     const checksWrites = type === "readyz" && only === undefined && !excluded.has(writeCheck);
@@ -133,23 +134,23 @@ export class HealthChecks {
     return textReply(200, query.has("verbose") ? `${lines}ok` : "ok");
   }
 
-  async #unhealthy(query: URLSearchParams): Promise<string> {
+  async #unhealthy(query: URLSearchParams): Promise<PublicText> {
     const excluded = new Set(query.getAll("exclude"));
     for (const alarm of this.source.alarms()) {
       if (excluded.has(alarm.type)) continue;
-      if (alarm.type === "CORRUPT") return `ALARM CORRUPT${freezeNote(this.source.alarms())}`;
-      return `ALARM ${alarm.type === "NOSPACE" ? alarm.type : "UNKNOWN"}`;
+      if (alarm.type === "CORRUPT") return publicText`ALARM CORRUPT${freezeNote(this.source.alarms())}`;
+      return alarm.type === "NOSPACE" ? publicText`ALARM NOSPACE` : publicText`ALARM UNKNOWN`;
     }
-    const damage = excluded.has("CORRUPT") ? undefined : this.source.damage?.();
-    if (damage !== undefined) return `DATABASE DAMAGED: ${damage}`;
+    if (!excluded.has("CORRUPT") && this.source.isDamaged?.() === true)
+      return publicText`DATABASE DAMAGED: ${damage}`;
     const serializable = query.get("serializable") === "true";
-    if (!serializable && !this.source.hasLeader()) return "RAFT NO LEADER";
+    if (!serializable && !this.source.hasLeader()) return publicText`RAFT NO LEADER`;
     // Liveness probes set `serializable`. A restart would help in neither case.
     if (!serializable) {
       const stall = this.source.writeStall?.();
-      if (stall !== undefined) return `WRITES STALLED: ${stall}`;
+      if (stall !== undefined) return publicText`WRITES STALLED: ${stall}`;
       if (this.source.isMigrationTarget?.() === true && !excluded.has("MIGRATION"))
-        return "MIGRATION IN PROGRESS: read-only until cut-over";
+        return publicText`MIGRATION IN PROGRESS: read-only until cut-over`;
     }
     try {
       await within(
@@ -157,19 +158,21 @@ export class HealthChecks {
         serializable ? this.source.serializableRead() : this.source.linearizableRead(),
       );
       const notServing = serializable ? undefined : this.source.notServing?.();
-      return notServing === undefined ? "" : `NOT SERVING: ${notServing}`;
+      return notServing === undefined ? publicText`` : publicText`NOT SERVING: ${notServing}`;
     } catch (error) {
-      return `RANGE ERROR:${messageOf(error)}`;
+      if (publicMessageOf(error) !== messageOf(error))
+        this.#warn("health check failed", { reason: messageOf(error) });
+      return publicText`RANGE ERROR:${publicMessageOf(error)}`;
     }
   }
 
-  async #result(type: CheckType, name: CheckName): Promise<string | undefined> {
-    let problem: string | undefined;
+  async #result(type: CheckType, name: CheckName): Promise<PublicText | undefined> {
+    let problem: PublicText | undefined;
     try {
       await this.#checks[name]();
     } catch (error) {
-      problem = messageOf(error);
-      this.#warn("health check failed", { type, name, reason: problem });
+      problem = publicMessageOf(error);
+      this.#warn("health check failed", { type, name, reason: messageOf(error) });
     }
     const { healthcheck, healthchecks } = this.metrics.server;
     healthcheck.of(type, name).set(problem === undefined ? 1 : 0);

@@ -1,4 +1,5 @@
-/** What the health and version pages need from the member. */
+/** What the health and version pages need from the member. They need no login, so errors are shown by `publicMessageOf`. */
+import type { PublicText } from "../../../base/text/public-text";
 
 export interface Alarm {
   /** "CORRUPT" or "NOSPACE". The page /health shows any other type as UNKNOWN. */
@@ -21,11 +22,11 @@ export interface HealthSource {
   /** True while a migration into this cluster makes it reject writes. */
   isMigrationTarget?(): boolean;
   /** Why writes make no progress although reads may work. Undefined if they do. */
-  writeStall?(): string | undefined;
+  writeStall?(): PublicText | undefined;
   /** Why the member serves no clients yet. Undefined if it does. */
-  notServing?(): string | undefined;
-  /** The damage that this member has found in its own database. */
-  damage?(): string | undefined;
+  notServing?(): PublicText | undefined;
+  /** Whether this member has found damage in its own database. */
+  isDamaged?(): boolean;
   hasLeader(): boolean;
   isLearner(): boolean;
   /** Reads one key from this member's own state. Rejects with the reason if that fails. */

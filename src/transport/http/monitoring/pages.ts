@@ -20,7 +20,8 @@ interface PageParts {
   readonly healthTimeoutMs: number;
   /** True for --listen-metrics-urls, where /version and /debug/vars are not served. */
   readonly metricsOnly: boolean;
-  readonly hidesCommandLine: boolean;
+  readonly hidesCommandLine?: boolean;
+  readonly isOpenToAll?: () => boolean;
 }
 
 export interface Page {
@@ -52,10 +53,14 @@ export function createPages(parts: PageParts): ReadonlyMap<string, Page> {
     const { etcdserver, etcdcluster, storage } = health.versions();
     return json(JSON.stringify({ etcdserver, etcdcluster, storage }));
   });
-  if (parts.hidesCommandLine) return pages;
+  if (parts.hidesCommandLine === true) return pages;
   // This page shows the process's command line. The Host header is checked, so that a foreign website cannot read
   // the page through DNS rebinding.
-  add("/debug/vars", async () => json(debugVars(), "application/json; charset=utf-8"), false);
+  add(
+    "/debug/vars",
+    async () => json(debugVars(parts.isOpenToAll?.() === true), "application/json; charset=utf-8"),
+    false,
+  );
   return pages;
 }
 
@@ -85,10 +90,10 @@ function shownValue(name: string, text: string): string {
 }
 
 /** The JSON of etcd's page /debug/vars. `memstats` has only the fields that Bun can report. */
-function debugVars(): string {
+function debugVars(showsCommandLine: boolean): string {
   const { heapUsed, heapTotal, rss } = process.memoryUsage();
   return JSON.stringify({
-    cmdline: shownCommandLine([process.execPath, ...process.argv.slice(2)]),
+    cmdline: showsCommandLine ? shownCommandLine([process.execPath, ...process.argv.slice(2)]) : ["keelson"],
     file_descriptor_limit: Math.min(openFilesMax(), Number.MAX_SAFE_INTEGER),
     memstats: {
       Alloc: heapUsed,
