@@ -94,3 +94,9 @@ test("the pages of the OpenAPI plugin are not served", async () => {
   for (const path of ["/swagger", "/swagger/json"])
     expect(await fresh.methodsOf(`/api/v1${path}`)).toEqual([]);
 });
+
+test("the OpenAPI document is not written on the main thread", async () => {
+  await new RestApi({ services: {} as ApiServices, log: new CapturingLogger() }).document();
+  const loaded = (name: string) => Object.keys(require.cache).some((path) => path.includes(name));
+  expect([loaded("/elysia/"), loaded("@elysiajs/swagger")]).toEqual([true, false]);
+});

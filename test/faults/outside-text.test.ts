@@ -12,7 +12,6 @@ import { GrpcClient } from "../tools/grpc-client";
 import { TestIssuer } from "../tools/issuer";
 import { KmsPlugin } from "../tools/kms";
 import { newManagedCluster, newSecretFile } from "../tools/managed-cluster";
-import { logs } from "../tools/secure-cluster";
 import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
 
@@ -84,8 +83,9 @@ test.each(Object.keys(causes))("a waiting member shows %s only with the cluster 
   });
   const status = (secretFile: string) =>
     keelson("status", `--endpoints=${url}`, `--cluster-secret-file=${secretFile}`);
-  await until("the status shows the cause", async () => (await status(cluster.secretFile)).includes(marker));
-  await logs(member, marker);
+  // The first line of the log lists the flags.
+  const warning = new RegExp(`"level":"warn".*${marker}`);
+  await until("the log has the cause", () => warning.test(member.server!.log()));
 
   const routes = [...probes, "/", "/ui/", "/version", "/api/v1/status", "POST /v3/kv/range"];
   expect([...(await leaks(url, routes)), ...(await leaks(metricsUrl, routes))]).toEqual([]);
@@ -94,6 +94,7 @@ test.each(Object.keys(causes))("a waiting member shows %s only with the cluster 
   client.close();
   expect(reply).toContain("see the member's log, or run keelson status with --cluster-secret-file");
   expect(reply + (await status(newSecretFile()))).not.toContain(marker);
+  await until("the status shows the cause", async () => (await status(cluster.secretFile)).includes(marker));
 });
 
 test("a running member shows outside text to root, but neither to strangers nor to other users", async () => {
