@@ -35,6 +35,8 @@ export class Archiver {
   index: LogIndex | undefined;
   /** The backup destination has every write that was acknowledged up to this time. */
   untilMs: number | undefined;
+  /** True once a call of `archive` has reached the end of the log. */
+  hasCaughtUp = false;
   readonly #hasher: ArchiveHasher;
 
   constructor(
@@ -67,6 +69,7 @@ export class Archiver {
         const segments = await this.guard.segments(this.series);
         if (segments === undefined) return "forked";
         this.index ??= segments.findLast((one) => one.lastIndex >= one.firstIndex)?.lastIndex ?? -1;
+        this.untilMs ??= segments.at(-1)?.untilMs;
       }
     }
     for (let isOwed = isWanted; this.index < lastIndex || isOwed; isOwed = false) {
@@ -79,6 +82,7 @@ export class Archiver {
       this.index = base.appliedIndex;
     }
     this.untilMs = untilMs;
+    this.hasCaughtUp = true;
     return "archived";
   }
 
@@ -136,6 +140,7 @@ export class Archiver {
     await writeChecked(this.catalog.store, pathOf(segment), file);
     if (hash === this.#hasher.unrecorded) this.#hasher.unrecorded = undefined;
     this.index = segment.lastIndex;
+    this.untilMs = Math.max(this.untilMs ?? 0, segment.untilMs);
     return goesOn;
   }
 }

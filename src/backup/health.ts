@@ -10,6 +10,7 @@ import {
   storedVerifications,
 } from "../state/backup-records";
 import { parseTiming } from "../config/backups/cron";
+import { lossText } from "./backup-state";
 
 /** Tolerated clock skew. A stored backup time that lies further in the future must have come from a wrong clock. */
 export const clockErrorMs = 10 * 60_000;
@@ -21,10 +22,27 @@ export const backupProblems = ["unrestorable", "failing"] as const;
 export type BackupProblem = (typeof backupProblems)[number];
 
 /** All users see these texts, so they name no destination. */
-export const backupProblemTexts: Readonly<Record<BackupProblem, string>> = {
+const backupProblemTexts: Readonly<Record<BackupProblem, string>> = {
   unrestorable: "The newest scheduled backup is missing, damaged or unreachable.",
   failing: "Scheduled backups or log archiving are failing.",
 };
+
+/** The worst state of any destination, as all users see it. */
+export interface ScheduleReport {
+  readonly overdue: boolean;
+  readonly recoveryPointAgeMs?: number;
+  readonly problem?: BackupProblem;
+  readonly encrypted?: boolean;
+  readonly unencryptedBackups?: number;
+  readonly checkUnfinished?: boolean;
+}
+
+/** What is wrong with the scheduled backups, and how much is at stake. Undefined if nothing is wrong. */
+export function scheduleRisk(schedule: ScheduleReport): string | undefined {
+  const { overdue, problem, recoveryPointAgeMs: ageMs } = schedule;
+  if (!overdue || problem === "unrestorable") return problem && backupProblemTexts[problem];
+  return `The scheduled backup is overdue.${ageMs === undefined ? "" : ` ${lossText(ageMs)}`}`;
+}
 
 export interface DestinationHealth {
   readonly destination: string;
@@ -32,8 +50,16 @@ export interface DestinationHealth {
   /** The newest good backup. Undefined while `unrestorable` is true. */
   readonly newest: Progress["newest"];
   readonly dueAtMs: number;
-  /** The alarm: the newest good backup is too old, or `unrestorable` is true. */
+  /** The alarm: the newest good backup or the recovery point is too old, or `unrestorable` is true. */
   readonly overdue: boolean;
+  /** An upper bound for the age of the oldest acknowledged write that a restore would lack. See `recovery-point.ts`. */
+  readonly recoveryPointAgeMs?: number;
+  /** The age that the schedule allows. */
+  readonly recoveryPointAgeMsMax?: number;
+  /** Set if the log archive is the only reason for `overdue`. */
+  readonly isArchiveLate?: true;
+  /** Set if this member cannot tell yet whether the recovery point is recent enough. */
+  readonly unconfirmed?: true;
   /** True if the last check found files missing or damaged, or could not read the destination. */
   readonly unrestorable?: boolean;
   /** True if the destination may lack backups or log entries that it should have by now, or has failed a verification. */
@@ -81,7 +107,7 @@ export function hasOtherRecipients(
   return isChanged || (newest.recipients ?? []).join() !== recipients.join();
 }
 
-function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): number {
+export function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): number {
   const maxAgeMs = parseDurationMs(maxAge);
   if (maxAgeMs !== undefined) return newestAtMs + maxAgeMs;
   const next = parseTiming(when);

@@ -41,6 +41,8 @@ export class Runner {
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
   #checkedAtMs = -Infinity;
+  /** When this leader started, or last finished a check or a backup. */
+  #confirmedAtMs: number;
 
   constructor(
     readonly leader: Leader,
@@ -49,6 +51,12 @@ export class Runner {
   ) {
     this.#series = new Series(leader, catalog);
     this.#checker = new Checker(leader, catalog);
+    this.#confirmedAtMs = leader.monotonicMs();
+  }
+
+  /** For how long nothing has confirmed that the destination still has its files. */
+  get uncheckedMs(): number {
+    return this.leader.monotonicMs() - this.#confirmedAtMs;
   }
 
   /** Sets the schedule. A change cancels the backoff after a failure. */
@@ -156,8 +164,8 @@ export class Runner {
 
   /** True until this leader has found the end of the archive, and until it has passed the last restore. */
   get #mayHaveGap(): boolean {
-    const { index = -1, untilMs } = this.archiver ?? {};
-    return untilMs === undefined || index < this.leader.lastRestoreIndex();
+    const { index = -1, hasCaughtUp = false } = this.archiver ?? {};
+    return !hasCaughtUp || index < this.leader.lastRestoreIndex();
   }
 
   #due(progress: Progress): number | undefined {
@@ -209,6 +217,9 @@ export class Runner {
       last.takenAtMs < leader.wallMs() + clockErrorMs &&
       lost === undefined;
     const finished = isFinished ? last : undefined;
+    // The snapshot is taken after the confirmation, so it has every write that was acknowledged before it.
+    const completeUntilMs = leader.wallMs();
+    await leader.confirm();
     const backup = finished ?? (await this.#upload(survey, dueMs));
     const { name, takenAtMs, revision, bytes, tookMs, recipientChanges } = backup;
     const recipients = backup.encryption?.recipients;
@@ -221,6 +232,7 @@ export class Runner {
       newest: {
         name,
         takenAtMs,
+        ...(finished === undefined && { completeUntilMs: Math.min(completeUntilMs, takenAtMs) }),
         revision,
         bytes,
         tookMs,
@@ -318,6 +330,7 @@ export class Runner {
         if (uploadProblem !== undefined) throw new BackupError("unavailable", uploadProblem);
         const result = await run();
         this.#backoffs.delete(work);
+        if (work !== "archive") this.#confirmedAtMs = leader.monotonicMs();
         return result;
       } catch (error) {
         if (!leader.isCurrent() || isRefusal(error, "recordChanged")) throw error;

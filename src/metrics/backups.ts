@@ -20,6 +20,8 @@ const gauges: readonly Gauge[] = [
   ["keelson_snapshot_last_duration_seconds", ({ newest }) => seconds(newest?.tookMs)],
   ["keelson_snapshot_next_timestamp_seconds", ({ dueAtMs }) => seconds(dueAtMs)],
   ["keelson_snapshot_archived_timestamp_seconds", ({ archivedUntilMs }) => seconds(archivedUntilMs)],
+  ["keelson_snapshot_recovery_point_age_seconds", (status) => seconds(status.recoveryPointAgeMs)],
+  ["keelson_snapshot_recovery_point_limit_seconds", (status) => seconds(status.recoveryPointAgeMsMax)],
 ];
 
 /**

@@ -50,7 +50,7 @@ export const componentMetrics = {
   ),
 
   keelson_snapshot_overdue: gauge(
-    "Whether the latest backup is too old, missing or damaged (1) or not (0).",
+    "Whether the latest backup or the log archive is too old, missing or damaged (1) or not (0).",
     "destination",
   ),
   keelson_snapshot_failing: gauge(
@@ -70,6 +70,14 @@ export const componentMetrics = {
   keelson_snapshot_next_timestamp_seconds: gauge("Unix time of the next scheduled backup.", "destination"),
   keelson_snapshot_archived_timestamp_seconds: gauge(
     "Unix time up to which the log is archived. Reported only by the leader.",
+    "destination",
+  ),
+  keelson_snapshot_recovery_point_age_seconds: gauge(
+    "Upper bound for the age of the oldest write that a restore would lack.",
+    "destination",
+  ),
+  keelson_snapshot_recovery_point_limit_seconds: gauge(
+    "Recovery point age that the backup schedule allows.",
     "destination",
   ),
   keelson_snapshot_runs_total: counter(

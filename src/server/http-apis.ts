@@ -4,7 +4,7 @@ import type { Audit } from "../api/audit";
 import { ownCall } from "../api/plain-call";
 import { messageOf } from "../base/errors";
 import { auditFileOf, type ServerOptions } from "../config/server-options";
-import { hex16, hexId } from "../base/ids";
+import { noMember, hex16, hexId } from "../base/ids";
 import type { Logger } from "../base/log";
 import { Member } from "../member/member";
 import { systemClock } from "../base/system";
@@ -102,11 +102,17 @@ export function createHttpApis(parts: HttpApiParts) {
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
   const checkIssuers = () => services.issuers.check();
-  const status = new ClusterStatus(member, systemClock, { ...measures, checkIssuers }, activity);
+  const backups = startBackups(member, options, log, parts.metrics);
+  const backupHealth = () => backups.local().destinations;
+  const status = new ClusterStatus(
+    member,
+    systemClock,
+    { ...measures, checkIssuers, backupHealth },
+    activity,
+  );
   showConditions(parts.metrics, () => status.scrapedConditions());
   const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
   const restores = new Restores(member, jobs);
-  const backups = startBackups(member, options, log, parts.metrics);
   const restServices = {
     ...services,
     store: member.state,
@@ -242,7 +248,13 @@ function reportPriorityTransfers(member: Member, audit: Audit, metrics: Metrics,
 function startBackups(member: Member, options: ServerOptions, log: Logger, metrics: Metrics): Backups {
   const count = showBackups(
     metrics,
-    () => backups.local().destinations,
+    // A member that is cut off cannot know how far the log is archived, and must not trigger the alert for that.
+    () =>
+      backups
+        .local()
+        .destinations.map((one) =>
+          one.isArchiveLate && member.view.leader === noMember ? { ...one, overdue: false } : one,
+        ),
     () => !isOpenToAll(member),
   );
   const backups: Backups = new Backups({ member, clock: systemClock, log, count }, options);

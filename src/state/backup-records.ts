@@ -84,6 +84,8 @@ const ProgressShape = Type.Object({
     Type.Object({
       name: Type.String(),
       takenAtMs: Type.Number(),
+      /** The backup has every write that was acknowledged up to this time. Absent before release 0.6.0. */
+      completeUntilMs: optional(Type.Number()),
       revision: Type.Number(),
       bytes: Type.Number(),
       tookMs: Type.Number(),

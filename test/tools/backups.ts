@@ -4,6 +4,7 @@ import { untilAnswered } from "./until";
 
 export interface DestinationJson {
   readonly overdue: boolean;
+  readonly recoveryPointAgeMs?: number;
   readonly newest?: { readonly name: string; readonly revision: string };
   readonly archivedUntil?: string;
   readonly problem?: string;

@@ -60,6 +60,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/console/member-choice",
   "test/faults/overload",
   "test/faults/restore.",
+  "test/faults/slow-archive",
   "test/faults/trial-restore",
   "test/rest/backup-commands",
   "test/terminal/demo",

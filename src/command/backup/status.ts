@@ -1,5 +1,5 @@
 /** `keelson backup status`: reports whether every destination has a recent backup that can be restored. */
-import { backupStateOf } from "../../backup/backup-state";
+import { backupStateOf, lossText } from "../../backup/backup-state";
 import { countOf } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
 import { boolean } from "../../config/flag-types";
@@ -76,7 +76,7 @@ function doubtOf({ stale, checked, destinations }: BackupStatusJson): string | u
 }
 
 function destinationLines(one: Destination, isConfirmed: boolean): string[] {
-  const { newest, archivedUntil, unencryptedBackups = 0 } = one;
+  const { newest, archivedUntil, recoveryPointAgeMs: ageMs, unencryptedBackups = 0 } = one;
   const { label, tone } = backupStateOf(one, isConfirmed);
   const withAge = (time: string) => `${shownTime(time)} (${span(Date.now() - Date.parse(time))} ago)`;
   return [
@@ -84,6 +84,7 @@ function destinationLines(one: Destination, isConfirmed: boolean): string[] {
     ...factLines([
       ["Problem", one.problem],
       ["Notice", one.notice],
+      ["Recovery point", ageMs === undefined ? undefined : lossText(ageMs)],
       ["Newest backup", newest?.name],
       [
         "Taken",

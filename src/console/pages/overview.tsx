@@ -348,7 +348,7 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
             ) : (
               <>
                 {last.scheduled !== true &&
-                  `${view.backupOverdue === undefined ? "none scheduled; " : ""}snapshot of `}
+                  `${view.backupSchedule === undefined ? "none scheduled; " : ""}snapshot of `}
                 <a
                   href={last.scheduled === true ? "/ui/backups" : "/ui/snapshots"}
                 >{`revision ${last.revision}`}</a>

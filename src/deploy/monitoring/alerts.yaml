@@ -208,6 +208,18 @@ groups:
           description: Run keelson status, or open Backups in the console, for the cause.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonbackupoverdue
 
+      # Each member reports an upper bound, so the lowest is the most accurate.
+      - alert: KeelsonRecoveryPointTooOld
+        expr: |
+          min by (namespace, job, destination) (keelson_snapshot_recovery_point_age_seconds{job=~".*keelson.*"})
+          > max by (namespace, job, destination) (keelson_snapshot_recovery_point_limit_seconds{job=~".*keelson.*"})
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A restore of {{ $labels.job }} from destination {{ $labels.destination }} would lose up to {{ $value | humanizeDuration }} of writes.
+          description: Run keelson backup status. If it shows no error, uploads are too slow or hang.
+          runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonrecoverypointtooold
+
       - alert: KeelsonBackupFailing
         expr: |
           max by (namespace, job, destination) (keelson_snapshot_failing{job=~".*keelson.*"}) == 1

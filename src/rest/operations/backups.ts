@@ -55,6 +55,21 @@ const StatusShape = named("BackupStatus", {
     named("BackupDestination", {
       destination: Type.String(),
       overdue: Type.Boolean(),
+      recoveryPointAgeMs: Type.Optional(
+        Type.Integer({
+          description:
+            "An upper bound for the age of the oldest acknowledged write that a restore from this destination " +
+            "would lack now. Absent if there is no usable backup.",
+        }),
+      ),
+      recoveryPointAgeMsMax: Type.Optional(
+        Type.Integer({ description: "The age above which the destination is overdue." }),
+      ),
+      unconfirmed: Type.Optional(
+        Type.Boolean({
+          description: "True if the member cannot tell yet whether the destination is up to date.",
+        }),
+      ),
       unrestorable: Type.Optional(
         Type.Boolean({ description: "True if the newest backup is missing, damaged or unreachable." }),
       ),
@@ -137,6 +152,9 @@ function destinationJson(status: DestinationStatus): Record<string, unknown> {
   return {
     destination,
     overdue,
+    recoveryPointAgeMs: status.recoveryPointAgeMs,
+    recoveryPointAgeMsMax: status.recoveryPointAgeMsMax,
+    unconfirmed: status.unconfirmed,
     unrestorable: status.unrestorable === true,
     failing: status.failing,
     running: status.running !== undefined,

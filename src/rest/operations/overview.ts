@@ -219,6 +219,11 @@ const OverviewShape = named("Overview", {
   backupSchedule: orNull(
     named("OverviewSchedule", {
       overdue: Type.Boolean(),
+      recoveryPointAgeMs: Type.Optional(
+        Type.Integer({
+          description: "The highest recoveryPointAgeMs of the backup destinations, if all have one.",
+        }),
+      ),
       problem: Type.Optional(oneOf(backupProblems)),
       encrypted: Type.Optional(
         Type.Boolean({ description: "True if new backups are encrypted; otherwise omitted." }),
@@ -229,7 +234,7 @@ const OverviewShape = named("Overview", {
         }),
       ),
       checkUnfinished: Type.Optional(
-        Type.Boolean({ description: "True if the check of the backup destinations timed out." }),
+        Type.Boolean({ description: "True if the check of the backup destinations has not finished." }),
       ),
     }),
   ),

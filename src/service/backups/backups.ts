@@ -4,7 +4,8 @@ import { thisMember } from "../../api/caller";
 import { BackupError, MissingIdentity } from "../../destination/backup-error";
 import type { Destinations, Listing } from "../../backup/destinations";
 import type { Fetched } from "../../backup/fetch-worker";
-import { type DestinationHealth, healthByDestination } from "../../backup/health";
+import type { DestinationHealth } from "../../backup/health";
+import { RecoveryPoints } from "../../backup/recovery-point";
 import {
   backupProgressKind,
   backupScheduleKind,
@@ -78,6 +79,7 @@ export class Backups {
   readonly #records: RecordService;
   readonly #recipientFlags: RecipientFlags;
   readonly #listings: RecentListings;
+  readonly #points: RecoveryPoints;
   #destinations: Destinations | undefined;
   #scheduler: Scheduler | undefined;
 
@@ -88,6 +90,7 @@ export class Backups {
   ) {
     const { member, log } = parts;
     this.#records = new RecordService(member);
+    this.#points = new RecoveryPoints(member);
     this.#listings = new RecentListings((destination) => this.list(destination), member);
     answerAsLeader(member, async (ask) => (await this.#loadScheduler()).answer(ask));
     let version = 0;
@@ -112,12 +115,12 @@ export class Backups {
 
   /** The backup status from local state, without asking the leader. */
   local(activity = this.#scheduler?.activity() ?? []): BackupStatus {
-    const { member } = this.parts;
+    this.#points.note(activity);
     return {
       schedule: this.#stored?.schedule,
       recipients: this.recipients,
       version: this.#version,
-      destinations: healthByDestination(member.state.namedRecords, member.logTimeMs()).map((health) => ({
+      destinations: this.#points.health(this.parts.member.state.namedRecords).map((health) => ({
         ...health,
         ...activity.find(({ destination }) => destination === health.destination),
       })),
@@ -476,6 +479,6 @@ export class Backups {
       uploadProblem,
       pin: () => member.storage.snapshots.pin(undefined, "sequential"),
     };
-    return (this.#scheduler = new loaded.Scheduler(parts, destinations));
+    return (this.#scheduler = new loaded.Scheduler(parts, destinations, this.#points));
   }
 }

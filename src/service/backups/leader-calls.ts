@@ -23,6 +23,8 @@ const ActivityShape = Type.Object({
   running: Type.Optional(Type.Object({ done: Type.Number(), total: Type.Number() })),
   archivedIndex: Type.Optional(Type.Number()),
   archivedUntilMs: Type.Optional(Type.Number()),
+  /** The time since the last successful check or backup. Absent on releases up to 0.5.0. */
+  uncheckedMs: Type.Optional(Type.Number()),
   /** The name of the new backup, in the response to a "back-up" peer call. On failure, `error` is set instead. */
   backup: Type.Optional(Type.String()),
   error: Type.Optional(Type.String()),

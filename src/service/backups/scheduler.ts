@@ -5,7 +5,7 @@
  */
 import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
-import { healthByDestination } from "../../backup/health";
+import type { DestinationHealth } from "../../backup/health";
 import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
 import {
   backupProgressKind,
@@ -14,6 +14,7 @@ import {
   storedRecipients,
   storedSchedule,
 } from "../../state/backup-records";
+import { RecoveryPoints } from "../../backup/recovery-point";
 import { Runner } from "../../backup/runner";
 import { messageOf, refuse } from "../../base/errors";
 import { hex16 } from "../../base/ids";
@@ -53,6 +54,7 @@ export class Scheduler {
   constructor(
     private readonly parts: SchedulerParts,
     private readonly destinations: Pick<Destinations, "catalog">,
+    private readonly points = new RecoveryPoints(parts.member),
   ) {
     parts.member.onStop(() => this.#cancelTimer?.());
   }
@@ -66,11 +68,13 @@ export class Scheduler {
       log.warn("cannot run the backup schedule", { error: messageOf(error) });
     try {
       const schedule = storedSchedule(member.state.namedRecords)?.schedule;
-      if (schedule !== undefined && schedule.logInterval !== "off") this.#learnArchivedIndex();
       for (const [destination, { leader }] of this.#runners) {
         if (!leader.isCurrent() || !schedule?.to.includes(destination)) this.#runners.delete(destination);
       }
+      this.points.note(this.activity());
+      const health = this.points.health(member.state.namedRecords);
       if (schedule === undefined) return;
+      this.#askLeader(schedule.logInterval !== "off", health);
       this.#cancelTimer = clock.after(tickMs - (clock.wallMs() % tickMs) + 1, () => this.tick());
       if (!member.view.isLeader) return;
       for (const destination of schedule.to) {
@@ -81,7 +85,7 @@ export class Scheduler {
         runner.follow(schedule);
         runner.tick().catch(failed);
       }
-      this.#reportAlarms();
+      this.#reportAlarms(health);
     } catch (error) {
       failed(error);
     }
@@ -89,8 +93,9 @@ export class Scheduler {
 
   /** The backup and archive progress at each destination. Empty unless this member is the leader. */
   activity(): Activity[] {
-    return [...this.#runners].map(([destination, { running, archiver }]) => ({
+    return [...this.#runners].map(([destination, { running, archiver, uncheckedMs }]) => ({
       destination,
+      uncheckedMs,
       ...(running && { running }),
       ...(archiver?.index !== undefined && { archivedIndex: archiver.index }),
       ...(archiver?.untilMs !== undefined && { archivedUntilMs: archiver.untilMs }),
@@ -113,35 +118,36 @@ export class Scheduler {
     );
   }
 
-  #learnArchivedIndex(): void {
+  /** Learns how much of the log must be retained, and how old the recovery points are. */
+  #askLeader(isArchiving: boolean, health: readonly DestinationHealth[]): void {
     const { member, clock } = this.parts;
     const { housekeeping } = member.storage;
-    const isBehind = housekeeping.archivedIndex < member.state.appliedIndex;
-    if (!isBehind || clock.monotonicMs() - this.#askedAtMs < askIntervalMs) return;
+    const isInDoubt = health.some(({ unconfirmed, isArchiveLate }) => unconfirmed ?? isArchiveLate);
+    if (!isInDoubt && clock.monotonicMs() - this.#askedAtMs < askIntervalMs) return;
     this.#askedAtMs = clock.monotonicMs();
     askLeader(member, "activity").then(
       (all) => {
-        if (all.length > 0)
+        this.points.note(all);
+        if (isArchiving && all.length > 0)
           housekeeping.archivedIndex = Math.min(...all.map(({ archivedIndex = 0 }) => archivedIndex));
       },
-      // A failure is harmless: more of the log is retained until the leader answers.
+      // Until the leader answers, more of the log is retained, and the recovery points age.
       () => {},
     );
   }
 
-  #reportAlarms(): void {
-    const { member, log } = this.parts;
-    for (const { destination, series, overdue, unrestorable, problem, newest } of healthByDestination(
-      member.state.namedRecords,
-      member.logTimeMs(),
-    )) {
-      if (series === undefined || overdue === this.#overdue.has(destination)) continue;
-      const fields = { destination, newest: newest?.name ?? "none" };
+  #reportAlarms(all: readonly DestinationHealth[]): void {
+    const { log } = this.parts;
+    for (const { destination, series, overdue, unrestorable, problem, newest, ...health } of all) {
+      if (series === undefined || health.unconfirmed || overdue === this.#overdue.has(destination)) continue;
+      const { recoveryPointAgeMs } = health;
+      const fields = { destination, newest: newest?.name ?? "none", recoveryPointAgeMs };
       if (this.#overdue.delete(destination)) log.info("backups are up to date again", fields);
       else {
         this.#overdue.add(destination);
         if (unrestorable === true)
           log.error("alarm: the newest backup cannot be restored", { destination, problem });
+        else if (health.isArchiveLate) log.error("alarm: the log archive is behind", fields);
         else log.error("alarm: the newest successful backup is too old", fields);
       }
     }

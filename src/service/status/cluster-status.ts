@@ -258,12 +258,8 @@ export class ClusterStatus {
       };
     });
     const alarms = members.find((member) => member.id === self)?.status?.alarms ?? [];
-    const schedule = scheduledBackups(
-      state.namedRecords,
-      this.#member.logTimeMs(),
-      this.#member.options.dataDirectory,
-    );
-    const backupOverdue = schedule?.overdue;
+    const backupHealth = this.#measures.backupHealth?.() ?? [];
+    const schedule = scheduledBackups(state.namedRecords, backupHealth, this.#member.options.dataDirectory);
     const wallMs = this.#clock.wallMs();
     const reported = reportedConditions(members, wallMs, sight.seesAll);
     // Members that run in another cluster seem to be missing, but the advice to start them would be wrong.
@@ -304,9 +300,7 @@ export class ClusterStatus {
       alarms,
       quotas: sight.seesAll ? quotas : undefined,
       lastBackup,
-      backupOverdue,
-      backupProblem: schedule?.problem,
-      backupEncryption: schedule?.encryption,
+      backupSchedule: schedule?.report,
       deployment: this.#deployment,
       managed,
       events: withSteps(events, managed?.steps ?? [], self).slice(0, eventsShown),

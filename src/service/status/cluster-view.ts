@@ -1,5 +1,5 @@
 /** The state of the cluster as one member sees it. */
-import type { BackupProblem } from "../../backup/health";
+import type { ScheduleReport } from "../../backup/health";
 import type { ClusterLabel } from "../../base/domain/cluster-label";
 import type { ManagedState } from "../managed/state";
 import type { Deployment } from "./advice";
@@ -27,11 +27,8 @@ export interface ClusterView {
   readonly verdict: Verdict;
   readonly conditions: readonly ClusterCondition[];
   readonly lastBackup: LastBackup | undefined;
-  /** Whether a scheduled backup is overdue. Undefined if there is no backup schedule. */
-  readonly backupOverdue: boolean | undefined;
-  readonly backupProblem?: BackupProblem | undefined;
-  readonly backupEncryption?:
-    { readonly encrypted: boolean; readonly unencryptedBackups: number } | undefined;
+  /** Undefined if there is no backup schedule. */
+  readonly backupSchedule: ScheduleReport | undefined;
   readonly deployment: Deployment;
   /** Undefined unless this member runs in managed mode. */
   readonly managed?: ManagedState | undefined;

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { scratchDir } from "../../../test/tools/server";
 import { checkSchedule } from "../../config/backups/schedule";
+import { healthByDestination } from "../../backup/health";
 import { recordsOf } from "../../backup/test-support";
 import { judgeBackup } from "./doctor/findings";
 import { lastBackupOf, lastSnapshotIn, noteDownload, placed, scheduledBackups } from "./last-backup";
@@ -33,7 +34,8 @@ test.each([
 ])("with the data directory /data, scheduled backups to %s are rated %s", (to, state) => {
   const newest = { name: "a", takenAtMs: 0, revision: 1, bytes: 1, tookMs: 1 };
   const stored = { schedule: checkSchedule({ when: "1h", to: [to] }), setAtMs: 0 };
-  const found = scheduledBackups(recordsOf(stored, { series: "s", beganAtMs: 0, newest }), 0, "/data")!;
+  const records = recordsOf(stored, { series: "s", beganAtMs: 0, newest });
+  const found = scheduledBackups(records, healthByDestination(records, 0), "/data")!;
   expect<string>(
     judgeBackup({ ageMs: 0, place: found.newest!.place }, { overdue: false }, "static").state,
   ).toBe(state);

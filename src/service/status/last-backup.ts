@@ -3,7 +3,7 @@
  */
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import { backupProblems, healthByDestination } from "../../backup/health";
+import { backupProblems, type DestinationHealth, type ScheduleReport } from "../../backup/health";
 import { type Records, storedRecipients } from "../../state/backup-records";
 
 /** The file that records the last snapshot download. It is informational: not synced, and ignored if unreadable. */
@@ -97,12 +97,8 @@ export function placed(
   );
 }
 
-/**
- * Returns the newest scheduled backup, whether any destination is overdue, the worst problem, and what is encrypted.
- * Undefined if there is no schedule.
- */
-export function scheduledBackups(records: Records, nowMs: number, dataDirectory: string) {
-  const all = healthByDestination(records, nowMs);
+/** Returns the newest scheduled backup, and the worst state of any destination. Undefined if there is no schedule. */
+export function scheduledBackups(records: Records, all: readonly DestinationHealth[], dataDirectory: string) {
   if (all.length === 0) return undefined;
   const backup = lastBackupOf(
     all.map(({ destination, newest: last }) => {
@@ -112,9 +108,14 @@ export function scheduledBackups(records: Records, nowMs: number, dataDirectory:
     }),
   );
   const problem = backupProblems.find((kind) => all.some((health) => health[kind] === true));
-  const encryption = {
-    encrypted: storedRecipients(records).length > 0,
-    unencryptedBackups: all.reduce((sum, { unencryptedBackups = 0 }) => sum + unencryptedBackups, 0),
+  const ageMs = Math.max(...all.map(({ recoveryPointAgeMs = Infinity }) => recoveryPointAgeMs));
+  const unencryptedBackups = all.reduce((sum, one) => sum + (one.unencryptedBackups ?? 0), 0);
+  const report: ScheduleReport = {
+    overdue: all.some(({ overdue }) => overdue),
+    ...(ageMs < Infinity && { recoveryPointAgeMs: ageMs }),
+    ...(problem && { problem }),
+    ...(storedRecipients(records).length > 0 && { encrypted: true, unencryptedBackups }),
+    ...(all.some(({ unconfirmed }) => unconfirmed) && { checkUnfinished: true }),
   };
-  return { overdue: all.some(({ overdue }) => overdue), problem, newest: backup, encryption };
+  return { newest: backup, report };
 }

@@ -1,6 +1,7 @@
 /** The status that a member reports about itself, for the console and the API. */
 import { type Static, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
+import type { DestinationHealth } from "../../backup/health";
 import { ConditionShape } from "../../base/domain/condition";
 import { storedRestores } from "../../state/restore/restores";
 import { hex16, type MemberId } from "../../base/ids";
@@ -188,6 +189,7 @@ export interface Measures {
   machine(): Promise<Machine>;
   /** Contacts the identity providers, so it runs only for `keelson doctor`. */
   checkIssuers?(): Promise<NonNullable<Machine["issuers"]>>;
+  backupHealth?(): readonly DestinationHealth[];
 }
 
 const p99 = 0.99;

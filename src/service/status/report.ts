@@ -1,5 +1,5 @@
 /** The state of the cluster as JSON. REST returns it, and the checks of `doctor/` read it. */
-import type { BackupProblem } from "../../backup/health";
+import type { ScheduleReport } from "../../backup/health";
 import { type ManagedSummary, managedSummaryOf } from "../managed/state";
 import type { Deployment } from "./advice";
 import type { ClusterView, ViewFacts } from "./cluster-view";
@@ -37,14 +37,6 @@ export interface ClusterReport {
 
 const eventLevels = { ok: "info", muted: "info", warn: "warn", bad: "error" } as const;
 type EventLevel = (typeof eventLevels)[ClusterEvent["tone"]];
-
-export interface ScheduleReport {
-  readonly overdue: boolean;
-  readonly problem?: BackupProblem;
-  readonly encrypted?: boolean;
-  readonly unencryptedBackups?: number;
-  readonly checkUnfinished?: boolean;
-}
 
 export interface MemberReport {
   readonly id: string;
@@ -168,14 +160,9 @@ export function reportedFacts(
     deployment: view.deployment,
     ...(view.managed && { managed: managedSummaryOf(view.managed) }),
     backupSchedule:
-      view.backupOverdue === undefined
+      view.backupSchedule === undefined
         ? null
-        : {
-            overdue: view.backupOverdue,
-            ...(view.backupProblem && { problem: view.backupProblem }),
-            ...(view.backupEncryption?.encrypted === true && view.backupEncryption),
-            ...(!isBackupChecked && { checkUnfinished: true }),
-          },
+        : { ...view.backupSchedule, ...(!isBackupChecked && { checkUnfinished: true }) },
     lastBackup:
       lastBackup === undefined
         ? null

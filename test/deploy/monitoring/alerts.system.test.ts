@@ -11,9 +11,12 @@ const usage = (limit: string) => `keelson_quota_usage_ratio_max{limit="${limit}"
 const condition = (state: string) => `keelson_condition{name="scrub",state="${state}"}`;
 const refused = 'keelson_quota_refused_requests_total{limit="bytes"}';
 const certificate = 'keelson_certificate_expiry_days{endpoint="peer",file="peer.crt"}';
-const [overdue, failing] = ["overdue", "failing"].map(
-  (name) => `keelson_snapshot_${name}{destination="d"}`,
-) as [string, string];
+const [overdue, failing, age, ageMax] = [
+  "overdue",
+  "failing",
+  "recovery_point_age_seconds",
+  "recovery_point_limit_seconds",
+].map((name) => `keelson_snapshot_${name}{destination="d"}`) as [string, string, string, string];
 
 const follower: Member = {
   up: 1,
@@ -36,6 +39,8 @@ const follower: Member = {
   [refused]: 7,
   [overdue]: 0,
   [failing]: 0,
+  [age]: 11,
+  [ageMax]: 40,
   [certificate]: 22,
   keelson_managed_intended_size: 3,
   keelson_managed_paused: 0,
@@ -106,6 +111,8 @@ const cases: readonly (readonly [string, readonly Member[], Readonly<Record<numb
   ["refusals", withFollower({ [refused]: "0+5x30" }), { 10: "", 11: "TenantThrottled" }],
   ["one burst of refusals", withFollower({ [refused]: "0 0 900+0x30" }), { 5: "", 12: "" }],
   ["overdue", withAll({ [overdue]: 1 }), { 4: "", 5: "BackupOverdue" }],
+  ["slow archive", withAll({ [age]: "11+60x30" }), { 2: "", 3: "RecoveryPointTooOld" }],
+  ["a member without news of the archive", withFollower({ [age]: "11+60x30" }), { 20: "" }],
   ["failing", withLeader({ [failing]: 1 }), { 14: "", 15: "BackupFailing" }],
   [
     "no backups",

@@ -17,6 +17,8 @@ import {
   type Schedule,
 } from "../../../service/status/doctor/encryption";
 import { keyFileRisks, leftoverRisks, masterKeyOf } from "../../../service/status/encryption-risks";
+import { healthByDestination } from "../../../backup/health";
+import type { Records } from "../../../state/backup-records";
 import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "../../../service/status/last-backup";
 import { withKeys } from "../../../state/database/sealer";
 import { StateMachine } from "../../../state/state-machine";
@@ -154,7 +156,7 @@ async function examineState(
     state.cluster.members().find(({ ID }) => ID === id)?.name || hex16(id);
   const knowsQuota = quotaBytes > 0 && (hasSettings || settingOrigins["quota-backend-bytes"] !== undefined);
   const compactedAtMs = compactedRevision < 0 ? undefined : state.times.timeOf(compactedRevision);
-  const schedule = scheduledBackups(state.namedRecords, nowMs, dataDirectory);
+  const schedule = scheduleIn(state.namedRecords, dataDirectory);
   const last = lastBackupOf([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
   const deployment = isManaged(dataDirectory) ? "managed" : "static";
   const voters = state.cluster.configuration().voters.length;
@@ -275,7 +277,7 @@ export async function examineDirectory(
     ...(state === undefined ? [] : await examineState(state, self, options, hasSettings)),
     ...(await examineStoredEncryption(
       options,
-      state && scheduledBackups(state.namedRecords, Date.now(), dataDirectory)?.encryption,
+      state && scheduleIn(state.namedRecords, dataDirectory)?.report,
     )),
   ];
 }
@@ -288,4 +290,8 @@ async function examineStoredEncryption(options: ServerOptions, schedule: Schedul
     [...judgeRisks("", risks), ...judgeBackupEncryption(keyId !== undefined, schedule)],
     keyId === undefined ? notEncrypted : ok("encryption", `The data directory requires master key ${keyId}.`),
   );
+}
+
+function scheduleIn(records: Records, dataDirectory: string) {
+  return scheduledBackups(records, healthByDestination(records, Date.now()), dataDirectory);
 }

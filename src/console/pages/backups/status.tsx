@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The status and list of scheduled backups. Live updates use cached listings, to limit the load on destinations. */
-import { backupStateOf } from "../../../backup/backup-state";
+import { backupStateOf, lossText } from "../../../backup/backup-state";
 import { scheduleTexts } from "../../../config/backups/schedule";
 import type { RecentListing } from "../../../service/backups/recent-listings";
 import type { BackupSchedule } from "../../../destination/options";
@@ -14,7 +14,7 @@ import { Commands, Fact, Facts, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageRequest } from "../../page";
 import { address } from "../../query";
-import { bytesOf, plural, written } from "../../../base/text/format";
+import { bytesOf, plural, spanOf, written } from "../../../base/text/format";
 import { JobFacts } from "../job";
 import { curl, keelson } from "../keys/commands";
 import { BackupTable, listingWaitMs, RestoreForm } from "./listing";
@@ -180,9 +180,15 @@ function DestinationFacts({
   readonly nowMs: number;
 }): Html {
   const { newest, problem, dueAtMs, archivedUntilMs, running, overdue, series, notice } = of;
+  const { recoveryPointAgeMs: ageMs, recoveryPointAgeMsMax: ageMsMax = 0 } = of;
   const { label, tone } = backupStateOf(of, !isStale);
   return (
     <>
+      {of.isArchiveLate && problem === undefined && !isStale && (
+        <NoticeBox tone="bad" title="The log archive is behind">
+          <p>{lossText(ageMs!)} Check the speed of the destination and of the leader's network.</p>
+        </NoticeBox>
+      )}
       {problem !== undefined && (
         <NoticeBox tone={overdue ? "bad" : "warn"} title={problemTitleOf(of)}>
           <p>{problem}</p>
@@ -198,6 +204,11 @@ function DestinationFacts({
         <Fact label="State" help={isStale ? "The leader is unreachable" : undefined}>
           <State tone={tone}>{label}</State>
         </Fact>
+        {ageMs !== undefined && (
+          <Fact label="Writes at risk" help={`The schedule allows ${written(spanOf(ageMsMax))}`}>
+            {`Up to ${written(spanOf(ageMs))}`}
+          </Fact>
+        )}
         {newest !== undefined && (
           <Fact
             label="Last successful backup"

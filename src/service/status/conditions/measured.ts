@@ -2,7 +2,7 @@
  * The conditions that follow from the figures of all members. They need only fields that earlier releases report too,
  * so they also cover older members, and `keelson doctor` derives them itself from the report of an older server.
  */
-import { backupProblemTexts } from "../../../backup/health";
+import { scheduleRisk } from "../../../backup/health";
 import { millisecondsOf, written } from "../../../base/text/format";
 import { type Deployment, tlsAdvice } from "../advice";
 import { examineEncryption } from "../doctor/encryption";
@@ -165,12 +165,8 @@ function descriptors(members: readonly Answering[], deployment: Deployment): Fin
 }
 
 function backup({ lastBackup, backupSchedule, time }: ReportFacts, deployment: Deployment): Measured {
-  const { overdue, problem } = backupSchedule ?? {};
   const last = lastBackup && { ...lastBackup, ageMs: Date.parse(time) - Date.parse(lastBackup.takenAt) };
-  const risk =
-    overdue === true && problem !== "unrestorable"
-      ? "The scheduled backup is overdue."
-      : problem && backupProblemTexts[problem];
+  const risk = backupSchedule ? scheduleRisk(backupSchedule) : undefined;
   return { ...judgeBackup(last ?? undefined, backupSchedule ?? undefined, deployment), risk };
 }
 

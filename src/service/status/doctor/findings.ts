@@ -1,5 +1,5 @@
 /** Checks of `keelson doctor` that are used for both running clusters and data directories. */
-import { backupProblemTexts } from "../../../backup/health";
+import { type ScheduleReport, scheduleRisk } from "../../../backup/health";
 import { spareOf } from "../../../base/domain/majority";
 import {
   bytesOf,
@@ -22,7 +22,6 @@ import {
   replaceAdvice,
   settingName,
 } from "../advice";
-import type { ScheduleReport } from "../report";
 import { copyKind, isInDataDirectory } from "../last-backup";
 
 /** "unknown" means that the check could not be made. */
@@ -236,12 +235,10 @@ export function judgeBackup(
       ? "No backup found."
       : `The latest ${copyKind(last)} is ${span(last.ageMs)} old, ${last.place}.`;
   const fix = "For the cause, see the console's Backups page and the leader's log.";
-  if (schedule?.overdue === true && schedule.problem !== "unrestorable")
-    return warn("backup", `${text} The scheduled backup is overdue.`, fix);
-  if (schedule?.problem !== undefined)
-    return warn("backup", `${text} ${backupProblemTexts[schedule.problem]}`, fix);
+  const risk = schedule && scheduleRisk(schedule);
+  if (risk !== undefined) return warn("backup", `${text} ${risk}`, fix);
   if (schedule?.checkUnfinished === true)
-    return unknown("backup", `${text} The check of the backup destination timed out.`);
+    return unknown("backup", `${text} The check of the backup destination has not finished.`);
   const isExposed = last !== undefined && isInDataDirectory(last);
   if (last !== undefined && !isExposed && (schedule !== undefined || last.ageMs <= backupAgeMsMax))
     return ok("backup", text);
