@@ -58,7 +58,7 @@ test("an archive that falls behind without an error is overdue everywhere, with 
     keelson(url, "status"),
     keelson(url, "doctor"),
   ]);
-  expect(status).toMatchObject({ code: 1, text: expect.stringContaining("Overdue") });
+  expect([status.code, status.text.includes(": Overdue")]).toEqual([1, true]);
   for (const { text } of [status, ...others]) expect(text).toContain("A restore would lose up to");
   delayMs = 0;
   await untilEachDestination(url, "the archive has caught up", ({ overdue }) => !overdue);
