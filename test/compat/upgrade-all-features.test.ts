@@ -98,7 +98,7 @@ async function prepare(release: readonly string[]): Promise<void> {
   writeFileSync(at("setup.yaml"), JSON.stringify(setup));
 }
 
-/** Accepts "slow", which a busy machine can cause. It overrides "at-risk", so the reasons are checked too. */
+/** Accepts "slow", which a busy machine can cause. The reasons are checked too. */
 async function expectHealthyOrSlow(program: readonly string[]): Promise<void> {
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };

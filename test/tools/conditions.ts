@@ -26,7 +26,7 @@ export async function untilCondition(
   });
 }
 
-/** A busy machine can cause the verdict "slow", which overrides "at-risk". These are the reasons that it would hide. */
+/** The reasons of a verdict, without those that a busy machine can cause. */
 export function reasonsBesidesSlowness({ reasons, slowness }: OverviewJson["verdict"]): string[] {
   const slow = /latency on|stalls repeatedly|is CPU-bound|round-trip time|^One client|is still verifying/;
   return reasons.filter((reason) => reason !== slowness?.fix && !slow.test(reason));

@@ -67,7 +67,7 @@ test("the verdict suggests a quota target for the client", () => {
 });
 
 test("the client and its keys are hidden from users without permission", () => {
-  const verdict = verdictOf([{ requestP99Ms: 373, cpuPercent: 100, heaviest }], {
+  const verdict = verdictOf([{ requestP99Ms: 373, cpuPercent: 100, heaviest }, {}, {}], {
     seesAll: false,
     sees: () => false,
   });
@@ -75,7 +75,7 @@ test("the client and its keys are hidden from users without permission", () => {
   expect(JSON.stringify(verdict)).not.toMatch(/registry|10\.0|ann/);
 });
 
-test("slowness ranks below a lost member and above a risk, and hides neither", () => {
+test("slowness ranks below a lost member and a risk, and is not hidden by them", () => {
   const overdue = "The scheduled backup is overdue.";
   expect(verdictOf([{ requestP99Ms: 200 }, {}, "silent"])).toMatchObject({
     kind: "degraded",
@@ -87,7 +87,24 @@ test("slowness ranks below a lost member and above a risk, and hides neither", (
     reasons: [],
   });
   expect(verdictOf([{ requestP99Ms: 200 }, {}, {}], undefined, true)).toMatchObject({
-    kind: "slow",
-    reasons: [expect.any(String), overdue],
+    kind: "at-risk",
+    sentence: overdue,
+    reasons: ["The request latency on n1 is 200 ms (p99)."],
+    slowness: { sentence: "The request latency on n1 is 200 ms (p99)." },
   });
+});
+
+test("a single local member, which is displayed without a warning, does not hide slowness", () => {
+  const own = {
+    id: "1",
+    name: "n1",
+    learner: false,
+    leader: "1",
+    ageMs: 0,
+    silentMs: undefined,
+    isLocal: true,
+  };
+  const labelAt = (requestP99Ms: number) =>
+    judge({ self: "1", members: [{ ...own, pace: { ...calm, requestP99Ms } }], alarms: [] }).label;
+  expect([labelAt(3), labelAt(200)]).toEqual(["Single member", "Slow"]);
 });

@@ -41,6 +41,7 @@ import {
 import { type Slowness, slownessOf } from "./slowness";
 import { toleranceOf } from "./tolerance";
 
+/** From best to worst. If several apply, the worst is the verdict. */
 export const verdictKinds = [
   /** All voting members are in sync, the cluster can tolerate a failure, and no condition has failed or is overdue. */
   "healthy",
@@ -54,12 +55,12 @@ export const verdictKinds = [
   "read-only",
   /** At least half of the voting members are unreachable, or an election is in progress. */
   "no-quorum",
+  /** The members have not reported their status yet. */
+  "unknown",
   /** The responding member is not in the cluster's member list. */
   "isolated",
   /** A CORRUPT alarm is active. */
   "corrupt",
-  /** The members have not reported their status yet. */
-  "unknown",
 ] as const;
 export type VerdictKind = (typeof verdictKinds)[number];
 
@@ -76,7 +77,7 @@ export interface Verdict {
   /** What the operator should take care of, most urgent first. */
   readonly reasons: readonly string[];
   /**
-   * The likeliest cause of slowness. Set for the verdict "slow", and for "degraded" if the cluster is also
+   * The likeliest cause of slowness. Set for the verdict "slow", and for "at-risk" and "degraded" if the cluster is also
    * slow.
    */
   readonly slowness?: Slowness;
@@ -111,7 +112,23 @@ const words: Readonly<Record<VerdictKind, string>> = {
 };
 
 function verdict(kind: VerdictKind, sentence: string, reasons: readonly string[] = []): Verdict {
-  return { kind, word: words[kind], label: kind === "unknown" ? "Checking" : words[kind], sentence, reasons };
+  return {
+    kind,
+    word: words[kind],
+    label: kind === "unknown" ? "Checking" : words[kind],
+    sentence,
+    reasons: [...reasons],
+  };
+}
+
+/** A single local member is displayed without a warning, so it must not hide one. */
+function rankOf({ kind, singleMember }: Pick<Verdict, "kind" | "singleMember">): number {
+  return singleMember === true ? 0 : verdictKinds.indexOf(kind);
+}
+
+/** Every verdict is chosen here. Of equally bad ones, the first wins. */
+function worstOf(candidates: Iterable<Verdict>): Verdict {
+  return [...candidates].reduce((worst, one) => (rankOf(one) > rankOf(worst) ? one : worst));
 }
 
 function obstructed(kind: VerdictKind, obstacle: Obstacle, further: readonly string[]): Verdict {
@@ -133,7 +150,7 @@ export function judge({ members, ...cluster }: Judged, sight: Visibility = fullV
       name !== "scrub" || !members.some(({ id, isDamaged }) => id === member && isDamaged),
   );
   const basic = withLostFiles(
-    judgeStarted({ ...cluster, conditions, members: started }),
+    worstOf(candidatesOf({ ...cluster, conditions, members: started })),
     serving,
     conditions,
   );
@@ -190,35 +207,36 @@ function withManaged(found: Verdict, managed: ManagedState): Verdict {
   if (["no-quorum", "isolated", "unknown"].includes(found.kind)) return found;
   const { concerns, advice } = managedFindings(managed);
   const sentences = concerns.map(({ sentence }) => sentence);
-  const [first] = concerns;
-  const lesser = first?.kind === "degraded" ? ["healthy", "at-risk", "slow"] : ["healthy"];
-  if (first === undefined || !lesser.includes(found.kind))
-    return { ...found, reasons: [...found.reasons, ...sentences, ...advice] };
-  const reasons = [...sentences.slice(1), ...advice, found.sentence, ...found.reasons];
-  return { ...found, ...verdict(first.kind, first.sentence, reasons) };
+  const reasons = [...sentences, ...advice, found.sentence, ...found.reasons];
+  return worstOf([
+    { ...found, reasons: [...found.reasons, ...sentences, ...advice] },
+    ...concerns.map(({ kind, sentence }) => ({ ...found, ...verdict(kind, sentence, reasons) })),
+  ]);
 }
 
 /** If most requests fail although the cluster accepts writes, the verdict becomes "degraded". */
 function withFailures(found: Verdict, members: readonly JudgedMember[], sight: Visibility): Verdict {
-  if (!["healthy", "at-risk", "degraded"].includes(found.kind) || found.cause !== undefined) return found;
+  if (!canWrite({ verdict: found }) || found.cause !== undefined) return found;
   const { obstacle, note } = failingRequests(members, sight);
   if (obstacle !== undefined)
-    return obstructed("degraded", obstacle, found.kind === "healthy" ? [] : [found.sentence]);
+    return worstOf([
+      obstructed("degraded", obstacle, found.kind === "healthy" ? [] : [found.sentence]),
+      found,
+    ]);
   return note === undefined ? found : { ...found, reasons: [...found.reasons, note] };
 }
 
-/** If the cluster is slow, "healthy" and "at-risk" become "slow", and "degraded" gets one more reason. */
+/** If the cluster is slow, that becomes the verdict or one more reason. */
 function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]): Verdict {
-  if (slowness === undefined) return found;
-  if (found.kind === "degraded")
-    return { ...found, slowness, reasons: [...found.reasons, slowness.sentence] };
-  if (found.kind !== "healthy" && found.kind !== "at-risk") return found;
+  if (slowness === undefined || !canWrite({ verdict: found })) return found;
   const risks = found.kind === "at-risk" ? [found.sentence] : [];
   const reasons = [slowness.fix, ...further.slice(0, 2).map(({ sentence }) => sentence), ...risks];
-  return { ...verdict("slow", slowness.sentence, reasons), slowness };
+  const besides = { ...found, reasons: [...found.reasons, slowness.sentence] };
+  return { ...worstOf([besides, verdict("slow", slowness.sentence, reasons)]), slowness };
 }
 
-function judgeStarted({
+/** Yields every verdict that applies. */
+function* candidatesOf({
   self,
   members,
   alarms,
@@ -226,23 +244,23 @@ function judgeStarted({
   isMigrationTarget = false,
   managed: enabled,
   deployment = enabled === undefined ? "static" : "managed",
-}: Judged): Verdict {
+}: Judged): Generator<Verdict> {
   const managed = enabled?.size === undefined ? undefined : enabled;
   const own = members.find(({ id }) => id === self);
-  if (own === undefined) return verdict("isolated", "This member is not in the cluster's member list.");
-  if (!isFresh(own)) return verdict("unknown", "This member has not collected its status yet.");
+  if (own === undefined) return yield verdict("isolated", "This member is not in the cluster's member list.");
+  if (!isFresh(own)) return yield verdict("unknown", "This member has not collected its status yet.");
   const corrupt = alarms.filter((alarm) => alarm.type === "corrupt" && !isFreezeAlarm(alarm));
   if (corrupt.length > 0) {
     const who = members.filter(({ id }) => corrupt.some(({ member }) => member === id));
     // etcd raises the alarm with the id 0 if it cannot tell which member differs.
     if (who.length === 0 && corrupt.every(({ member }) => !/^0+$/.test(member))) {
-      return verdict(
+      yield verdict(
         "corrupt",
         "Writes are rejected because of a CORRUPT alarm for a member that is not in the cluster.",
         ["If keelson ctl endpoint hashkv --cluster shows equal hashes, run: keelson ctl alarm disarm"],
       );
     }
-    return verdict(
+    yield verdict(
       "corrupt",
       `The data on ${who.length === 0 ? "one member" : named(who)} differs from the other members; writes are rejected.`,
       [
@@ -252,7 +270,7 @@ function judgeStarted({
   }
   // Find members whose status is stale although no status poll has failed. This happens just after polling resumes.
   const asked = members.filter((member) => !isFresh(member) && member.silentMs === undefined);
-  if (asked.length > 0) return verdict("unknown", `Waiting for ${named(asked)} to respond.`);
+  if (asked.length > 0) yield verdict("unknown", `Waiting for ${named(asked)} to respond.`);
   const voters = members.filter(({ learner }) => !learner);
   const fenced = members.filter((member) => isFresh(member) && member.isFenced === true);
   const serving = members.filter((member) => isFresh(member) && member.isFenced !== true);
@@ -285,17 +303,17 @@ function judgeStarted({
         "Data may be stale: if only the network is down, the other members may still accept writes.",
       ],
     );
-    return { ...lost, remedies };
+    yield { ...lost, remedies };
   }
   // The members reach each other but none of them knows a leader, so an election is in progress.
   if (own.leader === undefined && !answering.some(({ leader }) => leader !== undefined)) {
-    return verdict("no-quorum", "There is no leader; an election is in progress.", reasons);
+    yield verdict("no-quorum", "There is no leader; an election is in progress.", reasons);
   }
   if (own.leader === undefined && own.isFenced !== true)
     reasons.push("This member has no leader, but other members do.");
   if (cut !== undefined) reasons.push(cut);
   const blocked = blockedWrites(serving, alarms, isMigrationTarget, deployment);
-  if (blocked !== undefined) return obstructed("read-only", blocked, reasons);
+  if (blocked !== undefined) yield obstructed("read-only", blocked, reasons);
   const dangers = reasonsOf(conditions.filter(isUnhealthy));
   const damaged = members.filter((member) => isFresh(member) && member.isDamaged === true);
   if (damaged.length > 0) {
@@ -307,17 +325,17 @@ function judgeStarted({
           ? `Check the disk. ${replaceAdvice(deployment, "the member")}`
           : `A member with a damaged database cannot be restarted. Check the disk, ${totalLossAdvice(deployment)}.`;
     const obstacle = { cause: "damaged", word: words.degraded, sentence, reasons: [fix] } as const;
-    return obstructed("degraded", obstacle, [...reasons, ...dangers]);
+    yield obstructed("degraded", obstacle, [...reasons, ...dangers]);
   }
   const stall = stallOf(answering);
   if (stall !== undefined)
-    return obstructed("degraded", { ...stall, word: words.degraded }, [...reasons, ...dangers]);
+    yield obstructed("degraded", { ...stall, word: words.degraded }, [...reasons, ...dangers]);
   if (silent.length + fenced.length > 0) {
     const left =
       spare === 0
         ? "one more failure will stop writes"
         : `the cluster can lose ${plural(spare, "more member")}`;
-    return verdict("degraded", `${outOfService(silent, fenced)}; ${left}.`, [
+    yield verdict("degraded", `${outOfService(silent, fenced)}; ${left}.`, [
       ...(managed === undefined || hasForeignPeers ? [] : downAdvice(managed, deployment, silent)),
       ...reasons.filter((reason) => !absences.includes(reason)),
       ...dangers,
@@ -325,7 +343,7 @@ function judgeStarted({
   }
   const behind = members.filter(({ lagMs, learner }) => !learner && (lagMs ?? 0) >= lagWarningMs);
   if (behind.length > 0) {
-    return verdict(
+    yield verdict(
       "degraded",
       `${named(behind)} ${behind.length === 1 ? "is" : "are"} lagging by ${written(spanOf(behind[0]!.lagMs!))}.`,
       [...reasons, ...dangers],
@@ -333,7 +351,7 @@ function judgeStarted({
   }
   if (own.leader === undefined || dangers.length > 0) {
     const [first, ...further] = [...dangers, ...reasons];
-    return verdict("at-risk", first!, further);
+    yield verdict("at-risk", first!, further);
   }
   // If the intended size is larger, managed mode has its own advice.
   const growth = (advice: string): string[] =>
@@ -344,23 +362,23 @@ function judgeStarted({
         : [];
   if (members.length === 1 && own.isLocal === true && enabled === undefined) {
     const local = verdict("at-risk", "Running on loopback only, without redundancy.");
-    return { ...local, label: "Single member", singleMember: true };
+    return yield { ...local, label: "Single member", singleMember: true };
   }
   if (voters.length === 1) {
-    return verdict(
+    yield verdict(
       "at-risk",
       "The cluster has a single voting member and no redundancy.",
       growth("Add two members to tolerate one failure."),
     );
   }
   if (spare === 0 && cut !== undefined)
-    return verdict("at-risk", cut, ["One failure can stop writes. Check the network and the peer ports."]);
+    yield verdict("at-risk", cut, ["One failure can stop writes. Check the network and the peer ports."]);
   if (spare === 0) {
-    return verdict(
+    yield verdict(
       "at-risk",
       "The cluster cannot tolerate a failure: both voting members are required for quorum.",
       growth("Add a third member to tolerate one failure."),
     );
   }
-  return verdict("healthy", `Can lose ${spare} of ${voters.length} voting members.`, reasons);
+  yield verdict("healthy", `Can lose ${spare} of ${voters.length} voting members.`, reasons);
 }
