@@ -85,6 +85,7 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
   ],
   backups: [json({ ask: "back-up" }), json([{ destination: "/backups", archivedIndex: 7 }])],
   "change-membership": [addition, hex("120508a1012801", [{ ID: 0xa1n, isLearner: true }])],
+  "check-master-key": [none, none],
   clock: [none, json([1_700_000_001_002.5, 1_700_000_001_000])],
   "console-cells": [json({ target: "/ui/", origin: "", caller }), json({ cells: [{ id: "a", text: "b" }] })],
   "console-day": series,

@@ -202,7 +202,7 @@ export async function serveMember(
   { member, peers, metrics, onReady }: StartedMember,
 ): Promise<Server> {
   member.calls.isStarting = true;
-  member.storage.restartFiles.include(() => ports.startFiles.check(member));
+  ports.startFiles.follow(member);
   const latency = latencyHistogram();
   const committed = member.raft.status().commit;
   try {

@@ -1,11 +1,14 @@
 /** Follows the files that the settings name, and judges whether the next start could use them. */
 import { type Condition, failed } from "../../base/domain/condition";
 import { areUnchanged } from "../../base/files/outside-files";
+import { systemClock } from "../../base/system";
 import { OnDemandThread } from "../../base/worker-thread";
 import type { ServerOptions } from "../../config/server-options";
 import { restartFilesName } from "../../member/integrity/restart-files";
 import type { Member } from "../../member/member";
 import type { FileOnDisk } from "../../service/setup/startup";
+import { masterKeyMethod } from "../../service/status/stop-check";
+import { MasterKeyProbe, requireMasterKey } from "./master-key-probe";
 import { filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
 
 /** Longer than the time between two checks, so that a lasting problem does not start a Worker for each. */
@@ -23,6 +26,7 @@ export class StartFiles {
   #found: Findings | undefined;
   #checkedAtMs = -Infinity;
   #runningSecretIds: readonly string[] | undefined;
+  #probe: MasterKeyProbe | undefined;
 
   constructor(private readonly options: ServerOptions) {
     const paths = Object.values(filesOf(options)).flat();
@@ -36,11 +40,24 @@ export class StartFiles {
     return { setup: this.#found?.setup, problem: this.#found?.problems.get("setup file") };
   }
 
+  /** Makes the files and the master key part of the member's check of its next start. */
+  follow(member: Member): void {
+    const { encryption, dataDirectory } = this.options;
+    const probe = (this.#probe = new MasterKeyProbe(systemClock, async () => {
+      const { masterKeyId } = member.storage.encryption.status();
+      const isInFile = this.#found?.masterKeyIds.values().some((id) => id === masterKeyId);
+      if (isInFile !== true) await requireMasterKey(encryption, dataDirectory, masterKeyId);
+    }));
+    member.calls.answer(masterKeyMethod, () => probe.ask());
+    member.storage.restartFiles.include(() => this.check(member));
+  }
+
   /** Resolves with undefined if `member` could start again. */
   async check(member: Member): Promise<Condition | undefined> {
     if (this.#hasFiles && !(await this.#isUnchanged())) await this.#read();
     this.#checkedAtMs = performance.now();
-    const { masterKeyProblem } = member.storage.encryption;
+    this.#probe?.retry();
+    const masterKeyProblem = member.storage.encryption.masterKeyProblem ?? this.#probe?.problem;
     if (masterKeyProblem === undefined) return this.#found && this.#judge(this.#found, member);
     const remedy = "Do not restart this member until the master key is available again.";
     return failure("The master key that a restart requires is unavailable", masterKeyProblem, remedy);

@@ -6,6 +6,7 @@ import { hex16, type MemberId } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
 import type { MemberWith } from "../../member/member";
 import { unlessExpected } from "../../member/membership/quorum-guard";
+import { noBody, peerMethod } from "../../member/requests/peer-method";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import { recheckMethod, statusMethod } from "./cluster-status";
 import {
@@ -15,6 +16,9 @@ import {
   unknownVerdict,
   type VoterReport,
 } from "./stop-verdict";
+
+/** Has a member ask its KMS or key command now. Its conditions then have the result. Unknown up to release 0.5.0. */
+export const masterKeyMethod = peerMethod("check-master-key", noBody, noBody, 3_500);
 
 export interface StopReport extends StopVerdict {
   readonly clusterId: string;
@@ -71,6 +75,7 @@ export class StopCheck {
     const member = this.member;
     const level = member.newestLevelOf(id);
     if (level === undefined) return undefined;
+    await unlessExpected(member.calls.call(id, masterKeyMethod, undefined));
     return unlessExpected(
       member.calls.call(id, level >= digestLevel ? recheckMethod : statusMethod, undefined),
     );
