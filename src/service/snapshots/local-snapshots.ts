@@ -3,7 +3,6 @@ import { GrpcCode, StoreError } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
-import { noteDownload } from "../status/last-backup";
 import { SnapshotFolder } from "./snapshot-folder";
 import { pieceBytesMax, type SnapshotInfo, type SnapshotVerdict } from "./snapshot-info";
 import { TemporarySnapshots } from "./temporary-snapshots";
@@ -66,12 +65,7 @@ export class LocalSnapshots {
 
   async read(name: string, offset: number, length: number): Promise<Uint8Array> {
     const pieceBytes = Math.min(length, pieceBytesMax);
-    const info = this.#temporary.info(name);
-    const reading = this.#temporary.read(name, offset, pieceBytes);
-    if (reading === undefined) return this.#folder.read(name, offset, pieceBytes);
-    const piece = await reading;
-    if (offset + piece.length === info?.bytes) await noteDownload(this.#member.options.dataDirectory, info);
-    return piece;
+    return this.#temporary.read(name, offset, pieceBytes) ?? this.#folder.read(name, offset, pieceBytes);
   }
 
   async verify(name: string, context: JobContext): Promise<SnapshotVerdict> {

@@ -4,6 +4,7 @@ import { hex16, type MemberId } from "../../base/ids";
 import { plural } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
+import { noteDownload } from "../status/last-backup";
 import { LocalSnapshots } from "./local-snapshots";
 import { answerSnapshotCalls, PeerSnapshots } from "./peer-protocol";
 import { pieceBytesMax, type SnapshotInfo, snapshotOwner, type SnapshotVerdict } from "./snapshot-info";
@@ -12,10 +13,13 @@ type Host = MemberWith<"cluster" | "requests" | "state" | "storage">;
 
 /** A member that hangs must not hold up its own removal. */
 const warningWaitMs = 1_000;
+const partialDownloadsMax = 100;
 
 export class StoredSnapshots {
   readonly #member: Host;
   readonly #local: LocalSnapshots;
+  /** For downloads that may be resumed: how much of each snapshot was sent without a gap. */
+  readonly #sentBytes = new Map<string, number>();
 
   constructor(member: Host, wallMs: () => number) {
     this.#member = member;
@@ -96,6 +100,16 @@ export class StoredSnapshots {
   /** Reads from `offset`. Returns at most `length` bytes, and at most `pieceBytesMax`. */
   read(name: string, offset: number, length: number): Promise<Uint8Array> {
     return this.#of(this.#ownerOf(name)).read(name, offset, Math.min(length, pieceBytesMax));
+  }
+
+  /** Records that the bytes from `start` up to `end` were sent to a client. Only a whole file counts as a copy. */
+  async noteSent(info: SnapshotInfo, start: number, end: number): Promise<void> {
+    const sentBytes = this.#sentBytes.get(info.name) ?? 0;
+    if (start > sentBytes) return;
+    this.#sentBytes.delete(info.name);
+    if (end === info.bytes) return noteDownload(this.#member.options.dataDirectory, info);
+    if (this.#sentBytes.size >= partialDownloadsMax) this.#sentBytes.clear();
+    this.#sentBytes.set(info.name, Math.max(sentBytes, end));
   }
 
   verify(name: string, job: JobContext): Promise<SnapshotVerdict> {

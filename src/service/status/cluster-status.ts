@@ -69,7 +69,6 @@ export const seriesMethods = {
 const askEveryMs = 1_000;
 /** Two members' statuses count as simultaneous if they were requested within this time of each other. */
 const sameRoundMs = 100;
-const snapshotLookMs = 15_000;
 const snapshotWaitMs = 200;
 const recheckWaitMs = 1_000;
 /** A scrape polls a member whose status is older than this, and ignores a status that is ten times as old. */
@@ -131,9 +130,7 @@ export class ClusterStatus {
   readonly #series = new Map<MemberId, Partial<Record<RingName, Copy>>>();
   #cancel: (() => void) | undefined;
   #lookers = 0;
-  #snapshotsTaken = 0;
-  #snapshotBeganAtMs = Number.NEGATIVE_INFINITY;
-  #snapshotsSeenAtMs = Number.NEGATIVE_INFINITY;
+  #looking: Promise<void> | undefined;
 
   constructor(member: Host, clock: Clock, measures: Measures, activity: ActivitySources) {
     this.#member = member;
@@ -422,23 +419,15 @@ export class ClusterStatus {
   }
 
   /**
-   * Looks for the newest snapshot in the data directory and updates `lastSnapshot`, unless it has looked recently.
+   * Looks for the newest snapshot in the data directory and updates `lastSnapshot`.
    * Waits only briefly, so that a member with a hanging disk still reports its status.
    */
   async #lookForSnapshots(): Promise<void> {
-    const nowMs = this.#clock.monotonicMs();
-    const taken = this.#measures.snapshotsTaken();
-    if (taken !== this.#snapshotsTaken) this.#snapshotBeganAtMs = nowMs;
-    this.#snapshotsTaken = taken;
-    // The directory is normally read once per `snapshotLookMs`. Shortly after a snapshot has begun, it is read on every
-    // call, so that the finished file is noticed promptly.
-    const pauseMs = nowMs - this.#snapshotBeganAtMs < snapshotLookMs ? 0 : snapshotLookMs;
-    if (nowMs - this.#snapshotsSeenAtMs < pauseMs) return;
-    this.#snapshotsSeenAtMs = nowMs;
-    const looked = lastSnapshotIn(this.#member.options.dataDirectory).then((last) => {
+    this.#looking ??= lastSnapshotIn(this.#member.options.dataDirectory).then((last) => {
       this.#own.lastSnapshot = last;
+      this.#looking = undefined;
     });
-    await Promise.race([looked, this.#member.pause(snapshotWaitMs)]);
+    await Promise.race([this.#looking, this.#member.pause(snapshotWaitMs)]);
   }
 
   #ownSeries(ring: RingName): Series {

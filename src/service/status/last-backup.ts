@@ -48,11 +48,12 @@ export function lastBackupOf(backups: readonly (LastBackup | undefined)[]): Last
   return newest(backups.filter((backup) => backup && !isInDataDirectory(backup))) ?? newest(backups);
 }
 
-/** Records that a client has downloaded a complete snapshot. Never rejects. */
-export function noteDownload(dataDirectory: string, { takenAtMs, revision }: Taken): Promise<void> {
-  return writeFile(join(dataDirectory, downloadName), JSON.stringify({ takenAtMs, revision }), {
-    mode: 0o600,
-  }).catch(() => {});
+/** Records that a client has downloaded a complete snapshot, unless it has a newer one. Never rejects. */
+export async function noteDownload(dataDirectory: string, { takenAtMs, revision }: Taken): Promise<void> {
+  const path = join(dataDirectory, downloadName);
+  const before = await described(path);
+  if (before !== undefined && before.takenAtMs > takenAtMs && before.takenAtMs <= Date.now()) return;
+  await writeFile(path, JSON.stringify({ takenAtMs, revision }), { mode: 0o600 }).catch(() => {});
 }
 
 async function described(path: string) {

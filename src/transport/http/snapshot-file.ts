@@ -67,7 +67,9 @@ export function snapshotFile(
       etag: tag,
       ...(range === undefined ? {} : { "content-range": `bytes ${start}-${end}/${info.bytes}` }),
     },
-    body: bodyOf(piecesOf(snapshots, info, start, end)),
+    body: bodyOf(piecesOf(snapshots, info, start, end), (bytes) =>
+      snapshots.noteSent(info, start, start + bytes),
+    ),
   };
 }
 
@@ -91,6 +93,7 @@ export function encryptedSnapshotFile(
       },
       body: bodyOf(
         encrypt(piecesOf(snapshots, info, 0, info.bytes - 1), parseRecipients(recipients.split(","))),
+        async (_bytes, isComplete) => isComplete && snapshots.noteSent(info, 0, info.bytes),
       ),
     };
   } catch (error) {
@@ -143,11 +146,18 @@ async function* piecesOf(
   }
 }
 
-function bodyOf(pieces: AsyncIterable<Uint8Array>): NonNullable<Answer["body"]> {
+/** `sent` learns how much was handed to the connection before it ended. */
+function bodyOf(
+  pieces: AsyncIterable<Uint8Array>,
+  sent: (bytes: number, isComplete: boolean) => Promise<unknown>,
+): StreamedBody {
   return async (writer) => {
+    let bytes = 0;
     for await (const piece of pieces) {
       if (!writer.write(piece)) await writer.drained();
-      if (writer.over) return;
+      if (writer.over) return void (await sent(bytes, false));
+      bytes += piece.length;
     }
+    await sent(bytes, true);
   };
 }
