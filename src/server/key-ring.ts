@@ -70,9 +70,12 @@ async function openOnce(
   if (!hasOwnData(options, disk)) await ring.begin(systemClock.wallMs());
   try {
     if (await ring.rewrap())
-      log.info("rewrapped the data keys; the previous master key can be discarded", {
-        masterKey: ring.masterKeyId,
-      });
+      log.info(
+        "rewrapped the data keys; keelson status shows when the previous master key can be discarded",
+        {
+          masterKey: ring.masterKeyId,
+        },
+      );
   } catch (error) {
     // The member starts despite a full disk, or an unavailable master key if the ring can already encrypt. The rewrap
     // is retried while the member runs.

@@ -186,7 +186,7 @@ function encryptionTexts(overview: OverviewJson): string[] {
     const text = encryption?.problem ?? encryption?.pending.map(({ message }) => message).join("; ");
     return text ? [`${name}: ${text}`] : [];
   });
-  return [statesText(members), ...details, masterKeysText(members, overview.conditions)];
+  return [statesText(members), ...details, masterKeysText(members, overview.conditions ?? [])];
 }
 
 export function statusLines(overview: OverviewJson, screen: Screen): string[] {

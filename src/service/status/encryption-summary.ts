@@ -5,6 +5,8 @@ import type { ReportFacts } from "./report";
 
 type Report = Pick<EncryptionReport, "state" | "progress" | "masterKeyId" | "masterKeyVerified">;
 
+export const notSearched = "The data directory has not been searched recently.";
+
 export interface EncryptedMember<Known = Report> {
   readonly name: string;
   /** False if the member does not respond, so that its state is not known. */
@@ -46,18 +48,19 @@ export function statesText(members: readonly EncryptedMember[]): string {
 /** Says which master keys the members need in order to start, and whether the others can be discarded. */
 export function masterKeysText(
   members: readonly EncryptedMember[],
-  conditions: readonly ClusterCondition[] = [],
+  conditions?: readonly ClusterCondition[],
 ): string {
   const holders = members.filter(
     ({ isKnown, encryption }) => isKnown && encryption?.masterKeyId !== undefined,
   );
   const needed = grouped(holders, ({ encryption }) => encryption!.masterKeyId!) || "none";
-  return `Master key: ${needed}. ${otherKeysText(members, conditions)}`;
+  return `Master key: ${needed}. ${otherKeysText(members, conditions)}`.trim();
 }
 
+/** Without `conditions`, nothing is known about kept data, so no key is released. */
 export function otherKeysText(
   members: readonly EncryptedMember[],
-  conditions: readonly ClusterCondition[],
+  conditions: readonly ClusterCondition[] | undefined,
 ): string {
   const unknown = members.filter(({ isKnown }) => !isKnown).map(({ name }) => name);
   if (unknown.length > 0) return `Do not discard old keys yet: no response from ${unknown.join(", ")}.`;
@@ -66,8 +69,18 @@ export function otherKeysText(
     .map(({ name }) => name);
   if (unverified.length > 0)
     return `Do not discard old keys yet: the current key is not verified on ${unverified.join(", ")}.`;
-  // Both sentences start alike, because the manual makes these words the signal to remove the flag of the old key.
-  return conditions.some(({ name, state }) => name === "old-keys" && state === "failed")
-    ? "No other master key is required to start, but keep the old keys: some data still depends on one."
+  if (conditions === undefined) return "";
+  const reports = conditions.filter(({ name }) => name === "old-keys");
+  // Only root sees the ids.
+  const kept = reports.flatMap(({ state, text, memberName }) => {
+    const ids = new Set(text.match(/(?<=requires master key )\S+(?=; |\.$)/g));
+    return state === "failed" && text.includes("master key")
+      ? `${[...ids].join(", ") || "one"} on ${memberName}`
+      : [];
+  });
+  if (kept.length > 0)
+    return `Members start without the old keys, but do not discard them: kept data requires ${kept.join("; ")}.`;
+  return reports.some(({ text }) => text === notSearched)
+    ? "Do not discard old keys yet: a data directory has not been searched for kept data."
     : "No other master key is required.";
 }

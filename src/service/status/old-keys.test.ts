@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { EncryptionStatus } from "../../member/encryption/status";
 import { type Records, scheduleName } from "../../state/backup-records";
-import { otherKeysText } from "./encryption-summary";
+import { notSearched, otherKeysText } from "./encryption-summary";
 import { judgeOldKeys } from "./old-keys";
 
 const encrypted: EncryptionStatus = {
@@ -38,9 +38,19 @@ test.each<[string, { status?: Partial<EncryptionStatus>; keyId?: string; progres
 
 test.each([
   ["new", "No other master key is required."],
-  ["old", "No other master key is required to start, but keep the old keys"],
+  [
+    "kms:old.1",
+    "Members start without the old keys, but do not discard them: kept data requires kms:old.1 on m1.",
+  ],
 ])("the summary considers a set-aside directory with the %s key", (keyId, expected) => {
   const leftover = { path: "set-aside-1-kept", keyId, risk: "", fix: "" };
   const condition = judgeOldKeys(encrypted, [leftover], { get: () => undefined } as unknown as Records);
-  expect(otherKeysText([], [condition])).toStartWith(expected);
+  expect(otherKeysText([], [{ ...condition, ...condition.forRoot, memberName: "m1" }])).toBe(expected);
+  expect(otherKeysText([], [condition]).includes("do not discard")).toBe(keyId !== "new");
+});
+
+test("the summary releases no key while a data directory has not been searched", () => {
+  expect(otherKeysText([], [{ name: "old-keys", state: "not-checked", text: notSearched }])).toStartWith(
+    "Do not",
+  );
 });

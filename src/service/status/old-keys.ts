@@ -7,6 +7,7 @@ import type { EncryptionStatus, Pending } from "../../member/encryption/status";
 import type { MemberWith } from "../../member/member";
 import { type Records, storedProgress, storedSchedule } from "../../state/backup-records";
 import { findLeftovers, type Leftover } from "./encryption-risks";
+import { notSearched } from "./encryption-summary";
 
 const conditionName = "old-keys";
 const intervalMs = 5_000;
@@ -32,7 +33,7 @@ export async function watchOldKeys(
   member.conditions.add(() =>
     member.monotonicMs() < atMs + evidenceMsMax
       ? judgeOldKeys(member.storage.encryption.status(), leftovers, member.state.namedRecords)
-      : notChecked(conditionName, "The data directory has not been searched recently."),
+      : notChecked(conditionName, notSearched),
   );
   for (; !member.stopping; await member.pause(intervalMs)) {
     // An unreadable directory lets the evidence expire, and the check of the restart files names the cause.
@@ -53,10 +54,11 @@ export function judgeOldKeys(
     .map(({ path, keyId }) => `${path} requires master key ${keyId}`);
   if (masterKeyId !== undefined && (state === "decrypting" || !masterKeyVerified))
     needs.push(`the data directory requires master key ${masterKeyId}`);
+  const kind = needs.length > 0 ? "master key" : "key";
   if (backups.count > 0)
     needs.push(`a previous identity is a recipient of ${plural(backups.count, "backup")}`);
   if (needs.length > 0) {
-    const text = "Some data still depends on a previous key";
+    const text = `Some data still depends on a previous ${kind}`;
     const remedy = "Keep that key until the data is converted, has expired or is deleted.";
     return {
       ...warning(conditionName, `${text}.`, remedy),

@@ -16,7 +16,7 @@ import {
   notEncrypted,
   type Schedule,
 } from "../../../service/status/doctor/encryption";
-import { keyFileRisks, leftoverRisks, masterKeyOf } from "../../../service/status/encryption-risks";
+import { findLeftovers, keyFileRisks, masterKeyOf } from "../../../service/status/encryption-risks";
 import { healthByDestination } from "../../../backup/health";
 import type { Records } from "../../../state/backup-records";
 import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "../../../service/status/last-backup";
@@ -285,7 +285,8 @@ export async function examineDirectory(
 /** Does not check whether all existing data has been encrypted, because only a running member knows that. */
 async function examineStoredEncryption(options: ServerOptions, schedule: Schedule): Promise<Finding[]> {
   const keyId = masterKeyOf(options.dataDirectory);
-  const risks = [...keyFileRisks(options), ...(keyId === undefined ? [] : await leftoverRisks(options))];
+  const leftovers = (await findLeftovers(options)).filter((one) => (keyId ?? one.keyId) !== undefined);
+  const risks = [...keyFileRisks(options), ...leftovers];
   return problemsOr(
     [...judgeRisks("", risks), ...judgeBackupEncryption(keyId !== undefined, schedule)],
     keyId === undefined ? notEncrypted : ok("encryption", `The data directory requires master key ${keyId}.`),

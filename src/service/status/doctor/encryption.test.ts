@@ -24,7 +24,7 @@ test.each([
   [[off, older], "unknown: Encryption at rest is disabled."],
   [
     [done, done, { ...done, masterKeyId: "b" }],
-    "ok: Data directory: encrypted on m1, m2, m3. Master key: a on m1, m2; b on m3. No other master key is required.",
+    "ok: Data directory: encrypted on m1, m2, m3. Master key: a on m1, m2; b on m3.",
   ],
   [
     [done, silent],
