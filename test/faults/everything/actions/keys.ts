@@ -26,7 +26,9 @@ async function discardWhenUnneeded(world: World, discard: () => Promise<void> | 
   const { journal, operator, members, rng } = world;
   await journal.until("the status requires no other master key", async () => {
     const { stdout } = await operator.keelson("status", ...operator.connectionFlags());
-    if (stdout.replaceAll(/\s+/g, " ").includes("No other master key is required")) return true;
+    // The operator does not need kept data.
+    const signal = /No other master key is required|Members start without the old keys/;
+    if (signal.test(stdout.replaceAll(/\s+/g, " "))) return true;
     await Bun.sleep(700);
     throw new Error(stdout);
   });
