@@ -2,12 +2,17 @@ import { expect, test } from "bun:test";
 import { checkSchedule } from "../config/backups/schedule";
 import { type Records, type Verifications, verificationsKind } from "../state/backup-records";
 import { recordsOf } from "./test-support";
-import { isTrialDue, memoryObstacle, trialCondition, verificationCondition } from "./trials";
+import { attempted, isTrialDue, memoryObstacle, trialCondition, verificationCondition } from "./trials";
 
 const nowMs = Date.UTC(2030, 0, 1);
 const ago = (hours: number) => nowMs - hours * 3_600_000;
 const failure = { atMs: 0, problem: "/secret is damaged", needsRestore: true };
 const obstacle = (isConfigured: boolean) => ({ reason: "a reason", detail: "/secret", isConfigured });
+/** The record after an attempt, where the configuration had ruled trials out for a year. */
+function afterRuledOut(hoursAgo: number, outcome: Verifications = {}): Verifications {
+  const before = { firstTriedAtMs: ago(9_000), passedAtMs: ago(9_000), obstacle: obstacle(true) };
+  return { ...before, ...attempted(before, ago(hoursAgo)), ...outcome };
+}
 
 test.each<[string, Verifications, boolean, string]>([
   ["was never tried", {}, true, "not-checked"],
@@ -21,6 +26,14 @@ test.each<[string, Verifications, boolean, string]>([
   ["failed an hour ago", { triedAtMs: ago(1), passedAtMs: ago(2), failure }, true, "not-checked"],
   ["could not run for days", { firstTriedAtMs: ago(73), obstacle: obstacle(false) }, true, "overdue"],
   ["the configuration rules out", { passedAtMs: ago(9_000), obstacle: obstacle(true) }, true, "not-checked"],
+  [
+    "was ruled out and meets an error",
+    afterRuledOut(0.5, { obstacle: obstacle(false) }),
+    false,
+    "not-checked",
+  ],
+  ["was ruled out and is running", afterRuledOut(0.5), false, "not-checked"],
+  ["was ruled out and has not finished for days", afterRuledOut(73), true, "overdue"],
 ])("the schedule and condition of a trial that %s", (_, stored, isDue, state) => {
   const others = recordsOf(
     { schedule: checkSchedule({ when: "1h", to: ["/secret"] }), setAtMs: 0 },

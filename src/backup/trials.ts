@@ -33,6 +33,18 @@ export function isTrialDue(records: Records, destination: string, nowMs: number)
   return isOlder(triedAtMs, delayMs) && (failure !== undefined || isOlder(passedAtMs, intervalMs));
 }
 
+/** The changes to a destination's record when a trial is attempted. */
+export function attempted(before: Verifications, triedAtMs: number): Verifications {
+  const { firstTriedAtMs = triedAtMs, unfinished = 0, obstacle } = before;
+  return {
+    unfinished: unfinished + 1,
+    triedAtMs,
+    firstTriedAtMs: Math.min(firstTriedAtMs, triedAtMs),
+    // The attempt records such an obstacle again. Otherwise it would excuse a trial that hangs.
+    ...(obstacle?.isConfigured === true && { obstacle: undefined, ruledOutUntilMs: triedAtMs }),
+  };
+}
+
 /**
  * A trial builds a second key index. With a million keys, it needs about 1.4 times the member's own memory.
  * `freeBytes` is for the whole machine, whose other processes do not count towards `limitBytes`.
@@ -79,12 +91,12 @@ export function trialCondition(records: Records, nowMs: number): Condition | und
 }
 
 function conditionOf(destination: string, record: Verifications, nowMs: number): Condition {
-  const { firstTriedAtMs, passedAtMs, failure, obstacle } = record;
+  const { firstTriedAtMs, passedAtMs, failure, obstacle, ruledOutUntilMs = 0 } = record;
   const ageMs = passedAtMs === undefined ? undefined : Math.max(0, nowMs - passedAtMs);
   const age = ageMs !== undefined && { ageMs };
   if (failure !== undefined)
     return { ...notChecked(name, "No trial restore has passed since a verification failed."), ...age };
-  const isOld = nowMs - (passedAtMs ?? firstTriedAtMs ?? nowMs) > evidenceMsMax;
+  const isOld = nowMs - Math.max(passedAtMs ?? firstTriedAtMs ?? nowMs, ruledOutUntilMs) > evidenceMsMax;
   const remedy = "Run keelson backup verify.";
   if (obstacle !== undefined) {
     const text = `The trial restore cannot run: ${obstacle.reason}.`;
@@ -97,7 +109,11 @@ function conditionOf(destination: string, record: Verifications, nowMs: number):
     };
   }
   if (isOld) return overdue(name, "No trial restore has finished in the last three days.", remedy, ageMs);
-  if (ageMs !== undefined) return verified(name, "The backups passed a trial restore.", ageMs);
+  if (ageMs !== undefined) {
+    return ageMs > evidenceMsMax
+      ? { ...notChecked(name, "The next trial restore has not finished."), ageMs }
+      : verified(name, "The backups passed a trial restore.", ageMs);
+  }
   return notChecked(
     name,
     `The first trial restore ${firstTriedAtMs === undefined ? "is not due yet" : "has not finished"}.`,

@@ -136,6 +136,8 @@ export type Obstacle = JsonOf<typeof ObstacleShape>;
 const VerificationsShape = Type.Object({
   firstTriedAtMs: optional(Type.Number()),
   triedAtMs: optional(Type.Number()),
+  /** Up to this time the configuration has ruled trials out, so none was late. */
+  ruledOutUntilMs: optional(Type.Number()),
   /** How many attempts in a row have recorded no result. */
   unfinished: optional(Type.Number()),
   /** When the newest state was last restored successfully. */

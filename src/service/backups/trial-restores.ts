@@ -7,7 +7,13 @@ import { Type } from "@sinclair/typebox";
 import type { Destinations } from "../../backup/destinations";
 import { hasEncryptedFiles, requireIdentity } from "../../backup/encryption";
 import { Queue } from "../../backup/queue";
-import { isTrialDue, memoryObstacle, trialCondition, verificationCondition } from "../../backup/trials";
+import {
+  attempted,
+  isTrialDue,
+  memoryObstacle,
+  trialCondition,
+  verificationCondition,
+} from "../../backup/trials";
 import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
 import { notChecked } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
@@ -102,11 +108,7 @@ export class TrialRestores {
       const triedAtMs = Math.floor(member.logTimeMs());
       if (!isTrialDue(state.namedRecords, destination, triedAtMs)) continue;
       // This is recorded first, so that a trial that crashes a member is not repeated at once.
-      await this.#verifier.tryRecord(destination, ({ firstTriedAtMs = triedAtMs, unfinished = 0 }) => ({
-        unfinished: unfinished + 1,
-        triedAtMs,
-        firstTriedAtMs: Math.min(firstTriedAtMs, triedAtMs),
-      }));
+      await this.#verifier.tryRecord(destination, (before) => attempted(before, triedAtMs));
       const obstacle = await this.#assign(destination);
       if (obstacle !== undefined) await this.#verifier.tryRecord(destination, () => ({ obstacle }));
     }
