@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { Checkpoints } from "./checkpoints";
@@ -93,4 +93,16 @@ test("a checkpoint without disk space is reported until one succeeds", async () 
   expect(checkpoints.pauseReason).toContain("the disk is full");
   await commit(8);
   expect(checkpoints.pauseReason).toBeUndefined();
+});
+
+test("a checkpoint that does not finish is reported", async () => {
+  const { clock, checkpoints, commit } = stage();
+  const running = commit(100);
+  const reasonAfter = (passedMs: number) => {
+    using _ = spyOn(clock, "monotonicMs").mockReturnValue(clock.monotonicMs() + passedMs);
+    return checkpoints.pauseReason;
+  };
+  expect([reasonAfter(59_000), reasonAfter(61_000)]).toEqual([undefined, expect.stringContaining("running")]);
+  await running;
+  expect(reasonAfter(61_000)).toBeUndefined();
 });

@@ -53,6 +53,7 @@ export class Checkpoints {
   #running: Promise<void> | undefined;
   /** True if the last checkpoint found no disk space. */
   #wasRefused = false;
+  #lateAtMs = Infinity;
   #isTruncationDue = false;
   #rewrittenBytes = 0;
   #checkpointedAtBytes = 0;
@@ -74,7 +75,9 @@ export class Checkpoints {
 
   /** Any other failure stops the member. */
   get pauseReason(): string | undefined {
-    return this.#wasRefused ? diskIsFull : undefined;
+    if (this.#wasRefused) return diskIsFull;
+    const isLate = this.#running !== undefined && this.#parts.clock.monotonicMs() > this.#lateAtMs;
+    return isLate ? "a checkpoint has been running for over a minute; check the disk" : undefined;
   }
 
   /** Counts database writes that have no log entry: those of compaction and defragmentation. */
@@ -128,6 +131,7 @@ export class Checkpoints {
   async #run(truncates: boolean): Promise<void> {
     const { options, clock, jobs, loggedBytes, truncateLog, warn, fatal } = this.#parts;
     const startedAtMs = clock.monotonicMs();
+    this.#lateAtMs = startedAtMs + 60_000;
     this.#rewrittenBytes = 0;
     this.#checkpointedAtBytes = loggedBytes();
     if (truncates) this.#truncatedAtBytes = this.#checkpointedAtBytes;
