@@ -61,6 +61,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/faults/overload",
   "test/faults/restore.",
   "test/faults/slow-archive",
+  "test/faults/status-evidence",
   "test/faults/trial-restore",
   "test/rest/backup-commands",
   "test/terminal/demo",
