@@ -70,6 +70,8 @@ export interface LogOutput {
   readonly isTerminal: boolean;
   /** Counts the lines that could not be written. Absent if this output never loses lines. */
   readonly losses?: Losses;
+  /** True if lines have been waiting for a long time, although no write has failed. */
+  readonly isStalled?: boolean;
   /** Never throws. A line that cannot be written is lost. */
   write(text: string): void;
   /** Call before the process ends. Waits a moment for a slow reader. */
@@ -99,6 +101,10 @@ export class Losses {
       lines: (this.#lost?.lines ?? 0) + lines,
       error: messageOf(error),
     };
+  }
+
+  get isFailing(): boolean {
+    return this.#failing;
   }
 
   /** Call when a line was written, which means that the output works again. */

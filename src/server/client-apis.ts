@@ -19,6 +19,7 @@ import { auditSteps } from "../service/managed/audit";
 import { Sampler } from "../service/status/activity/sampler";
 import { deploymentOf } from "../service/status/advice";
 import type { Measures } from "../service/status/member-status";
+import { auditCondition } from "./process/audit-output";
 import { watchOldKeys } from "../service/status/old-keys";
 import { compareSharedSettings } from "../service/status/shared-settings";
 import { slowRequestMs } from "../service/status/slowness";
@@ -173,6 +174,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
 }
 
 function createAuditLog({ log, member, ends }: ClientApiParts): AuditLog {
+  member.conditions.add(() => ends.auditOutput && auditCondition(ends.auditOutput));
   return new AuditLog({
     clock: systemClock,
     log,

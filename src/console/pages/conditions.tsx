@@ -81,7 +81,7 @@ export const conditionChecks: CheckLinks = {
   compaction: ["Compaction", ...space],
   /** Warning: the leader's last automatic compaction was rejected. */
   "auto-compaction": ["Automatic compaction", ...space],
-  /** Warning: a database checkpoint is waiting for disk space, so the Raft log is not truncated. */
+  /** Warning: a database checkpoint is slow or waiting for disk space, so the Raft log is not truncated. */
   checkpoints: ["Checkpoints", ...space],
   /** Warning: the deletion of compacted revisions is paused. */
   "compaction-sweep": ["Compaction sweep", ...space],
@@ -93,6 +93,8 @@ export const conditionChecks: CheckLinks = {
   "key-removal": ["Data key removal", ...encryption],
   /** Warning: the key index cannot be saved, so a restart takes longer. */
   "saved-index": ["Saved key index", ...troubleshooting],
+  /** Warning: audit log entries are delayed or dropped. */
+  "audit-log": ["Audit log", ...troubleshooting],
   /** Warning: a background job is paused on a member that runs release 0.4.0. */
   jobs: ["Background jobs", ...members],
 };

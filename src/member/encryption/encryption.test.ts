@@ -1,5 +1,5 @@
 /** Clusters whose members differ in their encryption. `test/sim/encryption.ts` adds random crashes. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { Cluster, type Node } from "../../../test/sim/cluster";
 import { installed, lines, outrun, put, sameState, shortLog } from "../../../test/sim/lagging";
 import { marksIn } from "../../../test/tools/marks";
@@ -163,4 +163,17 @@ test("the status reports why an old data key is still in use", () => {
   node.world.disk.removeDirectory("/data/previews/open");
   cluster.until(() => stateOf(member) === "encrypted");
   expect(member.pausedJobs()).toEqual([]);
+});
+
+test("the status reports a step that hangs without an error", () => {
+  const { cluster, member } = single();
+  cluster.until(() => stateOf(member) === "encrypted");
+  spyOn(member.storage.housekeeping, "completeCheckpoint").mockReturnValue(new Promise(() => {}));
+  cluster.clock.settle(member.storage.encryption.rotate());
+  cluster.clock.run(60_000);
+  expect(member.pausedJobs()).toEqual([]);
+  const realMs = cluster.clock.monotonicMs.bind(cluster.clock);
+  spyOn(cluster.clock, "monotonicMs").mockImplementation(() => realMs() + 3_600_000);
+  cluster.clock.run(10_000);
+  expect(member.pausedJobs()).toEqual([expect.stringContaining("has been running for over an hour")]);
 });

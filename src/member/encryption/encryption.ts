@@ -56,6 +56,7 @@ type Step = "exposed keys" | "master key" | "data key" | "database" | "log" | "f
 
 /** The time from a failed step to its next attempt. */
 const retryMs = 5_000;
+const stepMsMax = 3_600_000;
 /** How long the leader keeps old log segments for a lagging follower. Without them, the follower needs a snapshot. */
 const followersWaitMs = 30_000;
 /**
@@ -67,7 +68,7 @@ const restMsMax = 3_600_000;
 
 export class Encryption {
   readonly #parts: EncryptionParts;
-  readonly #running = new Map<Step, Promise<void>>();
+  readonly #running = new Map<Step, { readonly ended: Promise<void>; readonly sinceMs: number }>();
   readonly #failures = new Map<Step, { readonly problem: string; readonly atMs: number }>();
   readonly #exposed: ExposedKeys;
   readonly #pause: Pause;
@@ -143,7 +144,10 @@ export class Encryption {
   }
 
   #obstacle(): string | undefined {
-    const { state, log, loop, housekeeping, isSending } = this.#parts;
+    const { state, log, loop, housekeeping, isSending, ports } = this.#parts;
+    for (const [step, { sinceMs }] of this.#running)
+      if (ports.clock.monotonicMs() > sinceMs + stepMsMax)
+        return `the step "${step}" has been running for over an hour`;
     const pending = this.#pending();
     if (pending.length === 0 || pending.includes("rows")) return undefined;
     if (loop.logIsFull || state.journal.commitRefused) return diskIsFull;
@@ -168,18 +172,22 @@ export class Encryption {
         report("warn", "an encryption operation failed and will be retried", { error: problem });
     };
     const ended = work().then(() => void this.#failures.delete(step), failed);
-    this.#running.set(
-      step,
-      ended.finally(() => this.#running.delete(step)),
-    );
+    this.#running.set(step, {
+      ended: ended.finally(() => this.#running.delete(step)),
+      sinceMs: clock.monotonicMs(),
+    });
   }
 
   async #rewrap(): Promise<void> {
     const { keyRing, ports, report } = this.#parts;
     if (await keyRing.rewrap(() => this.#requireRunning()))
-      report("info", "rewrapped the data keys; the previous master key can be discarded", {
-        masterKey: keyRing.masterKeyId,
-      });
+      report(
+        "info",
+        "rewrapped the data keys; keelson status shows when the previous master key can be discarded",
+        {
+          masterKey: keyRing.masterKeyId,
+        },
+      );
     this.#masterKeyAtMs = ports.clock.monotonicMs();
   }
 
@@ -356,6 +364,6 @@ export class Encryption {
   /** Resolves when no file is being written. Does not wait for the source of master keys, which may hang. */
   async stop(): Promise<void> {
     this.#running.delete("master key");
-    await Promise.all(this.#running.values());
+    await Promise.all(this.#running.values().map(({ ended }) => ended));
   }
 }

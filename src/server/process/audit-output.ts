@@ -1,4 +1,5 @@
 /** Opens the output of the audit log: a rotated file, stdout or stderr. */
+import { type Condition, verified, warning } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
 import { Losses, type LogOutput } from "../../base/log";
 import { auditFileOf, type ServerOptions } from "../../config/server-options";
@@ -18,6 +19,13 @@ export function openAuditOutput(options: ServerOptions): LogOutput | undefined {
   } catch (error) {
     throw new Error(`--audit-log ${path}: ${messageOf(error)}`, { cause: error });
   }
+}
+
+export function auditCondition({ isStalled, losses }: LogOutput): Condition {
+  const remedy = "Check the disk or the reader of --audit-log. Requests are not affected.";
+  return isStalled === true || losses?.isFailing === true
+    ? warning("audit-log", "Audit log entries are delayed or dropped.", remedy)
+    : verified("audit-log", "The audit log is not blocked.");
 }
 
 function openedAtFirstLine(open: () => LogFile): LogOutput {

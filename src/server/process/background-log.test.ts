@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from "bun:test";
+import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import {
   closeSync,
   constants,
@@ -14,6 +14,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { until } from "../../../test/tools/until";
 import { loggerOver, lostLogLines } from "../../base/log";
+import { auditCondition } from "./audit-output";
 import { BackgroundLog } from "./background-log";
 import { openLogOutputs } from "./log-outputs";
 
@@ -44,6 +45,26 @@ test("a log file whose writes block loses lines, reports them later, and does no
   });
   expect(text).toContain("the file system is not responding");
   log.finish();
+  closeSync(reader);
+});
+
+test("an audit log whose writes block is reported before it drops an entry", async () => {
+  const path = join(folder, "pipe");
+  Bun.spawnSync(["mkfifo", path]);
+  const reader = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
+  const output = new BackgroundLog({ path, rotation: undefined });
+  output.write("x".repeat(200_000));
+  expect(auditCondition(output).state).toBe("verified");
+  using _ = spyOn(performance, "now").mockImplementation(() => Bun.nanoseconds() / 1e6 + 60_000);
+  expect([auditCondition(output).state, output.losses.isFailing]).toEqual(["failed", false]);
+  await until("the entry is written", () => {
+    try {
+      readSync(reader, Buffer.alloc(65_536));
+    } catch (error) {
+      expect(error).toMatchObject({ code: "EAGAIN" });
+    }
+    return auditCondition(output).state === "verified";
+  });
   closeSync(reader);
 });
 

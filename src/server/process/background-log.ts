@@ -22,12 +22,18 @@ export interface LogReport {
   readonly error: string;
 }
 
+const stalledMs = 10_000;
+
 export class BackgroundLog implements LogOutput {
   readonly isTerminal = false;
   readonly losses = new Losses();
   readonly #worker = new Worker(new URL("./log-worker.ts", import.meta.url), { smol: true });
   readonly #waiting = new Int32Array(new SharedArrayBuffer(4));
   readonly #failing = new Int32Array(new SharedArrayBuffer(4));
+  /** The length of all lines that were sent to the Worker. */
+  #sent = 0;
+  /** The end of the line whose wait is being timed, and when it was sent. */
+  #mark = { sent: 0, atMs: 0 };
   #isDropping = false;
 
   constructor(target: LogTarget) {
@@ -40,6 +46,14 @@ export class BackgroundLog implements LogOutput {
     this.#send({ target, waiting: this.#waiting, failing: this.#failing });
   }
 
+  get isStalled(): boolean {
+    return this.#isBehindMark && performance.now() > this.#mark.atMs + stalledMs;
+  }
+
+  get #isBehindMark(): boolean {
+    return this.#sent - Atomics.load(this.#waiting, 0) < this.#mark.sent;
+  }
+
   write(text: string): void {
     const waiting = Atomics.load(this.#waiting, 0);
     if (waiting > 0 && waiting + text.length > waitingBytesMax) {
@@ -50,6 +64,8 @@ export class BackgroundLog implements LogOutput {
       this.#isDropping = false;
       this.losses.over();
     }
+    if (!this.#isBehindMark) this.#mark = { sent: this.#sent + text.length, atMs: performance.now() };
+    this.#sent += text.length;
     Atomics.add(this.#waiting, 0, text.length);
     this.#send(text);
   }
