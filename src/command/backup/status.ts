@@ -84,7 +84,7 @@ function destinationLines(one: Destination, isConfirmed: boolean): string[] {
     ...factLines([
       ["Problem", one.problem],
       ["Notice", one.notice],
-      ["Recovery point", ageMs === undefined ? undefined : lossText(ageMs)],
+      ["Data at risk", ageMs === undefined ? undefined : lossText(ageMs)],
       ["Newest backup", newest?.name],
       [
         "Taken",

@@ -205,7 +205,7 @@ function DestinationFacts({
           <State tone={tone}>{label}</State>
         </Fact>
         {ageMs !== undefined && (
-          <Fact label="Writes at risk" help={`The schedule allows ${written(spanOf(ageMsMax))}`}>
+          <Fact label="Data at risk" help={`The schedule allows ${written(spanOf(ageMsMax))}`}>
             {`Up to ${written(spanOf(ageMs))}`}
           </Fact>
         )}
