@@ -125,8 +125,9 @@ export class RestClient {
   }
 
   /** Requests a file from `offset` to its end. There is no timeout, because a download may take hours. */
-  download(path: string, offset: number): Promise<Response> {
-    return this.#fetch(path, { range: `bytes=${offset}-` }, { signal: this.options.signal ?? null });
+  download(path: string, offset: number, stalled?: AbortSignal): Promise<Response> {
+    const signal = AbortSignal.any([this.options.signal, stalled].filter((one) => one !== undefined));
+    return this.#fetch(path, { range: `bytes=${offset}-` }, { signal });
   }
 
   #fetch(path: string, ownHeaders: Readonly<Record<string, string>>, init: RequestInit): Promise<Response> {

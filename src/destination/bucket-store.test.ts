@@ -64,7 +64,7 @@ test("AWS_CA_BUNDLE names the CA of the server", async () => {
 
 test("a listing reads every page, and an incomplete response is an error", async () => {
   let answer: Response | undefined;
-  using s3 = startS3Mock({ intercept: () => answer });
+  using s3 = startS3Mock({ intercept: () => answer?.clone() as Response | undefined });
   const store = storeAt(s3.endpoint);
   const names = ["1", "2", "3", "4", "5&"];
   for (const name of names) await store.write(`log/${name}`, [small]);

@@ -1,4 +1,5 @@
 /** Backups in a bucket of an S3-compatible store. */
+import { askAgain } from "./ask-again";
 import { BackupError } from "./backup-error";
 import type { S3AccessProvider } from "./s3-access";
 import { type Bucket, S3Client, usualBodyBytes } from "./s3-client";
@@ -12,14 +13,16 @@ const silenceMsDefault = 20_000;
 
 export class BucketStore implements Store {
   readonly destination: string;
+  readonly staleMs: number;
   readonly #client: S3Client;
 
   constructor(
     private readonly place: Bucket,
     access: S3AccessProvider,
-    silenceMs = silenceMsDefault,
+    private readonly silenceMs = silenceMsDefault,
   ) {
     this.destination = place.text;
+    this.staleMs = silenceMs / 4;
     this.#client = new S3Client(place, access, silenceMs);
   }
 
@@ -60,8 +63,8 @@ export class BucketStore implements Store {
     return /^\d+$/.test(size) ? Number(size) : undefined;
   }
 
-  read(path: string): AsyncIterable<Uint8Array> {
-    return this.#client.download(this.place.prefix + path);
+  read(path: string, offset = 0): AsyncIterable<Uint8Array> {
+    return this.#client.download(this.place.prefix + path, offset);
   }
 
   async write(path: string, chunks: Chunks, expectedBytes = 0): Promise<void> {
@@ -69,25 +72,43 @@ export class BucketStore implements Store {
     let uploadId: string | undefined;
     const etags: Promise<string>[] = [];
     let failure: unknown;
+    let [bytes, parallelParts] = [0, 1];
     try {
       for await (const { body, isLast } of partsOf(chunks, partBytesFor(expectedBytes))) {
         if (isLast && uploadId === undefined)
           return void (await this.#client.call({ method: "PUT", key, body }));
         uploadId ??= await this.#startUpload(key);
-        await etags.at(-parallelPartsMax);
+        bytes += body.length;
+        await etags.at(-parallelParts);
         if (failure !== undefined) throw failure;
-        // A part can fail while the next one is being read, when nothing awaits it.
-        const etag = this.#uploadPart(key, uploadId, etags.length + 1, body).catch((error: unknown) => {
-          failure ??= error;
-          return "";
-        });
+        const startedAtMs = performance.now();
+        const etag = this.#uploadPart(key, uploadId, etags.length + 1, body).then(
+          (value) => {
+            // On a slow link, a second part would only slow down the first, and the log archive.
+            parallelParts = performance.now() - startedAtMs < this.silenceMs ? parallelPartsMax : 1;
+            return value;
+          },
+          // A part can fail while the next one is being read, when nothing awaits it.
+          (error: unknown) => {
+            failure ??= error;
+            return "";
+          },
+        );
         etags.push(etag);
       }
       const parts = (await Promise.all(etags)).map((ETag, at) => ({ PartNumber: at + 1, ETag }));
       if (failure !== undefined) throw failure;
       const body = Buffer.from(Bun.XML.stringify({ CompleteMultipartUpload: { Part: parts } })!);
       const query = { uploadId: uploadId! };
-      await this.#client.call({ method: "POST", key, query, body, root: "CompleteMultipartUploadResult" });
+      const root = "CompleteMultipartUploadResult";
+      await this.#client
+        .call({ method: "POST", key, query, body, root, isUnderway: true })
+        .catch(async (error: Error) => {
+          // If only the response was lost, the repeated request finds that the upload no longer exists.
+          if (!error.message.endsWith("(NoSuchUpload)")) throw error;
+          const doubtOf = (size: number | undefined) => (size === bytes ? undefined : "incomplete");
+          if ((await askAgain(this, path, () => this.size(path), { doubtOf })) !== bytes) throw error;
+        });
     } catch (error) {
       // A part that arrives after the abort would stay in the bucket. The first error says more than one from the abort.
       await Promise.all(etags);
@@ -120,7 +141,7 @@ export class BucketStore implements Store {
 
   async #uploadPart(key: string, uploadId: string, partNumber: number, body: Uint8Array): Promise<string> {
     const query = { partNumber: String(partNumber), uploadId };
-    const { etag } = await this.#client.call({ method: "PUT", key, query, body });
+    const { etag } = await this.#client.call({ method: "PUT", key, query, body, isUnderway: partNumber > 1 });
     if (etag === "") throw this.#incompatible("no ETag for an uploaded part");
     return etag;
   }

@@ -1,6 +1,7 @@
 /** Reads and writes that check the content. Neither S3 over http nor a disk notices a flipped bit. */
 import { createHash, randomBytes } from "node:crypto";
 import { setImmediate as yieldTurn } from "node:timers/promises";
+import { askAgain } from "./ask-again";
 import { BackupError } from "./backup-error";
 import type { Store } from "./store";
 
@@ -8,11 +9,16 @@ import type { Store } from "./store";
 const sliceBytes = 512 * 1024;
 const differs = "is corrupt: its content differs from what was written";
 
-/** Streams a file. After the last chunk, throws if the size or the hash differs from `expected`. */
+interface Expected {
+  readonly bytes: number;
+  readonly sha256: string;
+}
+
+/** Streams a file. After the last chunk, throws if it differs from `expected`. The caller must use `askAgain`. */
 export async function* readChecked(
   store: Store,
   path: string,
-  expected: { readonly bytes: number; readonly sha256: string },
+  expected: Expected,
 ): AsyncIterable<Uint8Array> {
   const hash = createHash("sha256");
   let bytes = 0;
@@ -29,9 +35,25 @@ export async function* readChecked(
   if (hash.digest("hex") !== expected.sha256) throw damaged(store, path, differs);
 }
 
+/** Reads a file only to check it. `progress` gets the bytes read so far, and may throw to stop. */
+export function checkFile(
+  store: Store,
+  path: string,
+  expected: Expected,
+  progress?: (bytes: number) => void,
+): Promise<void> {
+  const read = async (): Promise<void> => {
+    let bytes = 0;
+    for await (const chunk of readChecked(store, path, expected)) progress?.((bytes += chunk.length));
+  };
+  return askAgain(store, path, read, expected);
+}
+
 /** Throws if a file has another size, without reading it. */
-export async function checkSize(store: Store, path: string, expectedBytes: number): Promise<void> {
-  requireSize(store, path, (await store.size?.(path)) ?? expectedBytes, expectedBytes);
+export function checkSize(store: Store, path: string, expectedBytes: number): Promise<void> {
+  return askAgain(store, path, async () =>
+    requireSize(store, path, (await store.size?.(path)) ?? expectedBytes, expectedBytes),
+  );
 }
 
 function requireSize(store: Store, path: string, bytes: number, expectedBytes: number): void {
@@ -60,7 +82,10 @@ export async function readWhole(store: Store, path: string, bytesMax: number): P
 export async function writeChecked(store: Store, path: string, content: Uint8Array): Promise<void> {
   await store.write(path, [content]);
   try {
-    if (!(await readWhole(store, path, content.length)).equals(content)) throw damaged(store, path, differs);
+    await askAgain(store, path, async () => {
+      if (!(await readWhole(store, path, content.length)).equals(content))
+        throw damaged(store, path, differs);
+    });
   } catch (error) {
     if (error instanceof BackupError && error.kind === "damaged") await store.remove(path).catch(() => {});
     throw error;

@@ -13,13 +13,14 @@ import {
 import { dirname, join } from "node:path";
 import { BackupError } from "./backup-error";
 import { parseFileName } from "./destination";
-import type { FolderOperations } from "./folder-port";
+import { chunkBytes, type FolderOperations } from "./folder-port";
 import { requireFreeSpace } from "./free-space";
 import { mountPointOf, unmountedAbove } from "./mounts";
 
-const chunkBytes = 512 * 1024;
 /** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */
-const syncBytes = 8 * 1024 ** 2;
+const syncBytesMax = 8 * 1024 ** 2;
+/** The bytes between syncs grow only while a sync is this quick. Otherwise one would time out on a slow mount. */
+const quickSyncMs = 2_000;
 
 const notDirectory = "not a directory; specify a directory, or move the existing file";
 
@@ -36,7 +37,10 @@ interface OpenFile {
   readonly handle: FileHandle;
   /** The final path of a file that is being written. */
   readonly target?: string;
+  /** The position of the next read. */
+  offset: number;
   unsyncedBytes: number;
+  syncBytes: number;
 }
 
 export class FolderFiles implements FolderOperations {
@@ -92,14 +96,21 @@ export class FolderFiles implements FolderOperations {
     return (await unlessMissing(stat(join(this.root, path))))?.size;
   }
 
-  async open(path: string): Promise<number> {
+  async open(path: string, offset = 0): Promise<number> {
     const handle = await unlessMissing(open(join(this.root, path), "r"));
     if (handle === undefined) throw new BackupError("missing", `${path} not found in ${this.root}`);
-    return this.#add({ handle, unsyncedBytes: 0 });
+    return this.#add({ handle, offset });
   }
 
   async read(file: number): Promise<Uint8Array> {
-    const { buffer, bytesRead } = await this.#open.get(file)!.handle.read(Buffer.allocUnsafe(chunkBytes));
+    const opened = this.#open.get(file)!;
+    const { buffer, bytesRead } = await opened.handle.read(
+      Buffer.allocUnsafe(chunkBytes),
+      0,
+      chunkBytes,
+      opened.offset,
+    );
+    opened.offset += bytesRead;
     // A copy, because a view would be sent with its whole buffer.
     return new Uint8Array(buffer.subarray(0, bytesRead));
   }
@@ -112,7 +123,7 @@ export class FolderFiles implements FolderOperations {
       await syncFolder(this.root);
     }
     await removeFile(`${target}.part`);
-    return this.#add({ handle: await open(`${target}.part`, "wx", 0o600), target, unsyncedBytes: 0 });
+    return this.#add({ handle: await open(`${target}.part`, "wx", 0o600), target, offset: 0 });
   }
 
   async append(file: number, chunk: Uint8Array): Promise<void> {
@@ -122,8 +133,11 @@ export class FolderFiles implements FolderOperations {
     const folder = dirname(opened.target!);
     requireFreeSpace(folder, await statfs(folder));
     opened.unsyncedBytes += chunk.length;
-    if (opened.unsyncedBytes < syncBytes) return;
+    if (opened.unsyncedBytes < opened.syncBytes) return;
+    const startedAtMs = performance.now();
     await opened.handle.datasync();
+    const isQuick = performance.now() - startedAtMs < quickSyncMs;
+    opened.syncBytes = isQuick ? Math.min(syncBytesMax, 2 * opened.syncBytes) : chunkBytes;
     opened.unsyncedBytes = 0;
   }
 
@@ -154,8 +168,8 @@ export class FolderFiles implements FolderOperations {
     return new BackupError("unavailable", `${this.root}: ${problems[code] ?? message}`);
   }
 
-  #add(file: OpenFile): number {
-    this.#open.set(++this.#lastId, file);
+  #add(file: Pick<OpenFile, "handle" | "target" | "offset">): number {
+    this.#open.set(++this.#lastId, { ...file, unsyncedBytes: 0, syncBytes: chunkBytes });
     return this.#lastId;
   }
 }

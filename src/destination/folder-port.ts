@@ -1,13 +1,16 @@
 /** The port through which a `FolderStore` reaches its files: a helper process, or the simulator's replacement. */
 import type { Clock } from "../base/ports";
 
+/** The most that one operation reads or appends. At 50 kB/s, that takes a quarter of its timeout. */
+export const chunkBytes = 256 * 1024;
+
 /** Paths are relative to the backup folder. `file` is a number that `open` or `create` has returned. */
 export interface FolderOperations {
   /** See `Store.locate`. */
   locate(create: boolean): Promise<string | undefined>;
   list(folder: string): Promise<string[]>;
   size?(path: string): Promise<number | undefined>;
-  open(path: string): Promise<number>;
+  open(path: string, offset: number): Promise<number>;
   /** The next chunk. Empty at the end of the file. */
   read(file: number): Promise<Uint8Array>;
   /** Starts a file. It gets its name only with `commit`. */

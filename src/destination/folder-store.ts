@@ -1,13 +1,16 @@
 /** Stores backups in a folder. The folder may be a mount that hangs, so a helper process accesses it, with timeouts. */
 import { formatDurationMs } from "../base/text/duration";
 import { systemClock } from "../base/system";
+import { pause, resuming } from "./ask-again";
 import { BackupError } from "./backup-error";
 import { startFolderHelper } from "./folder-helper";
-import type { FolderHelper, FolderPorts } from "./folder-port";
+import { chunkBytes, type FolderHelper, type FolderPorts } from "./folder-port";
 import type { Chunks, Store } from "./store";
 
-/** The timeout of one file operation. The largest writes or syncs 8 MiB. */
+/** The timeout of one file operation. */
 const folderTimeoutMs = 20_000;
+const readRetriesMax = 2;
+const readRetryMs = 200;
 
 const systemPorts: FolderPorts = { clock: systemClock, startHelper: startFolderHelper };
 
@@ -20,12 +23,17 @@ interface Session {
 }
 
 export class FolderStore implements Store {
+  /** A network file system caches names and sizes. */
+  readonly staleMs = 1_000;
+  readonly clock: FolderPorts["clock"];
   #session: Session | undefined;
 
   constructor(
     readonly destination: string,
     private readonly ports = systemPorts,
-  ) {}
+  ) {
+    this.clock = ports.clock;
+  }
 
   async locate(create: boolean): Promise<string | undefined> {
     using use = this.#use();
@@ -42,9 +50,21 @@ export class FolderStore implements Store {
     return await use.run(async (helper) => helper.size?.(path));
   }
 
-  async *read(path: string): AsyncIterable<Uint8Array> {
+  read(path: string, offset = 0): AsyncIterable<Uint8Array> {
+    return resuming(
+      (from) => this.#read(path, from),
+      offset,
+      async (_error, failures) => {
+        if (failures > readRetriesMax) return false;
+        await pause(this, readRetryMs);
+        return true;
+      },
+    );
+  }
+
+  async *#read(path: string, offset: number): AsyncIterable<Uint8Array> {
     using use = this.#use();
-    const file = await use.run((helper) => helper.open(path));
+    const file = await use.run((helper) => helper.open(path, offset));
     try {
       for (;;) {
         const chunk = await use.run((helper) => helper.read(file));
@@ -52,7 +72,7 @@ export class FolderStore implements Store {
         yield chunk;
       }
     } finally {
-      await use.run((helper) => helper.close(file));
+      await Promise.allSettled([use.run((helper) => helper.close(file))]);
     }
   }
 
@@ -60,7 +80,11 @@ export class FolderStore implements Store {
     using use = this.#use();
     const file = await use.run((helper) => helper.create(path));
     try {
-      for await (const chunk of chunks) await use.run((helper) => helper.append(file, chunk));
+      for await (const chunk of chunks) {
+        // Copied, because a view would be sent with its whole buffer.
+        for (let at = 0; at < chunk.length; at += chunkBytes)
+          await use.run((helper) => helper.append(file, new Uint8Array(chunk.subarray(at, at + chunkBytes))));
+      }
       await use.run((helper) => helper.commit(file));
     } catch (error) {
       // The first error says more than one from the cleanup.

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { setImmediate as yieldTurn, setTimeout as sleep } from "node:timers/promises";
 import { AwsV4Signer } from "aws4fetch";
 import { fetchServer } from "../client/direct-fetch";
+import { progressBytesMin, StallTimer } from "../client/stalls";
 import { formatDurationMs } from "../base/text/duration";
 import { messageOf } from "../base/errors";
 import { BackupError } from "./backup-error";
@@ -17,7 +18,6 @@ import {
   parseXml,
   pathStyleRefused,
   readText,
-  retryDelaysMs,
   s3ProblemOf,
   ServiceError,
   textAt,
@@ -33,6 +33,10 @@ interface S3Request {
   readonly body?: Uint8Array;
   /** The root element that the response must have. Default: the response is not XML. */
   readonly root?: string;
+  /** The first byte to download. */
+  readonly offset?: number;
+  /** Set if the request continues a transfer, so that giving up would waste the earlier requests. */
+  readonly isUnderway?: boolean;
 }
 
 interface S3Response {
@@ -41,9 +45,21 @@ interface S3Response {
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
-/** The timeout of a request with a body is this many times longer, because sending it reports no progress. */
-const uploadTimeoutFactor = 9;
-/** The body size that the upload timeout is meant for. A larger body gets a proportionally longer timeout. */
+interface Attempts {
+  access: S3Access;
+  /** The position in the list of delays. */
+  step: number;
+}
+
+/** The pauses between attempts without progress. A destination that is down must be reported soon. */
+const delaysMs = [50, 100, 200, 400, 800];
+const underwayDelaysMs = [...delaysMs, 2_000, 4_000, 8_000, 15_000];
+/**
+ * Bytes in the buffers of sockets and proxies make progress that the sender cannot see. So an upload gets one more
+ * timeout for each `bufferedBytes` of its body (10 kB/s), up to just below the runtime's own idle timeout of 300 s.
+ */
+const bufferedBytes = 200_000;
+const timeoutsMax = 14;
 export const usualBodyBytes = 8 * 1024 ** 2;
 /** A page of a listing has at most 1,000 keys of 1 KiB. */
 const xmlBytesMax = 4 * 1024 ** 2;
@@ -63,57 +79,80 @@ export class S3Client {
 
   /** Returns the ETag of the response, and the content of its XML element `request.root`. Throws `BackupError`. */
   async call(request: S3Request): Promise<{ readonly etag: string; readonly content: unknown }> {
-    return this.#withRetries(request, async ({ headers, chunks }) => {
-      const xml = parseXml(await readText(chunks, xmlBytesMax));
-      // Completing a multipart upload can fail after the status 200 has been sent.
-      const code = textAt(xml, "Error", "Code");
-      if (code !== "") throw new ServiceError(code, 200);
-      const content = request.root === undefined ? "" : memberAt(xml, request.root);
-      if (content === undefined) throw new ServiceError("UnexpectedResponse", 200);
-      return { etag: headers.get("etag") ?? "", content };
-    });
-  }
-
-  /** Streams an object. Throws `BackupError`. */
-  async *download(key: string): AsyncIterable<Uint8Array> {
-    const request = { method: "GET", key } as const;
-    const { chunks, access } = await this.#withRetries(request, (response, used) => ({
-      ...response,
-      access: used,
-    }));
-    try {
-      yield* chunks;
-    } catch (error) {
-      throw this.#explained(error, request, access);
-    }
-  }
-
-  async #withRetries<Result>(
-    request: S3Request,
-    read: (response: S3Response, access: S3Access) => Result | Promise<Result>,
-  ): Promise<Result> {
     const checksums = await checksumHeaders(request.body);
-    let access = await this.access();
-    for (let attempt = 0; ; attempt++) {
+    for (const attempts = { access: await this.access(), step: 0 }; ;) {
       try {
-        return await read(await this.#send(request, checksums, access), access);
+        const { headers, chunks } = await this.#send(request, checksums, attempts.access);
+        const xml = parseXml(await readText(chunks, xmlBytesMax));
+        // Completing a multipart upload can fail after the status 200 has been sent.
+        const code = textAt(xml, "Error", "Code");
+        if (code !== "") throw new ServiceError(code, 200);
+        const content = request.root === undefined ? "" : memberAt(xml, request.root);
+        if (content === undefined) throw new ServiceError("UnexpectedResponse", 200);
+        return { etag: headers.get("etag") ?? "", content };
       } catch (error) {
-        const code = codeOf(error);
-        const delayMs = retryDelaysMs[attempt];
-        const switchesStyle = pathStyleRefused.test(code) && (access.addressingStyle ?? "auto") === "auto";
-        const hasExpired = access.sessionToken !== "" && /Token|^InvalidAccessKeyId$/.test(code);
-        if (delayMs === undefined || !(switchesStyle || hasExpired || isTransient(error)))
-          throw this.#explained(error, request, access);
-        this.#needsVirtualHost ||= switchesStyle;
-        if (hasExpired) access = await this.access(true);
-        await sleep(delayMs);
+        await this.#prepareRetry(error, request, attempts);
       }
     }
   }
 
+  /** Streams an object from `offset`, and resumes for as long as that makes progress. Throws `BackupError`. */
+  async *download(key: string, offset = 0): AsyncIterable<Uint8Array> {
+    const checksums = await checksumHeaders(undefined);
+    const attempts = { access: await this.access(), step: 0 };
+    let etag: string | undefined;
+    for (let progressedAt = offset, isUnderway = false; ;) {
+      try {
+        const { headers, chunks } = await this.#send(
+          { method: "GET", key, offset },
+          checksums,
+          attempts.access,
+        );
+        // A proxy may ignore the range, and send the whole object.
+        let at = Number(/^bytes (\d+)-/.exec(headers.get("content-range") ?? "")?.[1] ?? 0);
+        for await (const chunk of chunks) {
+          // Compared here, because If-Match never matches the weak ETags of some proxies.
+          etag ??= headers.get("etag") ?? "";
+          if (etag !== (headers.get("etag") ?? "")) throw new ServiceError("ObjectChanged");
+          if (at > offset) throw new ServiceError("UnexpectedResponse");
+          const fresh = chunk.subarray(offset - at);
+          at += chunk.length;
+          offset += fresh.length;
+          if (offset >= progressedAt + progressBytesMin)
+            [progressedAt, attempts.step, isUnderway] = [offset, 0, true];
+          if (fresh.length > 0) yield fresh;
+        }
+        // A proxy may also limit the length of a range.
+        if (offset < Number(/\/(\d+)$/.exec(headers.get("content-range") ?? "")?.[1] ?? 0))
+          throw new ServiceError("IncompleteBody");
+        return;
+      } catch (error) {
+        // The connection broke after the last byte.
+        if (offset > 0 && error instanceof ServiceError && error.status === 416) return;
+        await this.#prepareRetry(error, { method: "GET", key, isUnderway }, attempts);
+      }
+    }
+  }
+
+  /** Waits until the next attempt is due, or throws if there is none. */
+  async #prepareRetry(error: unknown, request: S3Request, attempts: Attempts): Promise<void> {
+    const { access } = attempts;
+    const code = codeOf(error);
+    const delayMs = (request.isUnderway === true ? underwayDelaysMs : delaysMs)[attempts.step];
+    const switchesStyle = pathStyleRefused.test(code) && (access.addressingStyle ?? "auto") === "auto";
+    const hasExpired = access.sessionToken !== "" && /Token|^InvalidAccessKeyId$/.test(code);
+    if (delayMs === undefined || !(switchesStyle || hasExpired || code === "Timeout" || isTransient(error)))
+      throw this.#explained(error, request, access);
+    // A timeout has already delayed the caller for long, so it uses up several attempts.
+    attempts.step += code === "Timeout" ? delaysMs.length : 1;
+    this.#needsVirtualHost ||= switchesStyle;
+    await sleep(delayMs);
+    attempts.access = await this.access(hasExpired);
+  }
+
   /** Sends one request. Throws unless the status is 2xx. */
   async #send(request: S3Request, checksums: Record<string, string>, access: S3Access): Promise<S3Response> {
-    const { method, key, query = {}, body } = request;
+    const { method, key, query = {}, body, offset = 0 } = request;
     const { accessKeyId, secretAccessKey, sessionToken, region, caFile } = access;
     const isVirtualHosted = access.addressingStyle === "virtual" || this.#needsVirtualHost;
     const path = key === "" ? "" : `/${key.split("/").map(escaped).join("/")}`;
@@ -132,24 +171,25 @@ export class S3Client {
     // A proxy that compresses the response would hide where it was truncated.
     signed.headers.set("accept-encoding", "identity");
     if (body !== undefined) signed.headers.set("content-length", String(body.length));
+    if (offset > 0) signed.headers.set("range", `bytes=${offset}-`);
 
-    const abort = new AbortController();
+    const timer = new StallTimer();
+    const timeoutMs = this.#timeoutMs(request);
     const init = {
       method,
       headers: signed.headers,
-      body: body ?? null,
+      body: body === undefined ? null : timer.bodyOf(body, timeoutMs),
       redirect: "manual",
-      signal: abort.signal,
+      signal: timer.signal,
     } as const;
     const { origin, pathname } = signed.url;
     const tls = await tlsFor(origin, caFile);
-    const timeoutMs = this.#timeoutMs(request);
-    const response = await within(
+    const response = await timer.within(
       timeoutMs,
-      abort,
       fetchServer(origin, pathname + signed.url.search, init, tls),
     );
-    const chunks = chunksOf(response, timeoutMs, abort);
+    // While S3 joins the parts of an upload, it sends only a space now and then.
+    const chunks = timer.chunksOf(response, timeoutMs, method === "POST" ? 1 : progressBytesMin);
     if (response.ok) return { headers: response.headers, chunks };
     const xml = memberAt(parseXml(await readText(chunks, xmlBytesMax)), "Error");
     const bucketRegion = response.headers.get("x-amz-bucket-region") ?? textAt(xml, "Region");
@@ -160,9 +200,10 @@ export class S3Client {
     );
   }
 
-  #timeoutMs({ body }: S3Request): number {
-    if (body === undefined) return this.silenceMs;
-    return Math.ceil(this.silenceMs * uploadTimeoutFactor * Math.max(1, body.length / usualBodyBytes));
+  #timeoutMs({ method, body }: S3Request): number {
+    // Some stores send nothing at all while they join the parts.
+    const bytes = method === "POST" && body !== undefined ? Infinity : (body?.length ?? 0);
+    return this.silenceMs * Math.min(timeoutsMax, 1 + Math.floor(bytes / bufferedBytes));
   }
 
   #explained(error: unknown, request: S3Request, server: S3Access): BackupError {
@@ -171,7 +212,7 @@ export class S3Client {
     const { endpoint, caFile } = server;
     const code = codeOf(error);
     if (code === "NoSuchKey" && request.key !== "")
-      return new BackupError("missing", `${text}: an expected object no longer exists`);
+      return new BackupError("missing", `${text}: an expected object no longer exists (${request.key})`);
     if (caFile !== undefined && messageOf(error).includes(caFile))
       return new BackupError("invalid", `AWS_CA_BUNDLE: ${messageOf(error)}`);
     const problem =
@@ -201,40 +242,4 @@ async function checksumHeaders(body: Uint8Array | undefined): Promise<Record<str
     "x-amz-content-sha256": sha256.digest("hex"),
     ...(body !== undefined && { "content-md5": md5.digest("base64") }),
   };
-}
-
-/** Aborts the request and throws if `step` takes longer than `timeoutMs`. */
-async function within<Value>(
-  timeoutMs: number,
-  abort: AbortController,
-  step: Promise<Value>,
-): Promise<Value> {
-  const timeout = Promise.withResolvers<never>();
-  const timer = setTimeout(() => {
-    timeout.reject(new ServiceError("Timeout"));
-    abort.abort();
-  }, timeoutMs);
-  try {
-    return await Promise.race([timeout.promise, step]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
-
-async function* chunksOf(
-  { body }: Response,
-  timeoutMs: number,
-  abort: AbortController,
-): AsyncIterable<Uint8Array> {
-  const reader = body?.getReader();
-  let isDone = reader === undefined;
-  try {
-    while (!isDone) {
-      const { done, value } = await within(timeoutMs, abort, reader!.read());
-      isDone = done;
-      if (!done) yield value;
-    }
-  } finally {
-    if (!isDone) abort.abort();
-  }
 }

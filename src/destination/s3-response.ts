@@ -56,25 +56,27 @@ export class ServiceError extends Error {
 /** The code of a failed request, from the server or from the network. Safe to show. */
 export function codeOf(error: unknown): string {
   if (memberAt(error, "name") === "TimeoutError") return "Timeout";
-  return /^\w{1,64}$/.exec(textAt(error, "code"))?.[0] ?? "UnknownError";
+  return /^[\w.]{1,64}$/.exec(textAt(error, "code"))?.[0] ?? "UnknownError";
 }
 
 export function isCertificateError(error: unknown): boolean {
   return /CERT|LEAF_SIGNATURE/.test(codeOf(error)) || /\bx509: /.test(textAt(error, "message"));
 }
 
-/** The pauses before the second and later attempts. */
-export const retryDelaysMs = [100, 400];
+const busyCodes =
+  /^(?:InternalError|ServiceUnavailable|OperationAborted|ConditionalRequestConflict)$|^SlowDown|Throttl/;
+const brokenCodes = /^(?:RequestTimeout|IncompleteBody|Http408)$/;
+const checksumCodes = /^BadDigest$|SHA256Mismatch$/;
 
-/** A timeout is not retried, because it has already delayed the caller for long. */
+/** Whether a request may succeed if it is repeated. The caller decides whether it has time to repeat one that timed out. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof BackupError || isCertificateError(error) || codeOf(error) === "Timeout") return false;
   if (!(error instanceof ServiceError)) return true;
   const { code, status = 0 } = error;
   return (
-    [429, 500, 502, 503, 504].includes(status) ||
-    /^(?:InternalError|SlowDown|RequestTimeout|BadDigest|IDPCommunicationError)$|^Throttl|SHA256Mismatch$/.test(
-      code,
+    [408, 429, 500, 502, 503, 504].includes(status) ||
+    [busyCodes, brokenCodes, checksumCodes, /^(?:IDPCommunicationError|UnexpectedResponse)$/].some((codes) =>
+      codes.test(code),
     )
   );
 }
@@ -83,7 +85,28 @@ export function isTransient(error: unknown): boolean {
 export const pathStyleRefused =
   /^(?:SecondLevelDomainForbidden|PathStyleDomainForbidden|VirtualHostDomainRequired|InvalidPathAccess)$/;
 
+const overloaded = "is overloaded or failing; try again later";
 const problems: readonly (readonly [code: RegExp, problem: string])[] = [
+  [busyCodes, overloaded],
+  [
+    /^KMS/,
+    "cannot use the KMS key of the bucket or object; check that the key exists and is enabled, and that the credentials may use it",
+  ],
+  [
+    /^InvalidObjectState$/,
+    "has moved the object to an archive storage class; restore it in S3, and exclude the backups from lifecycle rules that archive objects",
+  ],
+  [
+    /^(?:AllAccessDisabled|AccountProblem|NotSignedUp|UserSuspended)$/,
+    "has disabled the bucket or the account; contact the provider",
+  ],
+  [
+    /^(?:NoSuchUpload|InvalidPart)$/,
+    "discarded an unfinished upload; check that lifecycle rules allow enough time for multipart uploads",
+  ],
+  [/^InvalidBucketName$/, "rejected the bucket name; check the destination"],
+  [/^ObjectChanged$/, "replaced an object while it was being downloaded; try again"],
+  [brokenCodes, "did not transfer all data; check the network"],
   [/^InvalidAccessKeyId$/, "does not recognize the access key; check the credentials"],
   [/^SignatureDoesNotMatch$/, "rejected the secret key; check the credentials"],
   [/Token/, "rejected the session token; renew the credentials"],
@@ -102,11 +125,7 @@ const problems: readonly (readonly [code: RegExp, problem: string])[] = [
   ],
   [/^RequestTimeTooSkewed$/, "rejected the request because of clock skew; synchronize the clocks"],
   [/Quota|StorageFull/, "is out of space; free some space or raise its quota"],
-  [/^BadDigest$|SHA256Mismatch$/, "received data that does not match its checksum; check the network"],
-  [
-    /^(?:SlowDown|ServiceUnavailable|InternalError|Http(?:429|5\d\d))$/,
-    "is overloaded or failing; try again later",
-  ],
+  [checksumCodes, "received data that does not match its checksum; check the network"],
   [pathStyleRefused, "requires the bucket in the host name; pass --s3-addressing-style virtual"],
   [/Connection|Socket|DNS|^E[A-Z_]+$/, "is unreachable; check --s3-endpoint and the network"],
 ];
@@ -136,8 +155,10 @@ export function s3ProblemOf(
   const region = error instanceof ServiceError ? error.region : undefined;
   if (region !== undefined && region !== signedRegion && /Redirect$|Malformed$|^Illegal|^Http3/.test(code))
     return `reports that the bucket is in region ${region}; pass --s3-region ${region} (${code})`;
+  const { status = 0 } = error instanceof ServiceError ? error : {};
   const problem =
     problems.find(([pattern]) => pattern.test(code))?.[1] ??
+    (status === 429 || (status >= 500 && status !== 501) ? overloaded : undefined) ??
     "did not return a valid S3 response; check --s3-addressing-style, and make sure that --s3-endpoint " +
       "does not include the bucket";
   return `${problem} (${code})`;

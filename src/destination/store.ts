@@ -4,6 +4,7 @@
  */
 import type { Identity } from "../base/crypto/age/keys";
 import type { DataKeys } from "../base/crypto/data-keys";
+import type { Clock } from "../base/ports";
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
@@ -13,12 +14,16 @@ export interface Store {
   readonly identities?: readonly Identity[];
   /** The keys that encrypt the local files into which a backup is restored. */
   readonly localKeys?: DataKeys;
+  /** How long reads and listings may be out of date (see `ask-again.ts`), and the clock that measures it. Default 0. */
+  readonly staleMs?: number | undefined;
+  readonly clock?: Pick<Clock, "after"> | undefined;
   /**
    * Lists a folder's entries, without recursion. Pass "" for the root. Empty if the folder does not exist, but rejects
    * if the destination itself does not.
    */
   list(folder: string): Promise<string[]>;
-  read(path: string): AsyncIterable<Uint8Array>;
+  /** Streams a file from `offset` (default 0). It resumes after a brief failure. */
+  read(path: string, offset?: number): AsyncIterable<Uint8Array>;
   /** The size of a file in bytes. Undefined if the destination does not report one. */
   size?(path: string): Promise<number | undefined>;
   /**

@@ -68,9 +68,9 @@ export class SimulatedFolder {
       },
       locate: () => run(() => "/"),
       list: (folder) => run(() => namesIn(files, folder)),
-      open: (path) =>
+      open: (path, offset) =>
         run(() => {
-          const bytes = files.get(path);
+          const bytes = files.get(path)?.subarray(offset);
           if (bytes === undefined) throw new BackupError("missing", `there is no file ${path}`);
           const length = Math.ceil(bytes.length / chunkBytes);
           return add(

@@ -19,6 +19,16 @@ export function s3Error(status: number, code: string, headers: Record<string, st
   return new Response(`<Error><Code>${code}</Code></Error>`, { status, headers });
 }
 
+function download(object: Buffer | undefined, range: string | null): Response {
+  if (object === undefined) return s3Error(404, "NoSuchKey");
+  const etag = `"${Bun.MD5.hash(object, "hex")}"`;
+  if (range === null) return new Response(object, { headers: { etag } });
+  const from = Number(/\d+/.exec(range));
+  if (from >= object.length) return s3Error(416, "InvalidRange");
+  const headers = { etag, "content-range": `bytes ${from}-${object.length - 1}/${object.length}` };
+  return new Response(object.subarray(from), { status: 206, headers });
+}
+
 /** The bucket is "backups". Like a bucket with Object Lock at Amazon, it requires a checksum with each upload. */
 export function startS3Mock({
   virtualHostOnly = false,
@@ -55,8 +65,7 @@ export function startS3Mock({
     if (!pathname.startsWith(root)) return s3Error(404, "NoSuchBucket");
     const key = decodeURIComponent(pathname.slice(root.length + 1));
     if (key === "") return list(query);
-    if (method === "GET")
-      return objects.has(key) ? new Response(objects.get(key)) : s3Error(404, "NoSuchKey");
+    if (method === "GET") return download(objects.get(key), headers.get("range"));
     if (query.has("uploads")) return xml({ InitiateMultipartUploadResult: { UploadId: uploadId } });
     const isMultipart = query.has("uploadId");
     if (isMultipart && query.get("uploadId") !== uploadId) return s3Error(404, "NoSuchUpload");

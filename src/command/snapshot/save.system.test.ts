@@ -91,6 +91,14 @@ test("a saved snapshot is private to its owner, and exists before the member's c
   expect(statSync(file).mode & 0o777).toBe(0o600);
 });
 
+test("a download that stalls is resumed", async () => {
+  stalls = true;
+  const saving = run(join(root, "stalled.db"), { answerTimeoutMs: 500 });
+  while (!asked.some((one) => one.endsWith("/content"))) await Bun.sleep(5);
+  stalls = false;
+  expect(await saving).toMatchObject({ appliedIndex: 1 });
+});
+
 test("the file and its directory entry are synced before the member's copy is deleted", async () => {
   const trace = join(root, "trace");
   let before = "";

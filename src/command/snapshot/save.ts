@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
 import { RestClient, type RestOptions, RestUnreachable } from "../../client/rest-client";
+import { StallTimer } from "../../client/stalls";
 import type { ClientTls } from "../../client/tls";
 import {
   BadSnapshot,
@@ -37,7 +38,7 @@ interface SaveOptions {
   readonly keep: boolean;
   /** The age recipients of the file. With any, no unencrypted byte is written to disk. */
   readonly recipients?: readonly string[];
-  /** Timeout for all requests except downloads. */
+  /** Timeout for each request. A download fails only if it makes no progress for this long. */
   readonly answerTimeoutMs?: number;
 }
 
@@ -99,7 +100,11 @@ export function requireNewFile(file: string): void {
 export async function downloadSnapshot(
   rest: RestClient,
   { name, member, bytes, revision, sha256 }: NonNullable<Job["result"]>,
-  { file, recipients = [] }: Pick<SaveOptions, "file" | "recipients">,
+  {
+    file,
+    recipients = [],
+    answerTimeoutMs = answerTimeoutDefaultMs,
+  }: Pick<SaveOptions, "file" | "recipients" | "answerTimeoutMs">,
   progress: Progress,
 ): Promise<Saved> {
   let partial: PartialFile | undefined;
@@ -113,7 +118,7 @@ export async function downloadSnapshot(
     partial = new PartialFile(file);
     const isPlain = recipients.length === 0;
     const downloading = isPlain ? half(progress, 0) : progress;
-    const pieces = download(rest, `/snapshots/${name}/content`, Number(bytes), downloading);
+    const pieces = download(rest, `/snapshots/${name}/content`, Number(bytes), answerTimeoutMs, downloading);
     await write(isPlain ? pieces : encrypt(checked(pieces, Number(bytes), sha256), recipients), partial);
     const facts: SnapshotFacts | EncryptedFacts = isPlain
       ? checkSnapshot(partial.path, half(progress, 1))
@@ -224,25 +229,30 @@ async function* checked(
     throw new BadSnapshot(`the downloaded snapshot is damaged: expected sha256 ${sha256}; try again`);
 }
 
-/** Downloads a file, and resumes after a broken connection. Gives up after `retriesMax` retries without progress. */
+/** Downloads a file, and resumes after a broken or stalled connection. Gives up after `retriesMax` retries without progress. */
 async function* download(
   rest: RestClient,
   path: string,
   bytes: number,
+  timeoutMs: number,
   progress: Progress,
 ): AsyncIterable<Uint8Array> {
   let failures = 0;
   for (let offset = 0; offset < bytes;) {
     const before = offset;
     try {
-      const answer = await rest.download(path, offset);
+      const timer = new StallTimer();
+      const answer = await timer.within(timeoutMs, rest.download(path, offset, timer.signal));
       if (answer.status !== 206 || answer.body === null) {
-        throw new Error(`the download failed with status ${answer.status}: ${await answer.text()}`);
+        throw new Error(
+          `the download failed with status ${answer.status}: ${await timer.within(timeoutMs, answer.text())}`,
+        );
       }
-      for await (const piece of answer.body) {
+      for await (const piece of timer.chunksOf(answer, timeoutMs)) {
         yield piece;
         progress((offset += piece.length), bytes);
       }
+      if (offset === before) throw new Error("the download ended early");
     } catch (error) {
       failures = offset > before ? 1 : failures + 1;
       if (failures > retriesMax) throw error;

@@ -10,7 +10,6 @@ import {
   memberAt,
   parseXml,
   readText,
-  retryDelaysMs,
   ServiceError,
   textAt,
 } from "../s3-response";
@@ -51,6 +50,8 @@ export async function fetchCredentials(
     );
   }
 }
+
+const retryDelaysMs = [100, 400];
 
 async function withRetries(ask: () => Promise<TemporaryCredentials>): Promise<TemporaryCredentials> {
   for (const delayMs of retryDelaysMs) {
