@@ -1,6 +1,7 @@
 /** Lists the backups at a destination, and removes those past their retention. Works without a running cluster. */
 import { setImmediate as yieldTurn } from "node:timers/promises";
-import { BackupError } from "../destination/backup-error";
+import { askAgain } from "../destination/ask-again";
+import { isDamage } from "../destination/backup-error";
 import { type Backup, decodeManifest } from "./manifest";
 import { parseFileName } from "../destination/destination";
 import { parseRetention, retained } from "../config/backups/retention";
@@ -43,14 +44,21 @@ export class Catalog {
     return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems, orphans };
   }
 
-  filesOf(series: string): Promise<SeriesFiles> {
-    return this.#read(series);
+  /** `expected` names a backup that was written. The result lacks it only if repeated listings do. */
+  filesOf(series: string, expected?: string): Promise<SeriesFiles> {
+    const doubtOf = ({ backups, problems }: SeriesFiles) =>
+      backups.some(({ name }) => name === expected) || problems.join().includes(`${expected}.json`)
+        ? undefined
+        : expected;
+    return askAgain(this.store, `list ${expected}`, () => this.#read(series), { doubtOf });
   }
 
   /** Reads a manifest from the destination, even if it was read before. */
   async readManifest(file: string): Promise<Backup> {
     this.#manifests.delete(file);
-    const backup = decodeManifest(file, await readWhole(this.store, file, manifestBytesMax));
+    const backup = await askAgain(this.store, file, async () =>
+      decodeManifest(file, await readWhole(this.store, file, manifestBytesMax)),
+    );
     this.#manifests.set(file, backup);
     return backup;
   }
@@ -105,7 +113,7 @@ export class Catalog {
         backups.push(this.#manifests.get(file) ?? (await this.readManifest(file)));
       } catch (error) {
         // A missing manifest is not an error: retention removed it after the files were listed.
-        if (!(error instanceof BackupError) || !["damaged", "missing"].includes(error.kind)) throw error;
+        if (!isDamage(error)) throw error;
         if (error.kind === "damaged") problems.push(error.message);
       }
     });

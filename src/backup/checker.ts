@@ -1,11 +1,12 @@
 /** Checks that the destination still has what a restore of the newest state reads: a backup and the log after it. */
 import { refuse } from "../base/errors";
+import { askAgain } from "../destination/ask-again";
 import { BackupError } from "../destination/backup-error";
 import type { Catalog, Contents } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Leader } from "./leader";
 import { planRestore, type RestorePlan } from "./restore-plan";
-import { checkSize, readChecked } from "../destination/checked";
+import { checkFile, checkSize } from "../destination/checked";
 
 export const checkIntervalMs = 2 * 60_000;
 /**
@@ -38,13 +39,18 @@ export class Checker {
     archivedIndex: number,
     isRequested: boolean,
   ): Promise<string | undefined> {
-    const { destination } = this.catalog.store;
-    if (!files.backups.some(({ name }) => name === newest))
+    const { catalog } = this;
+    const { destination } = catalog.store;
+    const series = files.backups.find(({ name }) => name === newest)?.series;
+    if (series === undefined)
       return `backup ${newest} is missing from ${destination}, or its manifest is damaged`;
     try {
-      const plan = planRestore(destination, { ...files, problems: [] }, {});
-      const reachedIndex = plan.segments.at(-1)?.lastIndex ?? plan.backup.appliedIndex;
-      if (reachedIndex < archivedIndex) return `the end of the archived log is missing from ${destination}`;
+      const plan = await askAgain(catalog.store, `log after ${newest}`, async (isRepeat) => {
+        const segments = isRepeat ? await catalog.segments(series) : files.segments;
+        const found = planRestore(destination, { ...files, segments, problems: [] }, {});
+        if ((found.segments.at(-1)?.lastIndex ?? found.backup.appliedIndex) >= archivedIndex) return found;
+        throw new BackupError("missing", `the end of the archived log is missing from ${destination}`);
+      });
       const factor = isRequested ? requestedFactor : 1;
       await this.#readBackup(plan, factor);
       await this.#readSegments(plan, factor);
@@ -67,8 +73,9 @@ export class Checker {
     const path = `${backup.name}.db`;
     if (unreadMs < intervalMs && backup.bytes > factor * bytesPerCheck)
       return checkSize(catalog.store, path, backup.bytes);
-    for await (const _ of readChecked(catalog.store, path, backup))
+    await checkFile(catalog.store, path, backup, () => {
       if (!leader.isCurrent()) throw refuse("leaderChanged");
+    });
     this.#snapshotReadAtMs = leader.monotonicMs();
   }
 

@@ -6,6 +6,7 @@ import { Catalog } from "./catalog";
 import type { Fetched, FetchJob } from "./fetch-worker";
 import type { Backup } from "./manifest";
 import { planRestore, type RestorePlan, type RestorePoint, type Span, spansOf } from "./restore-plan";
+import { askAgain } from "../destination/ask-again";
 import { probe } from "../destination/checked";
 import { openStore } from "../destination/open-store";
 import type { Verification } from "./verify";
@@ -50,8 +51,12 @@ export class Destinations {
     };
   }
 
-  async plan(destination: string, point: RestorePoint): Promise<RestorePlan> {
-    return planRestore(destination, await this.catalog(destination).contents(), point);
+  plan(destination: string, point: RestorePoint): Promise<RestorePlan> {
+    const catalog = this.catalog(destination);
+    const plan = async () => planRestore(destination, await catalog.contents(), point);
+    return askAgain(catalog.store, JSON.stringify(point), plan, {
+      doubtOf: ({ skipped }) => skipped?.join(),
+    });
   }
 
   fetch(job: Job, progress: ReportProgress, onCancel: OnCancel): Promise<Fetched> {

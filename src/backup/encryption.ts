@@ -2,10 +2,18 @@
 import { AgeError } from "../base/crypto/age/age-error";
 import type { Identity } from "../base/crypto/age/keys";
 import { decrypt, decryptBytes } from "../base/crypto/age/stream";
+import { askAgain } from "../destination/ask-again";
 import { BackupError, MissingIdentity } from "../destination/backup-error";
 import type { Backup } from "./manifest";
 import type { RestorePlan } from "./restore-plan";
-import { checkEncryptedSegment, decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
+import {
+  type ArchivedEntry,
+  checkEncryptedSegment,
+  decodeSegment,
+  pathOf,
+  type Segment,
+  segmentBytesMax,
+} from "./segment";
 import { readChecked, readWhole } from "../destination/checked";
 import type { Store } from "../destination/store";
 
@@ -21,10 +29,12 @@ export function withIdentities(
 ): Store {
   return {
     destination: store.destination,
+    staleMs: store.staleMs,
+    clock: store.clock,
     identities,
     ...(localKeys && { localKeys }),
     list: (folder) => store.list(folder),
-    read: (path) => store.read(path),
+    read: (path, offset) => store.read(path, offset),
     write: (path, chunks, expectedBytes) => store.write(path, chunks, expectedBytes),
     remove: (path) => store.remove(path),
     ...(store.locate && { locate: store.locate.bind(store) }),
@@ -83,8 +93,18 @@ export async function recordedHashOf<Field extends "hashkv" | "tables">(
   }
 }
 
-/** Reads a segment's gzip file, decrypted if necessary. */
-export async function readSegment(store: Store, segment: Segment): Promise<Buffer> {
+/** Reads and checks a segment. `file` is its gzip file, decrypted if necessary. */
+export function readSegment(
+  store: Store,
+  segment: Segment,
+): Promise<{ file: Buffer; entries: ArchivedEntry[] }> {
+  return askAgain(store, pathOf(segment), async () => {
+    const file = await readGzipFile(store, segment);
+    return { file, entries: await decodeSegment(segment, file) };
+  });
+}
+
+async function readGzipFile(store: Store, segment: Segment): Promise<Buffer> {
   const file = await readWhole(store, pathOf(segment), segmentBytesMax);
   if (segment.encrypted === undefined) return file;
   checkEncryptedSegment(segment, file);
@@ -98,9 +118,11 @@ export async function readSegment(store: Store, segment: Segment): Promise<Buffe
 }
 
 /** Checks a segment as far as that is possible without an identity, and returns its size. Throws if it is damaged. */
-export async function checkSegment(store: Store, segment: Segment): Promise<number> {
-  const file = await readWhole(store, pathOf(segment), segmentBytesMax);
-  if (segment.encrypted === undefined) await decodeSegment(segment, file);
-  else checkEncryptedSegment(segment, file);
-  return file.length;
+export function checkSegment(store: Store, segment: Segment): Promise<number> {
+  return askAgain(store, pathOf(segment), async () => {
+    const file = await readWhole(store, pathOf(segment), segmentBytesMax);
+    if (segment.encrypted === undefined) await decodeSegment(segment, file);
+    else checkEncryptedSegment(segment, file);
+    return file.length;
+  });
 }

@@ -1,6 +1,4 @@
 /** Restores from an earlier backup and the archived log when the backup that a plan starts from is damaged. */
-import { Writable } from "node:stream";
-import { pipeline } from "node:stream/promises";
 import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
 import { Catalog } from "./catalog";
 import { checkSegment } from "./encryption";
@@ -8,7 +6,7 @@ import type { Backup } from "./manifest";
 import { UnusableBackup } from "./import-backup";
 import { earlierPlans, endOf, formatPreciseTime, type RestorePlan } from "./restore-plan";
 import type { Segment } from "./segment";
-import { readChecked } from "../destination/checked";
+import { checkFile } from "../destination/checked";
 import type { Store } from "../destination/store";
 
 interface Outcome<Result> {
@@ -57,8 +55,7 @@ export async function restoreWithFallback<Result>(
 async function newestRestorable(store: Store, plans: readonly { plan: RestorePlan }[]): Promise<string> {
   for (const { plan } of plans) {
     const { backup } = plan;
-    const readSnapshot = () => pipeline(readChecked(store, `${backup.name}.db`, backup), discard());
-    if (!(await isIntact(readSnapshot))) continue;
+    if (!(await isIntact(() => checkFile(store, `${backup.name}.db`, backup)))) continue;
     const segments: Segment[] = [];
     for (const segment of plan.segments) {
       if (!(await isIntact(() => checkSegment(store, segment)))) break;
@@ -72,10 +69,6 @@ async function newestRestorable(store: Store, plans: readonly { plan: RestorePla
     );
   }
   return "the backup series has no intact earlier backup";
-}
-
-function discard(): Writable {
-  return new Writable({ write: (_chunk, _encoding, done) => done() });
 }
 
 async function isIntact(read: () => Promise<unknown>): Promise<boolean> {

@@ -12,6 +12,7 @@ import { ContentReader } from "../storage/encryption/content-reader";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
 import { contentsOf, type SnapshotFacts } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
+import { askAgain } from "../destination/ask-again";
 import { BackupError } from "../destination/backup-error";
 import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
@@ -38,9 +39,11 @@ export async function fetchSnapshot(
   rmSync(folder, { recursive: true, force: true });
   try {
     mkdirSync(folder, { mode: 0o700 });
-    if (plan.segments.length === 0) await download(store, plan.backup, snapshot, progress);
+    const { name, bytes } = plan.backup;
+    if (plan.segments.length === 0)
+      await askAgain(store, `${name}.db`, () => download(store, plan.backup, snapshot, progress), { bytes });
     else {
-      const step = (at: number) => stepOf(progress, plan.backup.bytes, at, 2);
+      const step = (at: number) => stepOf(progress, bytes, at, 2);
       const state = join(folder, "state");
       ({ revision } = await buildDatabase(store, plan, state, step(0)));
       using database = openStateDatabase(state, store.localKeys);

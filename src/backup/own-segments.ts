@@ -2,19 +2,11 @@
 import { decodeCommand } from "../member/requests/command-codec";
 import { BackupError } from "../destination/backup-error";
 import type { Catalog } from "./catalog";
-import { checkSegment } from "./encryption";
+import { checkSegment, readSegment } from "./encryption";
 import type { Leader } from "./leader";
 import { archivedData, commandOf } from "./archived-entry";
 import { notWrittenHere } from "./ownership";
-import {
-  type ArchivedEntry,
-  checksumOf,
-  decodeSegment,
-  pathOf,
-  type Segment,
-  segmentBytesMax,
-} from "./segment";
-import { readWhole } from "../destination/checked";
+import { type ArchivedEntry, checksumOf, pathOf, type Segment } from "./segment";
 
 /** Only this many of the newest segments are searched for foreign ones. It is also one page of an S3 listing. */
 const recentMax = 1_000;
@@ -84,10 +76,7 @@ export class OwnSegments {
         await checkSegment(this.catalog.store, segment);
         return this.#hasOwnFingerprint(segment) ? undefined : notWrittenHere(path);
       }
-      const entries = await decodeSegment(
-        segment,
-        await readWhole(this.catalog.store, path, segmentBytesMax),
-      );
+      const { entries } = await readSegment(this.catalog.store, segment);
       return entries.slice(-comparedEntries).every((entry) => this.#fitsLog(entry))
         ? undefined
         : notWrittenHere(path);

@@ -13,6 +13,7 @@ import { StateMachine } from "../state/state-machine";
 import { encodePieces } from "../storage/encryption/sealed-file";
 import type { ImportCompression } from "../storage/etcd-files/import";
 import { openStateDatabase } from "../storage/sqlite";
+import { askAgain } from "../destination/ask-again";
 import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
 import { readSegment, readSnapshot } from "./encryption";
 import { importBackup, UnusableBackup } from "./import-backup";
@@ -20,7 +21,7 @@ import type { Backup } from "./manifest";
 import { OmittedRecords, RepeatedDeletion } from "./omitted-records";
 import { pointText, type RestorePlan } from "./restore-plan";
 import { explainingSpace } from "./restore-space";
-import { type ArchivedEntry, decodeSegment, pathOf, type Segment, stateOfSegment } from "./segment";
+import { type ArchivedEntry, pathOf, type Segment, stateOfSegment } from "./segment";
 import type { Store } from "../destination/store";
 import { TimeCut } from "./time-cut";
 
@@ -60,7 +61,7 @@ export async function download(
   progress: ReportProgress,
 ): Promise<void> {
   // Not a write stream: that opens in the background, and could create the file after the caller has cleaned up.
-  await using file = await open(path, "wx", 0o600);
+  await using file = await open(path, "w", 0o600);
   try {
     let bytes = 0;
     for await (const chunk of encodePieces(readSnapshot(store, backup), store.localKeys ?? noKeys)) {
@@ -84,7 +85,12 @@ export function buildDatabase(
   const { backup } = plan;
   const step = (at: number) => stepOf(progress, backup.bytes, at, 2);
   const build = async (repeats: number): Promise<Reached> => {
-    const sha256 = await importBackup(store, backup, path, step(0), compression);
+    const sha256 = await askAgain(
+      store,
+      `${backup.name}.db`,
+      () => importBackup(store, backup, path, step(0), compression),
+      backup,
+    );
     if (plan.segments.length === 0) return { ...backup, sha256 };
     using database = openStateDatabase(path, store.localKeys);
     database.run("PRAGMA wal_autocheckpoint = 1000");
@@ -246,14 +252,9 @@ async function* readSegments(
     const batch = segments.slice(from, from + parallelSegments);
     const files = await Promise.all(batch.map((segment) => readSegment(store, segment).catch(asUnreadable)));
     for (const [at, segment] of batch.entries()) {
-      const file = files[at]!;
-      const entries =
-        file instanceof BackupError ? file : await decodeSegment(segment, file).catch(asUnreadable);
-      yield {
-        segment,
-        entries,
-        digest: file instanceof BackupError ? undefined : stateOfSegment(file)?.digest,
-      };
+      const read = files[at]!;
+      if (read instanceof BackupError) yield { segment, entries: read, digest: undefined };
+      else yield { segment, entries: read.entries, digest: stateOfSegment(read.file)?.digest };
     }
   }
 }

@@ -43,7 +43,12 @@ export async function explainingSpace<Result>(
   } catch (error) {
     if (!(error instanceof NoFreeSpace) && !isDiskFull(error)) throw error;
     const last = segments.findLast(({ revision }) => revision !== 0);
-    const end = last && (await readSegment(store, last).then(stateOfSegment, () => undefined));
+    const end =
+      last &&
+      (await readSegment(store, last).then(
+        ({ file }) => stateOfSegment(file),
+        () => undefined,
+      ));
     const neededBytes =
       restoreBytesOf(Math.max(backup.databaseBytes ?? backup.bytes, end?.databaseBytes ?? 0)) +
       (error instanceof NoFreeSpace ? error.reservedBytes : 0);

@@ -46,8 +46,10 @@ test("an upload that fails verification is retried with backoff, and no old back
   const good = [...cluster.files.keys()];
   const dueMs = (cluster.nowMs += hourMs);
   const attempts: number[] = [];
+  const altered = new Set<string>();
   cluster.step = (what) => {
-    if (!/^read .*db$/.test(what) || good.includes(what.slice(5))) return;
+    if (!/^read .*db$/.test(what) || good.includes(what.slice(5)) || altered.has(what)) return;
+    altered.add(what);
     attempts.push((cluster.nowMs - dueMs) / 1_000);
     cluster.files.get(what.slice(5))![100]! ^= 1;
   };

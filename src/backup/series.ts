@@ -26,13 +26,16 @@ export class Series {
     private readonly catalog: Catalog,
   ) {}
 
-  /** Lists the backups of the current series. Starts a new series first if there is none, or if it is not ours alone. */
-  async survey(): Promise<Survey> {
+  /**
+   * Lists the backups of the current series. Starts a new series first if there is none, or if it is not ours alone.
+   * `written` names a backup that is not recorded yet.
+   */
+  async survey(written?: string): Promise<Survey> {
     const { leader, catalog } = this;
     for (;;) {
-      const { series } = await this.confirmedProgress();
+      const { series, newest } = await this.confirmedProgress();
       const mountPoint = await this.requireFolder();
-      const files = await catalog.filesOf(series);
+      const files = await catalog.filesOf(series, written?.includes(series) ? written : newest?.name);
       // Confirmed after the listing. Otherwise a newer leader's backup would look foreign, and its upload left over.
       const progress = await this.confirmedProgress();
       if (progress.series !== series) continue;

@@ -11,7 +11,7 @@ import { buildDatabase, stepOf } from "./replay";
 import { endOf, type RestorePlan } from "./restore-plan";
 import { hashOfSegment } from "./segment";
 import type { StateHash } from "./state-hash";
-import { readChecked } from "../destination/checked";
+import { checkFile } from "../destination/checked";
 import type { Store } from "../destination/store";
 
 /** The same in the CLI and in REST, where 64-bit numbers are strings. */
@@ -80,9 +80,7 @@ async function verifyChecksums(
 ): Promise<Verification> {
   const { backup, segments, skipped = [] } = plan;
   const step = (at: number) => stepOf(progress, backup.bytes, at, 2);
-  let bytes = 0;
-  for await (const chunk of readChecked(store, `${backup.name}.db`, backup))
-    step(0)((bytes += chunk.length), backup.bytes);
+  await checkFile(store, `${backup.name}.db`, backup, (bytes) => step(0)(bytes, backup.bytes));
   for (const [at, segment] of segments.entries()) {
     await checkSegment(store, segment);
     step(1)(at + 1, segments.length);
@@ -113,11 +111,12 @@ export async function newestHashIn(
 ): Promise<StateHash | undefined> {
   const ofBackup = await recordedHashOf(store, backup, "hashkv");
   for (const segment of segments.slice(-searchedSegmentsMax).toReversed()) {
-    // Skip an unusable file here. The replay reports it, together with the newest restorable point before it.
-    const file = await readSegment(store, segment).catch((error: unknown) => {
+    // The replay reports an unusable file, together with the newest restorable point before it.
+    const read = await readSegment(store, segment).catch((error: unknown) => {
       if (!(error instanceof MissingIdentity) && !isDamage(error)) throw error;
     });
-    const hash = file === undefined ? undefined : hashOfSegment(file);
+    if (read === undefined) break;
+    const hash = hashOfSegment(read.file);
     if (hash !== undefined) return hash.revision > backup.revision ? hash : (ofBackup ?? hash);
   }
   return ofBackup;
