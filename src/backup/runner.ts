@@ -143,7 +143,8 @@ export class Runner {
         const problem = await this.#checker.findLoss(name, files, reachedIndex, isRequested);
         if (problem === undefined) {
           // Throws if the damaged manifest of another backup makes a restore refuse. A new backup would not fix that.
-          planRestore(this.catalog.store.destination, { backups, segments, problems }, {});
+          if (problems.length > 0)
+            planRestore(this.catalog.store.destination, { backups, segments, problems }, {});
         } else {
           // Files also seem to be missing if the folder was unmounted during the check.
           await this.#series.requireFolder();
@@ -224,7 +225,7 @@ export class Runner {
     const { name, takenAtMs, revision, bytes, tookMs, recipientChanges } = backup;
     const recipients = backup.encryption?.recipients;
     const wasEncrypted = leader.progress()?.newest?.recipients !== undefined;
-    const after = await this.#series.survey();
+    const after = await this.#series.survey(name);
     const segments = after.series === series ? await this.#series.segments(series) : undefined;
     if (segments === undefined) return this.#take(await this.#series.survey(), this.#due(leader.progress()!));
     // Recorded before retention runs. Otherwise the record could name a backup that was removed.

@@ -10,7 +10,7 @@ import type { Leader, SnapshotSource } from "./leader";
 import { type Backup, encodeManifest, newBackupName } from "./manifest";
 import { databaseBytesOf } from "./restore-space";
 import { hashState } from "./state-hash";
-import { readChecked, writeChecked } from "../destination/checked";
+import { checkFile, writeChecked } from "../destination/checked";
 import type { Store } from "../destination/store";
 
 const chunkBytes = 512 * 1024;
@@ -40,7 +40,7 @@ export async function uploadBackup(
   const hashing = hashState(leader, revision);
   const hash = createHash("sha256");
   let [bytes, doneBytes] = [0, 0];
-  const advance = ({ length }: Uint8Array): void => {
+  const advance = ({ length }: { readonly length: number }): void => {
     if (!leader.isCurrent()) throw refuse("leaderChanged");
     // Abort if the recipients have changed. The upload must not continue unencrypted, or encrypted to a removed key.
     if (leader.recipients().join() !== recipients.join()) throw refuse("recordChanged");
@@ -66,7 +66,9 @@ export async function uploadBackup(
   const sha256 = hash.digest("hex");
   const hashkv = await hashing;
   try {
-    for await (const chunk of readChecked(store, `${name}.db`, { bytes, sha256 })) advance(chunk);
+    await checkFile(store, `${name}.db`, { bytes, sha256 }, (read) =>
+      advance({ length: bytes + read - doneBytes }),
+    );
     await leader.confirm();
   } catch (error) {
     // If this fails too, the next backup removes the file.
