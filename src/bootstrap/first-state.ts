@@ -65,11 +65,13 @@ export interface FirstState {
 
 /**
  * Creates a member's database and log. The data directory must be locked and contain no member's data. `fill` must
- * create a state database at `databasePath` and close it. After an error, the new files are removed.
+ * create a state database at `databasePath` and close it. After an error, the new files are removed. With
+ * `isPrepared`, the temporary folder has files that `fill` needs.
  */
 export async function createMember(
   places: MemberPlaces,
   fill: (databasePath: string) => FirstState | Promise<FirstState>,
+  isPrepared = false,
 ): Promise<FirstState & Contents> {
   const { dataDirectory, walDirectory } = places;
   const disk = systemDisk();
@@ -77,7 +79,7 @@ export async function createMember(
   const database = databasePathOf(unfinished, 1);
   const logDirectory = logDirectoryOf(places);
   const hadLogDirectory = existsSync(logDirectory);
-  removeUnfinished(places);
+  if (!isPrepared) removeUnfinished(places);
   try {
     disk.makeDirectory(dirname(database));
     const state = await fill(database);
