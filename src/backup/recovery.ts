@@ -1,5 +1,5 @@
 /** Plans what `--restore-from` restores, and builds that state. */
-import { rmSync } from "node:fs";
+import { renameSync, rmSync } from "node:fs";
 import { formatTime } from "../base/text/time";
 import { join } from "node:path";
 import { type Static, Type } from "@sinclair/typebox";
@@ -8,6 +8,7 @@ import { unencryptedRowSum } from "../state/database/unencrypted-sum";
 import { Journal } from "../state/database/position";
 import { type Ancestor, mergeAncestors } from "../state/lineage";
 import { openStateDatabase } from "../storage/sqlite";
+import { askAgain } from "../destination/ask-again";
 import { BackupError, isDamage } from "../destination/backup-error";
 import type { Catalog } from "./catalog";
 import { chainFrom, findSeries, newestSeries, type SeriesEnd, seriesEnds } from "./chain";
@@ -49,7 +50,12 @@ export interface Trial {
 }
 
 /** Throws unless the destination has exactly one newest state, or `source` names one. Reads only manifests. */
-export async function planRecovery(catalog: Catalog, source: RestoreSource): Promise<Recovery> {
+export function planRecovery(catalog: Catalog, source: RestoreSource): Promise<Recovery> {
+  const doubtOf = ({ plan }: Recovery) => plan.skipped?.join();
+  return askAgain(catalog.store, "recovery", () => planOnce(catalog, source), { doubtOf });
+}
+
+async function planOnce(catalog: Catalog, source: RestoreSource): Promise<Recovery> {
   const { store } = catalog;
   const { destination } = store;
   await requireFolder(store);
@@ -65,7 +71,8 @@ export async function planRecovery(catalog: Catalog, source: RestoreSource): Pro
   const { series } = chosen;
   const plan = planRestore(destination, contents, { series, name: source.backup, revision: source.revision });
   const restores = restoreMarksIn(await store.list(""));
-  const warnings = restores
+  // Each founder of a cluster leaves a mark.
+  const warnings = [...new Map(restores.map((mark) => [mark.revision, mark])).values()]
     .filter((mark) => ends.every(({ revision }) => revision < mark.revision))
     .map(
       ({ atMs }) =>
@@ -116,7 +123,7 @@ async function readOrphans(catalog: Catalog, files: readonly string[]): Promise<
 
 /**
  * Restores `plan` into the existing `folder`, bypasses damaged backups, and compares the result with the hash that the
- * cluster recorded. Blocks for long.
+ * cluster recorded. The database stays at {@link trialPathOf}. Blocks for long.
  */
 export async function tryRecovery(
   store: Store,
@@ -129,7 +136,9 @@ export async function tryRecovery(
     const path = join(folder, `${tried.backup.name}.state`);
     try {
       await trialRestore(store, tried, recorded, path, progress);
-      return { ...summaryOf(path, store), replaysLog: tried.segments.length > 0 };
+      const summary = summaryOf(path, store);
+      renameSync(path, trialPathOf(folder, summary));
+      return { ...summary, replaysLog: tried.segments.length > 0 };
     } finally {
       for (const suffix of ["", "-wal", "-shm"]) rmSync(path + suffix, { force: true });
     }
@@ -141,19 +150,32 @@ export async function tryRecovery(
   return { point: { backup: backup.name, ...reached }, time, warnings };
 }
 
-/** Writes the state at `point` as a new database. Throws if it is not the state that `tryRecovery` got. Blocks for long. */
+export function trialPathOf(folder: string, { digest }: Pick<ExactPoint, "digest">): string {
+  return join(folder, `${digest}.trial`);
+}
+
+/**
+ * Writes the state at `point` as a new database, or takes it from `trialPath`. Throws if it is not the state that
+ * `tryRecovery` got. Blocks for long.
+ */
 export async function buildExactPoint(
   catalog: Catalog,
   point: ExactPoint,
   path: string,
   progress: ReportProgress,
+  trialPath?: string,
 ): Promise<void> {
   const { store } = catalog;
-  await requireFolder(store);
-  const backup = await catalog.readManifest(`${point.backup}.json`);
-  const segments = point.replaysLog ? await catalog.segments(backup.series) : [];
-  const plan = planUntilIndex(backup, segments, point.index);
-  await buildDatabase(store, plan, path, progress);
+  if (trialPath !== undefined) renameSync(trialPath, path);
+  else {
+    await requireFolder(store);
+    const backup = await catalog.readManifest(`${point.backup}.json`);
+    const list = async () =>
+      planUntilIndex(backup, point.replaysLog ? await catalog.segments(backup.series) : [], point.index);
+    const doubtOf = ({ segments }: RestorePlan) =>
+      (segments.at(-1)?.lastIndex ?? backup.appliedIndex) < point.index ? "the log ends early" : undefined;
+    await buildDatabase(store, await askAgain(store, "log", list, { doubtOf }), path, progress);
+  }
   const { revision, digest } = summaryOf(path, store);
   if (digest === point.digest) return;
   throw new BackupError(
@@ -168,6 +190,8 @@ export async function buildExactPoint(
  */
 function summaryOf(path: string, { localKeys }: Store) {
   using database = openStateDatabase(path, localKeys);
+  // The file can then be moved without its WAL.
+  database.run("PRAGMA wal_checkpoint(TRUNCATE)");
   const journal = new Journal(database);
   const { appliedIndex: index, revision, compactedRevision } = journal.position;
   const rows = unencryptedRowSum(journal);

@@ -157,7 +157,8 @@ test("three members are restored from a bucket after each of two disasters", asy
     for (const member of cluster.members) await waitsWith(member, "an empty cluster is not created");
     writeFileSync(file, destination);
     await expectRestored(cluster, [...one.archived, ...two.archived], two.seenRevision);
-    expect([...s3.objects.keys()].filter((key) => key.includes("/restore-r"))).toHaveLength(2);
+    const marked = [...s3.objects.keys()].flatMap((key) => /\/restore-r(\d+)/.exec(key)?.[1] ?? []);
+    expect(new Set(marked).size).toBe(2);
   } finally {
     await cluster.kill();
   }

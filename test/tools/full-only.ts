@@ -58,6 +58,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/compat/secure-clocks",
   "test/compat/three",
   "test/console/member-choice",
+  "test/faults/bad-link-minio",
   "test/faults/overload",
   "test/faults/restore.",
   "test/faults/slow-archive",

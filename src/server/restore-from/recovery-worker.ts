@@ -1,11 +1,12 @@
 /** The Worker for the long steps of `--restore-from`, so that a waiting member still answers peers and probes. */
-import { mkdirSync, rmSync, statfsSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
+import { resuming } from "../../destination/ask-again";
 import { BackupError } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { withIdentities } from "../../backup/encryption";
 import type { S3Settings } from "../../destination/options";
-import { buildExactPoint, tryRecovery } from "../../backup/recovery";
+import { buildExactPoint, trialPathOf, tryRecovery } from "../../backup/recovery";
 import type { RestorePlan } from "../../backup/restore-plan";
 import { openStore } from "../../destination/open-store";
 import { requireFreeSpace } from "../../destination/free-space";
@@ -33,48 +34,75 @@ export interface RecoveryJob {
 
 /** An error loses its class on the way to the main thread. */
 export type RecoveryOutcome<Result> =
-  { readonly result: Result } | { readonly failure: Pick<BackupError, "kind" | "message"> };
+  | { readonly result: Result }
+  | { readonly failure: Pick<BackupError, "kind" | "message">; readonly isPaused: boolean };
 
-answerJobs<RecoveryJob>(async (job, tell): Promise<RecoveryOutcome<unknown>> => {
+/** A Worker runs one job. If a download fails, the job pauses with all that it has, until it is sent again. */
+let running: Promise<RecoveryOutcome<unknown>> | undefined;
+let paused: PromiseWithResolvers<boolean> | undefined;
+let caller: { readonly tell: ReportProgress; readonly answer: (outcome: RecoveryOutcome<unknown>) => void };
+
+answerJobs<RecoveryJob | "abandon">(async (job, tell) => {
+  paused?.resolve(job !== "abandon");
+  if (job === "abandon") return running;
+  const early = Promise.withResolvers<RecoveryOutcome<unknown>>();
+  [paused, caller] = [undefined, { tell, answer: early.resolve }];
+  return Promise.race([(running ??= run(job)), early.promise]);
+});
+
+function untilSentAgain({ kind, message }: BackupError): Promise<boolean> {
+  caller.answer({ failure: { kind, message }, isPaused: true });
+  return (paused ??= Promise.withResolvers()).promise;
+}
+
+async function run(job: RecoveryJob): Promise<RecoveryOutcome<unknown>> {
   const { dataDirectory } = job.places;
-  const store = withIdentities(
+  const remote = withIdentities(
     openStore(job.destination, job.s3),
     job.identities,
     new DataKeys(job.dataKeys),
   );
+  const store = {
+    ...remote,
+    read: (path: string) => resuming((offset) => remote.read(path, offset), 0, untilSentAgain),
+  };
   const progress: ReportProgress = (done, total) => {
     requireFreeSpace(dataDirectory, statfsSync(dataDirectory));
-    tell(done, total);
+    caller.tell(done, total);
   };
   try {
     return { result: await perform(job, new Catalog(store), progress) };
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
-    return { failure: { kind: error.kind, message: error.message } };
+    return { failure: { kind: error.kind, message: error.message }, isPaused: false };
   } finally {
     await store.close?.();
   }
-});
+}
 
 async function perform({ task, places }: RecoveryJob, catalog: Catalog, progress: ReportProgress) {
+  // The next start removes this folder after a crash.
+  const folder = join(places.dataDirectory, unfinishedName);
   if (task.kind === "build") {
     const { point, ...lineage } = task.choice;
     const bumpRevision = lineage.restored.newRevision - point.revision;
+    const trialPath = [trialPathOf(folder, point)].find(existsSync);
     const { keys, leases, users } = await createMember(
       { ...places, dataKeys: catalog.store.localKeys },
       async (path) => {
-        await buildExactPoint(catalog, point, path, progress);
+        await buildExactPoint(catalog, point, path, progress, trialPath);
         return { founding: task.founding, sha256: point.digest, bumpRevision, markCompacted: true, lineage };
       },
+      trialPath !== undefined,
     );
     return { keys, leases, users };
   }
-  // The next start removes this folder after a crash.
-  const folder = join(places.dataDirectory, unfinishedName);
+  rmSync(folder, { recursive: true, force: true });
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     return await tryRecovery(catalog.store, task.plan, folder, progress);
-  } finally {
+  } catch (error) {
     rmSync(folder, { recursive: true, force: true });
+    throw error;
   }
 }

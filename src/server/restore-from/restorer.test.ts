@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { startS3Link } from "../../../test/tools/s3-link";
 import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
 import { scratchDir } from "../../../test/tools/server";
 import { TestCluster } from "../../backup/test-support";
@@ -12,6 +14,31 @@ import { Restorer } from "./restorer";
 
 const silent = () => {};
 
+const founding = foundCluster("m", [{ name: "m", peerUrls: ["http://m:2380"] }], "token");
+
+function restorerAt(endpoint: string) {
+  const folder = scratchDir("restorer");
+  const [dataDirectory, credentialsFile] = [join(folder, "data"), join(folder, "credentials")];
+  mkdirSync(dataDirectory);
+  writeFileSync(credentialsFile, "[default]\naws_access_key_id = id\naws_secret_access_key = secret\n");
+  const warnings: string[] = [];
+  const time = { nowMs: 0 };
+  const restorer = new Restorer(
+    { destination: "s3://backups" },
+    { dataDirectory, s3: { endpoint, region: "us-east-1", credentialsFile } },
+    {
+      clock: {
+        ...systemClock,
+        monotonicMs: () => time.nowMs,
+        after: (_delayMs, callback) => systemClock.after(0, callback),
+      },
+      log: { info: silent, warn: (message) => void warnings.push(message) },
+      progressed: silent,
+    },
+  );
+  return { restorer, dataDirectory, warnings, time };
+}
+
 test("a read-only bucket suffices, a failed download backs off, and a state mismatch leaves no data", async () => {
   using bucket = startS3Mock({
     intercept: ({ method }) => (method === "GET" ? undefined : s3Error(403, "AccessDenied")),
@@ -19,21 +46,7 @@ test("a read-only bucket suffices, a failed download backs off, and a state mism
   const cluster = new TestCluster(bucket.objects);
   const runner = cluster.elect({ keep: "2" });
   const [older, newer] = [await runner.backUp(), await runner.backUp()];
-  const folder = scratchDir("restorer");
-  const [dataDirectory, credentialsFile] = [join(folder, "data"), join(folder, "credentials")];
-  mkdirSync(dataDirectory);
-  writeFileSync(credentialsFile, "[default]\naws_access_key_id = id\naws_secret_access_key = secret\n");
-  const warnings: string[] = [];
-  let nowMs = 0;
-  const restorer = new Restorer(
-    { destination: "s3://backups" },
-    { dataDirectory, s3: { endpoint: bucket.endpoint, region: "us-east-1", credentialsFile } },
-    {
-      clock: { ...systemClock, monotonicMs: () => nowMs },
-      log: { info: silent, warn: (message) => void warnings.push(message) },
-      progressed: silent,
-    },
-  );
+  const { restorer, dataDirectory, warnings, time } = restorerAt(bucket.endpoint);
   const flipBit = () => void (bucket.objects.get(`${newer.name}.db`)![40]! ^= 1);
   const downloads = () => bucket.requests.filter(({ url }) => url.endsWith(".db")).length;
 
@@ -43,16 +56,50 @@ test("a read-only bucket suffices, a failed download backs off, and a state mism
   const before = downloads();
   await expect(restorer.choose(silent)).rejects.toThrow("is corrupt");
   expect(downloads()).toBe(before);
-  nowMs += 5_000;
+  time.nowMs += 5_000;
   const choice = choiceCodec.decode(await restorer.choose(silent));
   expect(choice.restored).toMatchObject({ source: "s3://backups", backup: newer.name, revision: 1 });
-  expect(warnings).toEqual([expect.stringContaining("cannot record the new revision")]);
 
   const other = choiceCodec.encode({ ...choice, point: { ...choice.point, digest: "0".repeat(64) } });
-  const founding = foundCluster("m", [{ name: "m", peerUrls: ["http://m:2380"] }], "token");
-  await expect(restorer.build(other, founding, silent)).rejects.toThrow("differs from the selected state");
+  // `rejects` would wait in a nested event loop, which gets no more messages from the trial's Worker.
+  expect(await restorer.build(other, founding, silent).catch(String)).toContain(
+    "differs from the selected state",
+  );
   expect(readdirSync(dataDirectory)).toEqual([]);
+  await restorer.build(choiceCodec.encode(choice), founding, silent);
+  expect(warnings).toEqual([expect.stringContaining("cannot record the new revision")]);
 });
+
+test.each(["continued", "given up for a newer backup"])(
+  "a failed attempt is %s, and leaves no mark",
+  async (sequel) => {
+    let isDown = true;
+    using bucket = startS3Mock({
+      intercept: ({ headers }) => (isDown && headers.has("range") ? s3Error(403, "AccessDenied") : undefined),
+    });
+    using link = await startS3Link(bucket.endpoint, ({ bytes }) => (isDown && bytes > 4e6 ? 4e6 : undefined));
+    const cluster = new TestCluster(bucket.objects);
+    cluster.put("key", randomBytes(2.5e6).toString("hex"));
+    const runner = cluster.elect();
+    let backup = await runner.backUp();
+    const { restorer, dataDirectory, warnings } = restorerAt(link.endpoint);
+    for (let attempts = 0; attempts < 2; attempts++)
+      expect(await restorer.choose(silent).catch(String)).toContain("denied access");
+    isDown = false;
+    if (sequel !== "continued") {
+      backup = await runner.backUp();
+      link.takeCounts();
+    }
+    await restorer.choose(silent);
+    const choice = await restorer.choose(silent);
+    expect(choiceCodec.decode(choice).restored.backup).toBe(backup.name);
+    const marks = () => [...bucket.objects.keys()].filter((key) => key.startsWith("restore-r")).length;
+    expect(marks()).toBe(0);
+    await restorer.build(choice, founding, silent);
+    expect(link.takeCounts().download.bytes / backup.bytes).toBeWithin(1, 1.5);
+    expect([marks(), warnings, readdirSync(dataDirectory).sort()]).toEqual([1, [], ["log", "state-1"]]);
+  },
+);
 
 test("the restore file is read again, and only an empty one means no restore", async () => {
   const path = join(scratchDir("restore-file"), "file");

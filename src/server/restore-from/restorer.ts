@@ -1,4 +1,5 @@
 /** `--restore-from`: chooses a point at the backup destination, and creates a founder's data from it. */
+import { pause } from "../../destination/ask-again";
 import { BackupError, isDamage } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { hasEncryptedFiles } from "../../backup/encryption";
@@ -15,9 +16,9 @@ import { type MemberPlaces, revisionMax } from "../../bootstrap/first-state";
 import type { RestoreHook, RestoreProgress } from "../../bootstrap/managed/io";
 import { lostRevocationsWarning } from "../../state/auth/restored-access";
 import type { KeyRing } from "../../storage/encryption/key-ring";
-import { JobThread } from "../../storage/jobs/job-thread";
 import { choiceCodec } from "./choice";
-import type { RecoveryJob, RecoveryOutcome, RecoveryTask } from "./recovery-worker";
+import { runRecoveryJob } from "./recovery-thread";
+import type { RecoveryOutcome, RecoveryTask } from "./recovery-worker";
 
 const progressIntervalMs = 2_000;
 const retryMs = 5_000;
@@ -68,6 +69,8 @@ export class Restorer implements RestoreHook {
   /** Founders cannot take back their agreement, so the point is restored on trial before it is proposed. */
   async choose(progress: RestoreProgress): Promise<string> {
     const { clock, log } = this.#parts;
+    // Nothing shows that a listing lacks the last files of the lost cluster. They are older than this process.
+    await pause({ clock }, (this.#catalog.store.staleMs ?? 0) - 1_000 * process.uptime());
     const recovery = await planRecovery(this.#catalog, this.#from).catch(throwWithServerFlags);
     const { plan, ancestors, marks } = recovery;
     const { point, time, warnings } = await this.#inWorker<Trial>({ kind: "try", plan }, (percent) =>
@@ -86,17 +89,6 @@ export class Restorer implements RestoreHook {
     const exposure = hasEncryptedFiles(plan) && !this.#keyRing?.hasMasterKey ? [unencryptedDirectory] : [];
     for (const warning of [...recovery.warnings, ...warnings, ...exposure])
       log.warn(`--restore-from: ${warning}`, { source });
-    await writeRestoreMark(this.#catalog.store, { revision: newRevision, atMs }).catch(
-      // Read-only credentials must be enough for a restore.
-      (error: unknown) =>
-        log.warn(
-          "--restore-from: cannot record the new revision at the destination; a later restore will derive " +
-            "its revision from the clock",
-          {
-            error: messageOf(error),
-          },
-        ),
-    );
     const restored = { source, series: plan.backup.series, backup, revision, time, newRevision };
     return choiceCodec.encode({ point, ancestors, restored });
   }
@@ -122,6 +114,17 @@ export class Restorer implements RestoreHook {
           "files are lost, empty the data directories of the waiting members and restart them",
       );
     }
+    // Written last, because a later restore takes the mark for a cluster that may have accepted writes.
+    const mark = { revision: restored.newRevision, atMs: Math.floor(this.#parts.clock.wallMs()) };
+    await writeRestoreMark(this.#catalog.store, mark).catch(
+      // Read-only credentials must be enough for a restore.
+      (error: unknown) =>
+        this.#parts.log.warn(
+          "--restore-from: cannot record the new revision at the destination; a later restore will derive " +
+            "its revision from the clock",
+          { error: messageOf(error) },
+        ),
+    );
   }
 
   /**
@@ -151,12 +154,11 @@ export class Restorer implements RestoreHook {
       places: this.#places,
       dataKeys: this.#keyRing?.keys.shared,
     };
-    const thread = new JobThread<RecoveryJob>(new Worker(new URL("./recovery-worker.ts", import.meta.url)));
     // A retry that fails at once does not replace the error that the operator sees.
     let reportAtMs = clock.monotonicMs() + progressIntervalMs;
     if (failure === undefined) report(0);
     let hasDownloaded = false;
-    const running = thread.run<RecoveryOutcome<Result>>(job, (done, total) => {
+    const running = runRecoveryJob<Result>(job, (done, total) => {
       hasDownloaded = true;
       progressed();
       if (clock.monotonicMs() < reportAtMs) return;
@@ -164,13 +166,14 @@ export class Restorer implements RestoreHook {
       report(Math.floor((100 * done) / Math.max(1, total)));
     });
     try {
-      return resultOf(await running);
+      const outcome = await running;
+      // A paused job downloads nothing twice.
+      if ("failure" in outcome && outcome.isPaused) hasDownloaded = false;
+      return resultOf(outcome);
     } catch (error) {
       const delayMs = hasDownloaded ? Math.min(backoffMsMax, 2 * (failure?.delayMs ?? 0) || retryMs) : 0;
       this.#failure = { task, error, delayMs, untilMs: clock.monotonicMs() + delayMs };
       throw error;
-    } finally {
-      thread.close("the job has finished");
     }
   }
 }
