@@ -10,7 +10,8 @@ import { startS3Link } from "../tools/s3-link";
 import { type Server, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
 
-const megabytes = Number(process.env["BAD_LINK_MB"] ?? 200);
+/** With much less, a phase could pass without a cut. */
+const megabytes = Number(process.env["BAD_LINK_MB"] ?? 400);
 const seed = Number(process.env["BAD_LINK_SEED"] ?? 1);
 const timeoutMs = 120_000 + 500 * megabytes;
 const destination = "s3://backups/bad-link";
