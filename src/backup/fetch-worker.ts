@@ -42,15 +42,37 @@ export interface FetchJob {
 }
 
 const unencryptedCopy = "the backup is encrypted, but this member stores its copy unencrypted";
+const waitingCheckMs = 100;
+
+/** Also runs `check` while the destination hangs, so that the job gives its disk space back when writes need it. */
+async function* checking(chunks: AsyncIterable<Uint8Array>, check: () => void): AsyncIterable<Uint8Array> {
+  const iterator = chunks[Symbol.asyncIterator]();
+  try {
+    for (;;) {
+      const coming = iterator.next();
+      let next: IteratorResult<Uint8Array> | void;
+      while (!(next = await Promise.race([coming, Bun.sleep(waitingCheckMs)]))) check();
+      if (next.done === true) return;
+      yield next.value;
+    }
+  } finally {
+    // Not awaited, because it waits for the pending read.
+    iterator.return?.().catch(() => {});
+  }
+}
 
 answerJobs<FetchJob>(async (job, tell, unwanted) => {
   const { kind, destination, s3, plan, path, checkpointBytes } = job;
-  const store = withIdentities(openStore(destination, s3), job.identities, new DataKeys(job.dataKeys));
+  const remote = withIdentities(openStore(destination, s3), job.identities, new DataKeys(job.dataKeys));
   const pace = new Pace(unwanted, () => job.isBackground === true);
-  const progress: ReportProgress = (done, total) => {
+  const check = (): void => {
     if (Atomics.load(unwanted, 0) === 1) throw new Error("canceled");
-    pace.step();
     requireFreeSpace(dirname(path), statfsSync(dirname(path)), checkpointBytes);
+  };
+  const store = { ...remote, read: (file: string) => checking(remote.read(file), check) };
+  const progress: ReportProgress = (done, total) => {
+    check();
+    pace.step();
     tell(done, total);
   };
   try {

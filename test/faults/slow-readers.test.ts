@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { KV, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
-import { setSchedule, untilBackedUp, untilEachDestination } from "../tools/backups";
+import { setSchedule, untilArchived, untilBackedUp, untilEachDestination } from "../tools/backups";
 import { frame, GrpcClient, methodPath } from "../tools/grpc-client";
 import { isFullLevel } from "../tools/level";
 import { RestoreClient } from "../tools/restores";
@@ -130,4 +130,22 @@ test.if(isFullLevel)("an idle preview gives its disk space to writes", async () 
   leave(100);
   await until("the preview is removed", () => freeMebibytes() > 130);
   expect(await (await api.send("GET", preview)).text()).toContain("closed to free disk space");
+});
+
+test.if(isFullLevel)("a verification that waits for the bucket gives its disk space to writes", async () => {
+  const { server, api, bucket, put, schedule, leave, freeMebibytes } = await start(40, 1_000, 800);
+  await schedule("1s");
+  await untilBackedUp(server.url);
+  await put("archived");
+  await untilArchived(server.url);
+  // The search for the newest hash reads the log before the import, and the replay after it.
+  const freeBefore = freeMebibytes();
+  const verified = api.run("/backups/verify").catch(String);
+  await until("the import has begun", () => freeMebibytes() < freeBefore - 2);
+  bucket.held = /^GET .*\.gz$/;
+  await until("the replay hangs", () => bucket.waiting > 0 && freeMebibytes() < freeBefore - 35);
+  leave(100);
+  await until("the files are removed", () => freeMebibytes() > 130, 10_000);
+  bucket.held = undefined;
+  expect(await verified).toContain("not enough free disk space");
 });
