@@ -123,7 +123,16 @@ export function assembleStorage(
     observer: core.options.observer,
     onDamage: (error) => parts.damage.note(error),
   });
-  const transfers = new SnapshotTransfers({ ...core, ...parts, log, applier, housekeeping, database, scrub });
+  const transfers = new SnapshotTransfers({
+    ...core,
+    ...parts,
+    log,
+    applier,
+    housekeeping,
+    database,
+    scrub,
+    isDiskTight: () => !member.space.hasSpareBytes(),
+  });
   const restore = new OnlineRestore({
     ...core,
     member,

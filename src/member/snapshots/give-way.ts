@@ -4,6 +4,7 @@
  */
 import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import type { Clock } from "../../base/ports";
+import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { Pin } from "../../state/mvcc/pins";
 import type { StateMachine } from "../../state/state-machine";
 import type { SnapshotUse, StartingSnapshot } from "../../storage/ports";
@@ -11,19 +12,20 @@ import type { MemberEvents } from "../options";
 import type { SpaceGuard } from "../space/space-guard";
 
 export interface GiveWayParts {
-  readonly state: Pick<StateMachine, "compactionPending">;
+  readonly state: Pick<StateMachine, "cluster" | "compactionPending">;
   readonly clock: Clock;
-  readonly space: () => Pick<SpaceGuard, "hasSpareBytes"> & {
+  readonly space: () => Pick<SpaceGuard, "hasSpareBytes" | "isShort"> & {
     readonly held: Pick<SpaceGuard["held"], "bytes" | "isAtLimit" | "isUrgent">;
   };
   readonly report: MemberEvents["log"];
 }
 
 const checkMs = 100;
-/** Unless space is needed, compaction waits this long for a reader. Most finish earlier, and then cost no copy. */
+/** Unless space is needed, compaction waits this long for a reader. Most finish earlier, and then cost no copy. A failed copy is repeated after twice as long. */
 const patienceMs = 10_000;
 /** A copy stops this far before the disk gets tight, so that it makes no other job give up its space. */
 const marginBytes = 16 * 1024 ** 2;
+const cannotWait = "compaction could not wait any longer, and ";
 const noSpace = "there is not enough disk space for a temporary copy";
 
 /** Watches `snapshot` for as long as `isOpen` returns true. Releases `pin` once the snapshot has been copied. */
@@ -36,6 +38,7 @@ export function giveWay(
 ): void {
   let stage: "reading" | "copying" | "copied" = "reading";
   let waitedMs = 0;
+  let failures = 0;
   let whyNotCopied = "writes were faster than its temporary copy";
 
   async function copy(): Promise<void> {
@@ -52,7 +55,8 @@ export function giveWay(
         "copied a snapshot to a temporary file, so that compaction need not wait for its reader",
       );
     } catch (error) {
-      whyNotCopied = messageOf(error);
+      [stage, waitedMs, whyNotCopied] = ["reading", 0, messageOf(error)];
+      failures++;
     }
   }
 
@@ -61,11 +65,15 @@ export function giveWay(
     if (stage === "copied")
       return space().hasSpareBytes() ? undefined : "writes needed the disk space of its temporary copy";
     if (!state.compactionPending) return undefined;
-    if (stage === "reading" && (held.isUrgent || (waitedMs += checkMs) >= patienceMs)) void copy();
-    if (held.isAtLimit) return `compaction could not wait any longer, and ${whyNotCopied}`;
-    return held.bytes === 0 || space().hasSpareBytes()
-      ? undefined
-      : `compaction could not wait any longer, and ${noSpace}`;
+    if (stage === "reading") {
+      // Writes that are already refused cause no growth, but need the compaction most.
+      if (failures > 0 && (space().isShort || state.cluster.isRaised(AlarmType.NOSPACE)))
+        return cannotWait + whyNotCopied;
+      waitedMs += checkMs;
+      if ((held.isUrgent && failures === 0) || waitedMs >= patienceMs * 2 ** failures) void copy();
+    }
+    if (held.isAtLimit) return cannotWait + whyNotCopied;
+    return held.bytes === 0 || space().hasSpareBytes() ? undefined : cannotWait + noSpace;
   }
 
   function check(): void {

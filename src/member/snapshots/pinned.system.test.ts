@@ -22,7 +22,11 @@ test("a snapshot file is removed if the disk fills up or corruption is found", a
     databasePath: () => path,
     beginSnapshot,
     holding: () => false,
-    space: () => ({ hasSpareBytes: () => true, held: { bytes: 0, isAtLimit: false, isUrgent: false } }),
+    space: () => ({
+      isShort: false,
+      hasSpareBytes: () => true,
+      held: { bytes: 0, isAtLimit: false, isUrgent: false },
+    }),
     report() {},
     observer: undefined,
     fatal: (error) => expect.unreachable(String(error)),

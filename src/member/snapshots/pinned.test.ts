@@ -3,12 +3,14 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../../test/tools/until";
+import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { StateMachine } from "../../state/state-machine";
 import { apply, compact, hashOf, put, remove } from "../../state/test-support";
 import { beginSnapshot } from "../../storage/jobs/pinned-snapshot";
 import { snapshotToDatabase } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
 import { systemClock } from "../../base/system";
+import { raiseAlarm } from "../operations";
 import { PinnedSnapshots } from "./pinned";
 
 let directory: string;
@@ -33,7 +35,7 @@ beforeEach(() => {
     beginSnapshot,
     databasePath: () => path,
     holding: () => false,
-    space: () => ({ hasSpareBytes: (bytes = 0) => bytes <= spareBytes, held }),
+    space: () => ({ isShort: false, hasSpareBytes: (bytes = 0) => bytes <= spareBytes, held }),
     report() {},
     observer: undefined,
     fatal: (error) => fatal.push(error),
@@ -141,6 +143,16 @@ test("without space for a copy, a snapshot continues until writes are at risk", 
   expect(String(await failureOf(snapshot.read(0, 10)))).toContain(
     "not enough disk space for a temporary copy",
   );
+});
+
+test("without space for a copy, a snapshot does not keep compaction from ending NOSPACE", async () => {
+  fill(5);
+  const snapshot = await pinned.pin();
+  spareBytes = 0;
+  apply(state, raiseAlarm(1n, AlarmType.NOSPACE));
+  needSpace();
+  await until("the rows are released", () => state.store.pins.count === 0);
+  expect(String(await failureOf(snapshot.read(0, 10)))).toContain("not enough disk space");
 });
 
 test("a new snapshot waits for a compaction that readers have delayed", async () => {

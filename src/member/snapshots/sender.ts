@@ -8,7 +8,6 @@ import type { Raft } from "../../consensus/raft";
 import type { SnapshotPosition } from "../../consensus/types";
 import type { LogIndex, MemberId } from "../../base/ids";
 import {
-  diskReserveBytes,
   snapshotPieceBytesMax,
   snapshotResumeMs,
   snapshotRetryMsMax,
@@ -16,7 +15,7 @@ import {
 } from "../../base/limits";
 import type { Compress } from "../../base/compression/zstd";
 import type { DatabaseImage } from "../../storage/ports";
-import type { Clock, Disk } from "../../base/ports";
+import type { Clock } from "../../base/ports";
 import { CatchUps } from "./catch-ups";
 import { compressedName, configurationIn, dataName, encodeManifest, manifestName } from "./manifest";
 import { burstBytes, type TransferRate } from "./transfer-rate";
@@ -24,8 +23,8 @@ import { burstBytes, type TransferRate } from "./transfer-rate";
 interface SnapshotSenderParts {
   readonly raft: Raft;
   readonly clock: Clock;
-  readonly disk: Disk;
-  readonly dataDirectory: string;
+  /** Covers the disks of both the database and the log. */
+  readonly isDiskTight: () => boolean;
   readonly rate: TransferRate;
   /** Undefined if compression is off. */
   readonly compress: Compress | undefined;
@@ -138,17 +137,7 @@ export class SnapshotSender {
     if (keep === Infinity) return undefined;
     // When disk space is low, allow the log to be truncated past the snapshot. The follower will need a new snapshot,
     // but that is better than a full disk, which stops all writes.
-    return this.#diskIsTight ? undefined : keep;
-  }
-
-  get #diskIsTight(): boolean {
-    const { disk, dataDirectory } = this.#parts;
-    try {
-      return disk.freeBytes(dataDirectory) < 2 * diskReserveBytes;
-    } catch {
-      // If the free space cannot be measured, assume that there is enough.
-      return false;
-    }
+    return this.#parts.isDiskTight() ? undefined : keep;
   }
 
   /** Whether an image of the database is open, or about to be. */
@@ -239,11 +228,12 @@ export class SnapshotSender {
     this.#serve();
     const offer = this.#offer;
     // The old pages of an image take space for as long as its slowest follower needs.
-    if (offer?.hadSpace === true && this.#diskIsTight) return this.#lost(offer, "writes need its disk space");
+    if (offer?.hadSpace === true && this.#parts.isDiskTight())
+      return this.#lost(offer, "writes need its disk space");
     if (offer === undefined || this.#sending.size > 0) return;
     const unusedMs = this.#parts.clock.monotonicMs() - offer.usedAtMs;
     const isUnused = unusedMs >= keepUnusedMs && offer.interrupted.size === 0;
-    if (isUnused || (unusedMs >= snapshotSilenceMs && this.#diskIsTight)) this.#dropOffer();
+    if (isUnused || (unusedMs >= snapshotSilenceMs && this.#parts.isDiskTight())) this.#dropOffer();
   }
 
   /**
@@ -329,7 +319,7 @@ export class SnapshotSender {
         dataName: dataName(digest),
         compressedName: compressedName(digest),
         interrupted: new Map<MemberId, number>(),
-        hadSpace: !this.#diskIsTight,
+        hadSpace: !this.#parts.isDiskTight(),
         usedAtMs: clock.monotonicMs(),
       };
       this.#offer = offer;

@@ -316,20 +316,24 @@ test("a failed free-space check is not fatal while a snapshot is offered", () =>
   expect(cluster.fatal()).toEqual([]);
 });
 
-test("a transfer gives up its image when writes need the disk space, and is repeated", () => {
-  const { cluster, leader, follower } = lagging();
-  outrun(cluster, leader, "k", 40 * 1_024);
-  cluster.network.heal();
-  cluster.until(() => leader.storage.transfers.sender.status.length > 0);
-  const { sender } = leader.storage.transfers;
-  const { readPiece } = sender;
-  sender.readPiece = (from, name, offset) => readPiece.call(sender, from, name, offset, 1_024);
-  cluster.node(leader.id).world.disk.freeBytes = () => 100 * 1024 ** 2;
-  cluster.clock.run(300);
-  sender.readPiece = readPiece;
-  cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
-  expect(lines(cluster.node(leader.id), "aborted a snapshot that members were downloading")).toBe(1);
-});
+test.each(["data", "log"])(
+  "a transfer gives up its image when the %s disk gets tight, and is repeated",
+  (kind) => {
+    const { cluster, leader, follower } = lagging({ logDirectory: "/log" });
+    outrun(cluster, leader, "k", 40 * 1_024);
+    cluster.network.heal();
+    cluster.until(() => leader.storage.transfers.sender.status.length > 0);
+    const { sender } = leader.storage.transfers;
+    const { readPiece } = sender;
+    sender.readPiece = (from, name, offset) => readPiece.call(sender, from, name, offset, 1_024);
+    const tight = kind === "log" ? leader.options.logDirectory : leader.options.dataDirectory;
+    cluster.node(leader.id).world.disk.freeBytes = (path) => (path === tight ? 100 * 1024 ** 2 : Infinity);
+    cluster.clock.run(300);
+    sender.readPiece = readPiece;
+    cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
+    expect(lines(cluster.node(leader.id), "aborted a snapshot that members were downloading")).toBe(1);
+  },
+);
 
 test("a snapshot image that is lost during a transfer is replaced", () => {
   const { cluster, leader, follower, node } = lagging();

@@ -35,6 +35,7 @@ interface SnapshotTransfersParts {
   readonly reads: Pick<Reads, "applied">;
   readonly damage: Pick<DamageWatch, "note">;
   readonly scrub: Pick<Scrub, "run">;
+  readonly isDiskTight: () => boolean;
   readonly housekeeping: Pick<Housekeeping, "examineSnapshotFile" | "holdImage">;
   readonly database: Pick<CurrentDatabase, "path" | "replace" | "retire">;
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
@@ -55,8 +56,7 @@ export class SnapshotTransfers {
     this.sender = new SnapshotSender({
       raft,
       clock,
-      disk,
-      dataDirectory,
+      isDiskTight: parts.isDiskTight,
       rate: new TransferRate({ clock, lastIndex: () => log.lastIndex, appliedIndex }),
       compress: compression === false ? undefined : ports.compress,
       // `true` allows a snapshot that lacks the newest applied entries. The follower gets those from the log.

@@ -19,6 +19,7 @@ const previews = new Previews({
     options: { dataDirectory },
     state: { featureLevel: 1 },
     storage: { encryption: { keys: noKeys }, housekeeping: { checkpointBytes: 2 ** 52 } },
+    space: { onTight: () => () => {} },
     randomId: () => 1n,
     monotonicMs: () => 0,
     pause: () => new Promise(() => {}),

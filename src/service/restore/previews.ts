@@ -77,6 +77,8 @@ interface Held {
   users: number;
   /** Set once the preview is open. */
   stopWatching?: CancelTimer;
+  /** Set once the disk has become tight while the preview was open. */
+  owesSpace?: boolean;
 }
 
 /**
@@ -284,7 +286,10 @@ export class Previews {
         ...(warnings.length > 0 && { warnings }),
       };
       if (this.#held.has(preview.id))
-        held.stopWatching = this.#parts.member.space.onTight(() => held.users === 0 && this.#close(held));
+        held.stopWatching = this.#parts.member.space.onTight(() => {
+          held.owesSpace = true;
+          this.#closeIfOwing(held);
+        });
       return { preview: preview.id };
     } catch (cause) {
       const error = messageOf(cause).replaceAll(file, () => preview.source);
@@ -501,6 +506,12 @@ export class Previews {
   #release(held: Held): void {
     held.users--;
     held.usedAtMs = this.#parts.member.monotonicMs();
+    this.#closeIfOwing(held);
+  }
+
+  #closeIfOwing(held: Held): void {
+    if (held.owesSpace === true && held.users === 0 && !this.#parts.member.space.hasSpareBytes())
+      this.#close(held);
   }
 
   #evictOldest(): void {

@@ -7,6 +7,8 @@ import { assert } from "../../base/assert";
 import { Cipher, keyBytes, Nonces, Place, positionOf } from "../../base/crypto/cipher";
 
 export class PartCopy {
+  /** Where the copying continues. */
+  nextPart = 0;
   readonly #cipher = new Cipher(crypto.getRandomValues(new Uint8Array(keyBytes)), new Nonces());
   readonly #file: number;
   readonly #places = new Map<number, { readonly offset: number; readonly bytes: number }>();

@@ -34,8 +34,6 @@ export class SnapshotWriter {
   #hashedParts = 0;
   readonly #scratch = Buffer.allocUnsafeSlow(scratchBytes);
   #digest: Uint8Array | undefined;
-  /** The next part for {@link copyNext}. */
-  #uncopied = 0;
   /** Once the copy is complete, parts are read from it instead of the database. */
   #copy: PartCopy | undefined;
   #last: { readonly at: number; readonly bytes: Buffer } | undefined;
@@ -93,16 +91,16 @@ export class SnapshotWriter {
 
   /** Adds a few megabytes to `copy`. Returns true when it is complete, so that compaction may remove rows again. */
   copyNext(copy: PartCopy, skipsRead: boolean): boolean {
-    if (skipsRead) this.#uncopied = Math.max(this.#uncopied, this.#hashedParts - 1);
+    if (skipsRead) copy.nextPart = Math.max(copy.nextPart, this.#hashedParts - 1);
     // The cached part may be in `#scratch`, which is overwritten here.
     this.#last &&= { ...this.#last, bytes: Buffer.from(this.#last.bytes) };
-    for (let bytes = 0; bytes < syncBytes && this.#uncopied < this.#parts.length; this.#step()) {
-      const content = this.#parts[this.#uncopied]!.make(this.#scratch);
-      copy.add(this.#uncopied++, content);
+    for (let bytes = 0; bytes < syncBytes && copy.nextPart < this.#parts.length; this.#step()) {
+      const content = this.#parts[copy.nextPart]!.make(this.#scratch);
+      copy.add(copy.nextPart++, content);
       bytes += content.length;
     }
     copy.sync();
-    if (this.#uncopied === this.#parts.length) this.#copy = copy;
+    if (copy.nextPart === this.#parts.length) this.#copy = copy;
     return this.#copy !== undefined;
   }
 
