@@ -35,12 +35,22 @@ export class Catalog {
 
   constructor(readonly store: Store) {}
 
-  async contents(): Promise<Contents> {
-    const { backups, problems, leftovers } = await this.#read();
+  /**
+   * Nothing shows that a listing lacks the newest files, and a restore that trusts it loses them for good. So with
+   * `isForRestore`, each folder is listed twice, and a file counts if either listing has it.
+   */
+  async contents(isForRestore = false): Promise<Contents> {
+    const { backups, problems, leftovers, snapshots } = await this.#read(undefined, isForRestore);
     const orphans = orphansOf(leftovers);
+    const known = new Set(backups.map((backup) => backup.series));
     let segments: Segment[] = [];
-    for (const series of new Set(backups.map((backup) => backup.series)))
-      segments = segments.concat(await this.segments(series));
+    for (const series of known) segments = segments.concat(await this.segments(series, isForRestore));
+    for (const [series, name] of snapshots) {
+      if (known.has(series) || problems.join().includes(series)) continue;
+      // The log is archived only after a backup is complete, so this is not an interrupted upload.
+      if ((await this.segments(series, isForRestore)).length > 0)
+        problems.push(`the manifest ${name}.json is missing`);
+    }
     return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems, orphans };
   }
 
@@ -63,9 +73,9 @@ export class Catalog {
     return backup;
   }
 
-  async segments(series: string): Promise<Segment[]> {
+  async segments(series: string, listsTwice = false): Promise<Segment[]> {
     const segments: Segment[] = [];
-    for (const [at, name] of (await this.store.list(folderOf(series))).entries()) {
+    for (const [at, name] of (await this.#list(folderOf(series), listsTwice)).entries()) {
       if (at % sliceNames === sliceNames - 1) await yieldTurn();
       const segment = parseSegmentName(series, name);
       if (segment !== undefined) segments.push(segment);
@@ -98,8 +108,15 @@ export class Catalog {
     return inParallel(files, (file) => this.store.remove(file));
   }
 
-  async #read(onlySeries?: string): Promise<{ backups: Backup[]; leftovers: string[]; problems: string[] }> {
-    const files = new Set(await this.store.list(""));
+  async #list(folder: string, isTwice: boolean): Promise<string[]> {
+    const names = await this.store.list(folder);
+    return isTwice ? [...new Set([...names, ...(await this.store.list(folder))])] : names;
+  }
+
+  async #read(onlySeries?: string, listsTwice = false) {
+    const files = new Set(await this.#list("", listsTwice));
+    /** The name of one snapshot in each series. */
+    const snapshots = new Map<string, string>();
     for (const file of this.#manifests.keys()) if (!files.has(file)) this.#manifests.delete(file);
     const backups: Backup[] = [];
     const leftovers: string[] = [];
@@ -107,6 +124,7 @@ export class Catalog {
     await inParallel([...files], async (file) => {
       const { name, series } = parseFileName(file) ?? {};
       if (name === undefined || series !== (onlySeries ?? series)) return;
+      if (file.endsWith(".db")) snapshots.set(series!, name);
       if (!files.has(`${name}.db`) || !files.has(`${name}.json`)) return void leftovers.push(file);
       if (!file.endsWith(".json")) return;
       try {
@@ -119,7 +137,7 @@ export class Catalog {
     });
     // Sorted by log index first, because a leader's clock may have been wrong.
     backups.sort((a, b) => b.appliedIndex - a.appliedIndex || b.takenAtMs - a.takenAtMs);
-    return { backups, leftovers, problems };
+    return { backups, leftovers, problems, snapshots };
   }
 }
 

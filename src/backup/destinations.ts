@@ -53,7 +53,7 @@ export class Destinations {
 
   plan(destination: string, point: RestorePoint): Promise<RestorePlan> {
     const catalog = this.catalog(destination);
-    const plan = async () => planRestore(destination, await catalog.contents(), point);
+    const plan = async () => planRestore(destination, await catalog.contents(true), point);
     return askAgain(catalog.store, JSON.stringify(point), plan, {
       doubtOf: ({ skipped }) => skipped?.join(),
     });

@@ -57,6 +57,27 @@ function filesOf({ files }: TestCluster, series: string, ending = ""): string[] 
   return [...files.keys()].filter((path) => path.includes(series) && path.endsWith(ending));
 }
 
+test("a series that has lost its manifest is not passed over, unlike an interrupted first backup", async () => {
+  const first = await running();
+  const second = await running(await restoredFrom(first.cluster));
+  const { files } = second.cluster;
+  for (const path of filesOf(second.cluster, second.series, ".json")) files.delete(path);
+  await expect(planOf(second.cluster)).rejects.toThrow(`${second.series} (its manifests cannot be read)`);
+  expect(await chosenBy(second.cluster, { series: first.series })).toBe(first.series);
+  for (const path of filesOf(second.cluster, second.series, ".gz")) files.delete(path);
+  expect(await chosenBy(second.cluster)).toBe(first.series);
+});
+
+test.each([0, 1])("a recovery has the whole log although listing %d of it is empty", async (bad) => {
+  const { cluster } = await running();
+  const { store } = cluster;
+  const expected = (await planOf(cluster)).plan.segments;
+  const list = store.list.bind(store);
+  let count = 0;
+  store.list = async (path) => (path !== "" && count++ === bad ? [] : list(path));
+  expect([expected.length > 0, (await planOf(cluster)).plan.segments]).toEqual([true, expected]);
+});
+
 test("the newest series of a chain is chosen, also without a middle link", async () => {
   const parent = await running();
   const child = await running(await restoredFrom(parent.cluster));

@@ -59,7 +59,7 @@ async function planOnce(catalog: Catalog, source: RestoreSource): Promise<Recove
   const { store } = catalog;
   const { destination } = store;
   await requireFolder(store);
-  const contents = await catalog.contents();
+  const contents = await catalog.contents(true);
   const ends = seriesEnds(contents, await readOrphans(catalog, contents.orphans ?? []));
   if (ends.length === 0) {
     throw new BackupError(

@@ -16,6 +16,15 @@ test("uploads have checksums, and work with an endpoint path, odd upload ids and
   expect(s3.requests.every(({ headers }) => headers.get("x-amz-security-token") === sessionToken)).toBe(true);
 });
 
+test("the read-back of a large upload outlasts more errors than an ordinary request", async () => {
+  let errorsLeft = 6;
+  using s3 = startS3Mock({
+    intercept: ({ method }) => (method === "GET" && errorsLeft-- > 0 ? s3Error(503, "SlowDown") : undefined),
+  });
+  await expectRoundTrip(storeAt(s3.endpoint), large);
+  expect(errorsLeft).toBeLessThan(0);
+});
+
 test("the parts of a very large file are large enough for the limit of 10,000", async () => {
   using s3 = startS3Mock();
   const content = Buffer.concat([large, large]);

@@ -53,6 +53,8 @@ interface Attempts {
 
 /** The pauses between attempts without progress. A destination that is down must be reported soon. */
 const delaysMs = [50, 100, 200, 400, 800];
+/** For this long after a large transfer, all requests count as part of it, such as its read-back and its manifest. */
+const afterTransferMs = 60_000;
 const underwayDelaysMs = [...delaysMs, 2_000, 4_000, 8_000, 15_000];
 /**
  * Bytes in the buffers of sockets and proxies make progress that the sender cannot see. So an upload gets one more
@@ -68,6 +70,7 @@ const hashSliceBytes = 256 * 1024;
 
 export class S3Client {
   /** Set once the server has refused a bucket name in the path. */
+  #transferredAtMs = -Infinity;
   #needsVirtualHost = false;
 
   constructor(
@@ -89,6 +92,7 @@ export class S3Client {
         if (code !== "") throw new ServiceError(code, 200);
         const content = request.root === undefined ? "" : memberAt(xml, request.root);
         if (content === undefined) throw new ServiceError("UnexpectedResponse", 200);
+        if (request.isUnderway === true) this.#transferredAtMs = performance.now();
         return { etag: headers.get("etag") ?? "", content };
       } catch (error) {
         await this.#prepareRetry(error, request, attempts);
@@ -120,6 +124,7 @@ export class S3Client {
           offset += fresh.length;
           if (offset >= progressedAt + progressBytesMin)
             [progressedAt, attempts.step, isUnderway] = [offset, 0, true];
+          if (offset > usualBodyBytes) this.#transferredAtMs = performance.now();
           if (fresh.length > 0) yield fresh;
         }
         // A proxy may also limit the length of a range.
@@ -138,7 +143,9 @@ export class S3Client {
   async #prepareRetry(error: unknown, request: S3Request, attempts: Attempts): Promise<void> {
     const { access } = attempts;
     const code = codeOf(error);
-    const delayMs = (request.isUnderway === true ? underwayDelaysMs : delaysMs)[attempts.step];
+    const isUnderway =
+      request.isUnderway === true || performance.now() < this.#transferredAtMs + afterTransferMs;
+    const delayMs = (isUnderway ? underwayDelaysMs : delaysMs)[attempts.step];
     const switchesStyle = pathStyleRefused.test(code) && (access.addressingStyle ?? "auto") === "auto";
     const hasExpired = access.sessionToken !== "" && /Token|^InvalidAccessKeyId$/.test(code);
     if (delayMs === undefined || !(switchesStyle || hasExpired || code === "Timeout" || isTransient(error)))

@@ -129,3 +129,28 @@ test("the restore file is read again, and only an empty one means no restore", a
   ] as const)
     await expect(hookWith(bad)!.choose(silent)).rejects.toThrow(problem);
 });
+
+test.each([
+  ["continues with its plan, and warns", 0, 1],
+  ["starts over if it has long been stuck", 11 * 60_000, 0],
+])("a failed attempt on a source that keeps archiving %s", async (_, stuckMs, lacking) => {
+  let isDown = true;
+  using bucket = startS3Mock({
+    intercept: ({ headers }) => (isDown && headers.has("range") ? s3Error(403, "AccessDenied") : undefined),
+  });
+  using link = await startS3Link(bucket.endpoint, ({ bytes }) => (isDown && bytes > 2e6 ? 2e6 : undefined));
+  const cluster = new TestCluster(bucket.objects);
+  cluster.put("key", randomBytes(1.25e6).toString("hex"));
+  const runner = cluster.elect({ logInterval: "1s" });
+  await runner.backUp();
+  const { restorer, warnings, time } = restorerAt(link.endpoint);
+  expect(await restorer.choose(silent).catch(String)).toContain("denied access");
+  isDown = false;
+  cluster.put("later");
+  await runner.archive(false);
+  time.nowMs += stuckMs;
+  const choice = await restorer.choose(silent);
+  expect(choiceCodec.decode(choice).restored.revision).toBe(cluster.state.revision - lacking);
+  expect(warnings.filter((one) => one.includes("newer writes")).length).toBe(lacking);
+  await restorer.build(choice, founding, silent);
+});

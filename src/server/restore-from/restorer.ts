@@ -1,10 +1,11 @@
 /** `--restore-from`: chooses a point at the backup destination, and creates a founder's data from it. */
+import { endOf } from "../../backup/restore-plan";
 import { pause } from "../../destination/ask-again";
 import { BackupError, isDamage } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { hasEncryptedFiles } from "../../backup/encryption";
 import type { RestoreSource, S3Settings } from "../../destination/options";
-import { planRecovery, type Trial } from "../../backup/recovery";
+import { planRecovery, type Recovery, type Trial } from "../../backup/recovery";
 import { revisionAbove, writeRestoreMark } from "../../backup/revision-bump";
 import { openStore } from "../../destination/open-store";
 import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
@@ -21,6 +22,9 @@ import { runRecoveryJob } from "./recovery-thread";
 import type { RecoveryOutcome, RecoveryTask } from "./recovery-worker";
 
 const progressIntervalMs = 2_000;
+const stuckMs = 10 * 60_000;
+const grownArchive =
+  "the destination has received newer writes since the restore began, which are not restored; the source cluster may still be running";
 const retryMs = 5_000;
 const unencryptedDirectory =
   "the backup is encrypted, but the data directory is not; to encrypt it, set --encryption-key-file";
@@ -49,6 +53,10 @@ export class Restorer implements RestoreHook {
   readonly #places: MemberPlaces;
   readonly #keyRing: KeyRing | undefined;
   readonly #catalog: Catalog;
+  /** The last attempt's plan, whether its job is only paused, and when that last made progress. */
+  #begun: Recovery | undefined;
+  #isPaused = false;
+  #advancedAtMs = -Infinity;
   #failure: { readonly task: RecoveryTask; error: unknown; delayMs: number; untilMs: number } | undefined;
 
   constructor(
@@ -71,7 +79,8 @@ export class Restorer implements RestoreHook {
     const { clock, log } = this.#parts;
     // Nothing shows that a listing lacks the last files of the lost cluster. They are older than this process.
     await pause({ clock }, (this.#catalog.store.staleMs ?? 0) - 1_000 * process.uptime());
-    const recovery = await planRecovery(this.#catalog, this.#from).catch(throwWithServerFlags);
+    const newest = await planRecovery(this.#catalog, this.#from).catch(throwWithServerFlags);
+    const recovery = (this.#begun = this.#mayContinue(newest) ? this.#begun! : newest);
     const { plan, ancestors, marks } = recovery;
     const { point, time, warnings } = await this.#inWorker<Trial>({ kind: "try", plan }, (percent) =>
       progress(`verifying backup ${plan.backup.name} from ${this.source}: ${percent} %`),
@@ -87,10 +96,20 @@ export class Restorer implements RestoreHook {
     }
     const source = this.#from.destination;
     const exposure = hasEncryptedFiles(plan) && !this.#keyRing?.hasMasterKey ? [unencryptedDirectory] : [];
-    for (const warning of [...recovery.warnings, ...warnings, ...exposure])
+    const growth = endOf(newest.plan).revision > endOf(plan).revision ? [grownArchive] : [];
+    for (const warning of [...recovery.warnings, ...warnings, ...exposure, ...growth])
       log.warn(`--restore-from: ${warning}`, { source });
     const restored = { source, series: plan.backup.series, backup, revision, time, newRevision };
     return choiceCodec.encode({ point, ancestors, restored });
+  }
+
+  /**
+   * A source that is still running extends the plan all the time, and starting over for that would never end. But a
+   * download that has long been stuck must not restore a state from long ago.
+   */
+  #mayContinue({ plan }: Recovery): boolean {
+    const isRecent = this.#parts.clock.monotonicMs() < this.#advancedAtMs + stuckMs;
+    return this.#isPaused && isRecent && this.#begun?.plan.backup.name === plan.backup.name;
   }
 
   async build(text: string, founding: Founding, progress: RestoreProgress): Promise<void> {
@@ -158,8 +177,10 @@ export class Restorer implements RestoreHook {
     let reportAtMs = clock.monotonicMs() + progressIntervalMs;
     if (failure === undefined) report(0);
     let hasDownloaded = false;
+    this.#isPaused = false;
     const running = runRecoveryJob<Result>(job, (done, total) => {
       hasDownloaded = true;
+      this.#advancedAtMs = clock.monotonicMs();
       progressed();
       if (clock.monotonicMs() < reportAtMs) return;
       reportAtMs = clock.monotonicMs() + progressIntervalMs;
@@ -168,7 +189,8 @@ export class Restorer implements RestoreHook {
     try {
       const outcome = await running;
       // A paused job downloads nothing twice.
-      if ("failure" in outcome && outcome.isPaused) hasDownloaded = false;
+      this.#isPaused = "failure" in outcome && outcome.isPaused;
+      if (this.#isPaused) hasDownloaded = false;
       return resultOf(outcome);
     } catch (error) {
       const delayMs = hasDownloaded ? Math.min(backoffMsMax, 2 * (failure?.delayMs ?? 0) || retryMs) : 0;
