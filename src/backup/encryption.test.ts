@@ -84,6 +84,15 @@ test.each([".db", ".age"])("a changed or truncated %s file is found without an i
   }
 });
 
+test("backups of an earlier series still count as needing a previous identity", async () => {
+  const { cluster } = await backedUp([first]);
+  cluster.recipients = [second.recipient];
+  cluster.origin = { ...cluster.origin, directory: "copy" };
+  const { series } = cluster.progress!;
+  await cluster.elect().backUp();
+  expect([cluster.progress!.series === series, cluster.progress!.oldIdentityBackups]).toEqual([false, 1]);
+});
+
 test("each change of recipients takes a backup, and retention removes the unencrypted ones", async () => {
   const { cluster, runner } = await backedUp([], "3");
   const { series } = cluster.progress!;

@@ -49,6 +49,32 @@ test("an upload that hangs without an error becomes overdue, with the age", asyn
   expect(states).toEqual(["Up to date, 39 s", "Overdue, 41 s", "Overdue, 901 s"]);
 });
 
+test("a first backup that takes longer than the archive may lag is overdue", async () => {
+  const cluster = new TestCluster();
+  const stored = { schedule: checkSchedule({ when: "1h", to: ["/memory"], logInterval: "10s" }), setAtMs: 0 };
+  const points = new RecoveryPoints({ logTimeMs: () => cluster.nowMs, monotonicMs: () => cluster.nowMs });
+  await new Promise<void>((resolve) => {
+    cluster.step = (what) => /^write .*\.db/.test(what) && new Promise(() => resolve());
+    void cluster.elect(stored.schedule).tick();
+  });
+  const states = [38_000, 4_000].map((passedMs) => {
+    cluster.nowMs += passedMs;
+    return backupStateOf(points.health(recordsOf(stored, cluster.progress))[0]!, true).label;
+  });
+  expect(states).toEqual(["No backup yet", "Overdue"]);
+});
+
+test("files that disappear during a slow backup are noticed before it ends", async () => {
+  const { cluster, runner, member, hangAt } = await setUp();
+  const hanging = hangAt(/^write .*\.db/);
+  void runner.backUp();
+  await hanging;
+  cluster.files.clear();
+  cluster.nowMs += 121_000;
+  await runner.tick();
+  expect(member.health().unrestorable).toBe(true);
+});
+
 test("each segment advances the recovery point while the archive catches up", async () => {
   const { cluster, runner, member } = await setUp();
   for (let at = 0; at < 9; at++) {

@@ -5,14 +5,14 @@
 import { parseDurationMs } from "../base/text/duration";
 import { spanOf, written } from "../base/text/format";
 import { toleranceMs as clockToleranceMs } from "../member/log-clock";
-import { type BackupSchedule, type Records, storedSchedule } from "../state/backup-records";
+import { type BackupSchedule, type Records, storedProgress, storedSchedule } from "../state/backup-records";
 import { type DestinationHealth, healthByDestination, overdueAtMs } from "./health";
 
 /** The archive may be late by one interval, or by this much if that is longer. It covers an election and an upload. */
 const lateMsMin = 30_000;
 /** How long a leader may take to report on an archive that is new to this member. Until then, the state is unknown. */
 const firstReportMs = 10_000;
-/** Checks are due every two minutes, but wait for a running backup. */
+/** Checks are due every two minutes, but take much longer on a slow link. */
 const checkAgeMsMax = 3_600_000;
 
 /** What the leader reports about a destination. */
@@ -59,8 +59,15 @@ export class RecoveryPoints {
           known,
         );
       known.archivingSinceMs = undefined;
-      return health;
+      return { ...health, overdue: health.overdue || this.#isFirstBackupLate(records, health) };
     });
+  }
+
+  /** No log is archived before the first backup of a series, so all writes since the series began would be lost. */
+  #isFirstBackupLate(records: Records, { destination }: DestinationHealth): boolean {
+    const intervalMs = parseDurationMs(storedSchedule(records)!.schedule!.logInterval);
+    const { beganAtMs = Infinity } = storedProgress(records, destination) ?? {};
+    return intervalMs !== undefined && this.clock.logTimeMs() > beganAtMs + archiveAgeMsMax(intervalMs);
   }
 
   #judge(
@@ -79,7 +86,7 @@ export class RecoveryPoints {
     const limitMs =
       intervalMs === undefined
         ? overdueAtMs(schedule, takenAtMs) + clockToleranceMs - completeUntilMs
-        : intervalMs + Math.max(intervalMs, lateMsMin);
+        : archiveAgeMsMax(intervalMs);
     const ages = { recoveryPointAgeMs: ageMs, recoveryPointAgeMsMax: limitMs };
     if (ageMs <= limitMs || overdue || intervalMs === undefined) return ages;
     const isNew = monotonicMs < (known.archivingSinceMs ?? -Infinity) + firstReportMs;
@@ -92,6 +99,10 @@ export class RecoveryPoints {
     const past = timesMs.filter((atMs): atMs is number => atMs !== undefined && atMs <= nowMs);
     return past.length === 0 ? undefined : Math.max(...past);
   }
+}
+
+function archiveAgeMsMax(intervalMs: number): number {
+  return intervalMs + Math.max(intervalMs, lateMsMin);
 }
 
 /** The age holds only while the files exist, so a check that never ends is a failure too. */

@@ -37,6 +37,8 @@ export class Runner {
   readonly #checker: Checker;
   /** Checks share the queue of backups, so that retention removes nothing while they read. */
   readonly #backups = new Queue();
+  /** An upload removes nothing and may take hours, so checks run beside it. */
+  readonly #checksDuringUpload = new Queue();
   readonly #archives = new Queue();
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
@@ -81,7 +83,8 @@ export class Runner {
     // A due backup goes first, unless backups fail. They could take so long to fail that the check never gets a turn.
     // Nor must backups that are always due keep a check from ending the alarm.
     const isTroubled = this.#backoffs.has("backup") || progress?.checkProblem !== undefined;
-    if (isCheckDue && isFree("check") && (!isBackupDue || isTroubled)) started.push(this.check(false));
+    if (isCheckDue && isFree("check") && (!isBackupDue || isTroubled || this.running !== undefined))
+      started.push(this.check(false));
     if (mustBackUp) started.push(this.#attempt("backup", () => this.#runDue()));
     // `tick` runs about once a second. Archive up to 500 ms early. Otherwise a tick that comes slightly too soon would
     // delay archiving by a whole second.
@@ -208,7 +211,6 @@ export class Runner {
       (file) => file !== newestSnapshot && isOwnLeftover(file, survey.claims),
     );
     const leftoverProblem = await this.#cleanUp("incomplete backups", () => this.catalog.remove(leftovers));
-    const lost = leader.progress()?.lost?.name;
     // The previous leader may have finished this backup but failed to record it. A restore starts from the last backup,
     // so only that one counts, and a check that found a loss may have found it there.
     const [last] = survey.backups;
@@ -216,13 +218,16 @@ export class Runner {
       dueMs !== undefined &&
       last?.dueAtMs === dueMs &&
       last.takenAtMs < leader.wallMs() + clockErrorMs &&
-      lost === undefined;
+      leader.progress()?.lost === undefined;
     const finished = isFinished ? last : undefined;
     // The snapshot is taken after the confirmation, so it has every write that was acknowledged before it.
     const completeUntilMs = leader.wallMs();
     await leader.confirm();
     const backup = finished ?? (await this.#upload(survey, dueMs));
     const { name, takenAtMs, revision, bytes, tookMs, recipientChanges } = backup;
+    const lost = leader.progress()?.lost?.name;
+    // A loss during the upload may include the log after this backup.
+    if (lost !== undefined) this.#checkedAtMs = -Infinity;
     const recipients = backup.encryption?.recipients;
     const wasEncrypted = leader.progress()?.newest?.recipients !== undefined;
     const after = await this.#series.survey(name);
@@ -256,11 +261,12 @@ export class Runner {
       remaining = remaining.filter((one) => !backups.includes(one.name));
       if (backups.length > 0) leader.report("info", "old backups removed", { backups });
     });
+    const inherited = await this.#ancestorBackups().catch(() => undefined);
     await this.#series.update(series, {
       cleanupProblem: pruneProblem ?? leftoverProblem,
-      oldIdentityBackups: remaining.filter(({ encryption }) =>
-        encryption?.recipients.some((one) => !recipients?.includes(one)),
-      ).length,
+      oldIdentityBackups: inherited
+        ?.concat(remaining)
+        .filter(({ encryption }) => encryption?.recipients.some((one) => !recipients?.includes(one))).length,
       unencryptedBackups: recipients && remaining.filter((one) => one.encryption === undefined).length,
     });
     if (wasEncrypted && recipients === undefined)
@@ -274,6 +280,13 @@ export class Runner {
       verification: verificationOf(recipients),
     });
     return backup;
+  }
+
+  /** Retention does not remove the backups of earlier series, so they keep needing their identities. */
+  async #ancestorBackups(): Promise<Backup[]> {
+    const earlier = this.leader.progress()?.ancestors?.map(({ series }) => series) ?? [];
+    if (earlier.length === 0) return [];
+    return (await this.catalog.contents()).backups.filter(({ series }) => earlier.includes(series));
   }
 
   /** A new backup does not end the alarm if other files still make a restore refuse. The next check examines them. */
@@ -303,6 +316,7 @@ export class Runner {
       });
     } finally {
       this.running = undefined;
+      await this.#checksDuringUpload.run(async () => {});
     }
   }
 
@@ -318,6 +332,7 @@ export class Runner {
   }
 
   #queueOf(work: Work): Queue {
+    if (work === "check" && this.running !== undefined) return this.#checksDuringUpload;
     return work === "archive" ? this.#archives : this.#backups;
   }
 
