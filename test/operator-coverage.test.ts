@@ -40,6 +40,7 @@ const equivalents: Readonly<Record<string, string>> = {
   "keelson backup now": "takeBackup",
   "keelson backup schedule set": "setBackupSchedule",
   "keelson backup schedule off": "removeBackupSchedule",
+  "keelson backup verify": "verifyBackups",
   "keelson ctl put": "putKey",
   "keelson ctl lease grant": "grantLease",
   "keelson ctl member remove": "removeMember",
@@ -55,6 +56,9 @@ const equivalents: Readonly<Record<string, string>> = {
   "keelson quota remove": "removeQuota",
   "keelson restore": "restoreFromPreview",
   "keelson rollback put": "putWithRollback",
+  "keelson snapshot save": "takeSnapshot",
+  "keelson snapshot take": "takeSnapshot",
+  "keelson snapshot delete": "deleteSnapshot",
 };
 
 /** Why no action makes these changes. */
@@ -142,19 +146,11 @@ const reasons: Readonly<Record<string, readonly string[]>> = {
     "etcdutl defrag",
   ],
   "Not covered: no action cancels a job.": ["cancelJob", "keelson job cancel"],
-  "These checks run on their schedule while the cluster ages, but never on request.": [
-    "compareHashes",
-    "verifyBackups",
-    "keelson backup verify",
-  ],
-  "Not covered: the operator keeps no snapshots, and restores only from backups.": [
-    "takeSnapshot",
-    "verifySnapshot",
-    "deleteSnapshot",
+  "This check runs on its schedule while the cluster ages, but never on request.": ["compareHashes"],
+  "Not covered: the operator restores only from backups.": [
     "openPreview",
     "uploadPreview",
     "restoreSnapshot",
-    ...under("keelson snapshot", "save, take, delete"),
   ],
 };
 

@@ -2,28 +2,42 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { startS3Mock } from "../../tools/s3-mock";
+import { bucketFront } from "./outside/bucket";
+import { DirectoryFaults } from "./outside/directory";
+import type { HttpFront } from "./outside/front";
+import { marker } from "./outside/marker";
+import type { Outside, Trouble } from "./outside/trouble";
 import type { Secrets } from "./secrets";
 
-const bucketPrefix = "cluster/";
+const bucketPrefix = `${marker("BucketPrefix")}/`;
+const basePath = `/${marker("BucketEndpoint")}`;
 
 export class Destinations {
   readonly bucket = `s3://backups/${bucketPrefix.slice(0, -1)}`;
   readonly folder: string;
   /** The number of snapshot uploads that {@link holdSnapshots} has delayed. */
   heldSnapshots = 0;
+  readonly directoryFaults: DirectoryFaults;
   readonly #credentialsFile: string;
+  readonly #front: HttpFront;
   readonly #s3;
   /** Where the files of `folder` are, also while it is unmounted. */
   #share: string;
   #hold: Promise<void> | undefined;
 
-  constructor(directory: string, secrets: Secrets) {
-    this.folder = this.#share = join(directory, "backups");
+  constructor(
+    directory: string,
+    secrets: Secrets,
+    private readonly outside: Outside,
+  ) {
+    this.folder = this.#share = join(directory, marker("DirectoryPath"));
+    this.directoryFaults = new DirectoryFaults(outside.directory, this.folder, directory);
     this.#credentialsFile = secrets.write(
       "s3-credentials",
       "[default]\naws_access_key_id = key\naws_secret_access_key = secret\n",
     );
     this.#s3 = startS3Mock({
+      basePath,
       pageKeys: 1_000,
       intercept: async ({ method }, { pathname }) => {
         if (this.#hold === undefined || method !== "PUT" || !pathname.endsWith(".db")) return undefined;
@@ -32,6 +46,11 @@ export class Destinations {
         return undefined;
       },
     });
+    this.#front = bucketFront(outside.bucket, new URL(this.#s3.endpoint).origin, `${basePath}/backups`);
+  }
+
+  troubleOf(destination: string): Trouble {
+    return destination === this.bucket ? this.outside.bucket : this.outside.directory;
   }
 
   get all(): string[] {
@@ -39,7 +58,10 @@ export class Destinations {
   }
 
   flags(): string[] {
-    return [`--s3-endpoint=${this.#s3.endpoint}`, `--s3-credentials-file=${this.#credentialsFile}`];
+    return [
+      `--s3-endpoint=${this.#front.origin}${basePath}`,
+      `--s3-credentials-file=${this.#credentialsFile}`,
+    ];
   }
 
   names(destination: string): string[] {
@@ -94,6 +116,8 @@ export class Destinations {
   }
 
   close(): void {
+    this.directoryFaults.close();
+    this.#front.close();
     this.#s3[Symbol.dispose]();
   }
 }

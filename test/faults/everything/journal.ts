@@ -22,6 +22,10 @@ export const checkNames = [
   "removed member stays out",
   "member keeps its name",
   "needed member is not given up",
+  "no write is refused",
+  "slow transfers complete",
+  "age of the backups is true",
+  "no outside text without a login",
 ] as const;
 type CheckName = (typeof checkNames)[number];
 
@@ -45,6 +49,10 @@ export class Journal {
 
   get elapsedMs(): number {
     return performance.now() - this.#startMs;
+  }
+
+  get isOver(): boolean {
+    return this.#isOver;
   }
 
   note(text: string): void {

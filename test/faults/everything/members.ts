@@ -3,7 +3,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import type { Calendar } from "../../tools/calendar";
 import { Cluster, type ClusterMember } from "../../tools/cluster";
 import { readiness } from "../../tools/managed-cluster";
-import type { Server } from "../../tools/server";
+import { freePorts, type Server } from "../../tools/server";
 import { Network } from "../network";
 import type { Endpoint } from "../recorder";
 import type { Destinations } from "./destinations";
@@ -39,6 +39,8 @@ export const secureUrl = ({ clientPort }: ClusterMember): string => `https://127
 export const temporaryDirectory = ({ dataDir }: ClusterMember): string => `${dataDir}-tmp`;
 
 export const retainedRevisions = 50;
+/** Only the load of `checks/churn.ts` comes near it. */
+export const quotaBytes = 12 * 1024 ** 2;
 
 /** The values of `--peers` and `--cluster-size`. */
 export interface Discovery {
@@ -89,6 +91,7 @@ export class Members {
   readonly #cluster: Cluster;
   readonly #peerPorts: number[] = [];
   readonly #clientPorts: number[] = [];
+  readonly #metricsPorts: number[] = [];
   readonly #expectedExits = new Set<Server>();
   /** The processes that the operator has stopped, and that therefore must not be restarted after a crash. */
   readonly #stopped = new Set<Server>();
@@ -102,7 +105,13 @@ export class Members {
     calendar: Calendar,
   ) {
     const advertisePeerUrl = (position: number): string => `https://127.0.0.1:${this.#peerPorts[position]}`;
-    this.#cluster = new Cluster({ size: 0, kind: "keelson", directory, advertisePeerUrl, env: calendar.env });
+    const { env: faultsEnv, preload } = destinations.directoryFaults;
+    const env = {
+      ...calendar.env,
+      ...faultsEnv,
+      BUN_OPTIONS: `${calendar.env["BUN_OPTIONS"]} --preload=${preload}`,
+    };
+    this.#cluster = new Cluster({ size: 0, kind: "keelson", directory, advertisePeerUrl, env });
   }
 
   async create(): Promise<void> {
@@ -111,6 +120,7 @@ export class Members {
       this.#peerPorts.push(await this.network.forward(name, () => this.all[position]!.peerPort, senderOf));
       const member = await this.#cluster.newMember();
       this.#clientPorts.push(await this.network.forward(name, () => member.clientPort, "clients"));
+      this.#metricsPorts.push(...(await freePorts(1)));
       mkdirSync(temporaryDirectory(member));
     }
     const unusedPort = await this.network.forward(
@@ -135,6 +145,10 @@ export class Members {
   get spares(): ClusterMember[] {
     const { serving } = this;
     return this.all.filter((member) => !serving.includes(member));
+  }
+
+  metricsUrl({ position }: ClusterMember): string {
+    return `http://127.0.0.1:${this.#metricsPorts[position]}`;
   }
 
   /** Gives empty machines the flags of a first start with the current members. */
@@ -178,6 +192,8 @@ export class Members {
       `--listen-peer-urls=https://127.0.0.1:${member.peerPort}`,
       `--listen-client-urls=${member.clientUrl},${secureUrl(member)}`,
       `--advertise-client-urls=${secureUrl(member)}`,
+      `--listen-metrics-urls=${this.metricsUrl(member)}`,
+      `--quota-backend-bytes=${quotaBytes}`,
       `--compression=${!this.uncompressed.has(member)}`,
       "--heartbeat-interval=250",
       "--election-timeout=1500",

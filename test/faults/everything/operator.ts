@@ -1,5 +1,6 @@
 /** The operator's access to the cluster: REST calls with root's certificate, and `keelson` commands. */
 import type { SeededRng } from "../../../src/base/rng";
+import type { JobJson } from "../../../src/rest/operations/maintenance";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
 import type { Calendar } from "../../tools/calendar";
 import type { ClusterMember } from "../../tools/cluster";
@@ -44,6 +45,8 @@ export interface EncryptionJson {
 interface Overview {
   readonly members: readonly { name: string; figures: { encryption?: EncryptionJson } | null }[];
 }
+
+type Job = Pick<JobJson, "state" | "error" | "result">;
 
 export class Operator {
   constructor(
@@ -127,15 +130,17 @@ export class Operator {
     );
   }
 
-  /** Waits for the job, and throws if it fails or its member restarts. */
-  async finish(id: string, at: ClusterMember): Promise<void> {
+  /** Waits for the job and returns its result. Throws if it fails or its member restarts. */
+  async finish<Result = void>(id: string, at: ClusterMember): Promise<Result> {
     const job = await this.journal.until(`job ${id} ends`, async () => {
-      const current = await this.call<{ state: string; error?: string }>("GET", `/jobs/${id}`, { at }).catch(
-        (error: unknown) => ({ state: "failed", error: String(error) }),
-      );
+      const current = await this.call<Job>("GET", `/jobs/${id}`, { at }).catch((error: unknown): Job => ({
+        state: "failed",
+        error: String(error),
+      }));
       return current.state !== "running" && current;
     });
     if (job.state !== "done") throw new Error(job.error);
+    return job.result as Result;
   }
 
   /** Starts a job and waits for it. One attempt. */

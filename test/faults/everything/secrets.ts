@@ -7,7 +7,9 @@ import { dayMs } from "../../../src/base/text/duration";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import type { Calendar } from "../../tools/calendar";
 import type { Identity } from "../../tools/grpc-client";
-import { KmsPlugin } from "../../tools/kms";
+import { Kms } from "./outside/kms";
+import { SecretStore } from "./outside/secret-store";
+import type { Outside } from "./outside/trouble";
 
 export const masterKeyKinds = ["file", "command", "kms"] as const;
 export type MasterKeyKind = (typeof masterKeyKinds)[number];
@@ -15,7 +17,7 @@ export type MasterKeyKind = (typeof masterKeyKinds)[number];
 export interface MasterKey {
   /** The flag without `--encryption-` or `--encryption-old-`. */
   readonly flag: string;
-  readonly kms?: { readonly plugin: KmsPlugin; keyIds: string[] };
+  readonly kms?: Kms;
   discard(): Promise<void> | void;
 }
 
@@ -41,13 +43,16 @@ export class Secrets {
   authorities: Authorities;
   /** The age keys with which members restore and run trial restores. Each new key is added. */
   readonly identitiesFile: string;
-  readonly #plugins: KmsPlugin[] = [];
+  readonly #kmses: Kms[] = [];
+  readonly #store: SecretStore;
   #nextNumber = 1;
 
   constructor(
     readonly directory: string,
     private readonly calendar: Calendar,
+    private readonly outside: Outside,
   ) {
+    this.#store = new SecretStore(outside["key command"]);
     mkdirSync(directory);
     this.identitiesFile = this.write("identities", "");
     this.authorities = this.newAuthorities();
@@ -96,20 +101,21 @@ export class Secrets {
     this.root.tls = { ...this.root.tls, cert: readFileSync(certFile), key: readFileSync(keyFile) };
   }
 
-  /** Every KMS plugin calls its first key "1", as Vault's plugin does. */
   async newMasterKey(kind: MasterKeyKind): Promise<MasterKey> {
     if (kind === "kms") {
-      const plugin = new KmsPlugin(["1"], "file", newSecret());
-      this.#plugins.push(plugin);
-      await plugin.start();
-      const flag = `kms-endpoint=${plugin.endpoint}`;
-      return { flag, kms: { plugin, keyIds: ["1"] }, discard: () => plugin.kill() };
+      const kms = new Kms(this.outside.KMS, newSecret());
+      this.#kmses.push(kms);
+      await kms.start();
+      return { flag: `kms-endpoint=${kms.endpoint}`, kms, discard: () => kms.stop() };
     }
-    const path = this.write(`master-${this.#nextNumber++}.key`, newSecret());
-    return {
-      flag: kind === "file" ? `key-file=${path}` : `key-command=cat ${path}`,
-      discard: () => rmSync(path),
-    };
+    const name = `master-${this.#nextNumber++}.key`;
+    if (kind === "command")
+      return {
+        flag: `key-command=${this.#store.add(name, newSecret())}`,
+        discard: () => this.#store.remove(name),
+      };
+    const path = this.write(name, newSecret());
+    return { flag: `key-file=${path}`, discard: () => rmSync(path) };
   }
 
   newAgeKey(): AgeKey {
@@ -139,6 +145,7 @@ export class Secrets {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#plugins.map((plugin) => plugin.kill()));
+    this.#store.close();
+    await Promise.all(this.#kmses.map((kms) => kms.stop()));
   }
 }

@@ -6,7 +6,7 @@ import { runSeed } from "./seed";
 test("with every feature on, a cluster keeps its guarantees through a repair, new recipients, a restore and a year", async () => {
   process.env["KEELSON_BINARY"] ??= buildExecutable();
   const actions = ["wipe-volume", "change-recipients", "restore-store", "age"];
-  const { problems, counts } = await runSeed(1, { actions, seconds: 400 });
+  const { problems, counts } = await runSeed(1, { actions, seconds: 400, isOutsideCalm: true });
   expect(problems).toEqual([]);
   const checks = [
     "linearizable history",
@@ -21,6 +21,8 @@ test("with every feature on, a cluster keeps its guarantees through a repair, ne
     "no false alarm",
     "byte limit",
     "write rate limit",
+    "age of the backups is true",
+    "no outside text without a login",
   ];
   expect(checks.filter((name) => !(counts[`check: ${name}`]! > 0))).toEqual([]);
 });

@@ -13,6 +13,8 @@ export interface SeedOptions {
   readonly seconds: number;
   /** Runs exactly these actions, instead of those that follow from the seed. */
   readonly actions?: readonly string[] | undefined;
+  /** Keeps the weather away from the dependencies. Each of their faults costs the time of a retry. */
+  readonly isOutsideCalm?: true;
 }
 
 export interface SeedResult {
@@ -41,6 +43,7 @@ export async function runSeed(seed: number, options: SeedOptions): Promise<SeedR
   const directory = scratchDir(`everything-${seed}`);
   const journal = new Journal(join(directory, "journal.log"), 1000 * (options.seconds + graceSeconds));
   const world = new World(directory, journal, seed);
+  world.weather.reachesOutside = !options.isOutsideCalm;
   const plan = options.actions ?? planOf(seed);
   const started: string[] = [];
   async function run(name: string): Promise<void> {

@@ -5,6 +5,7 @@ import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
 import { periodicJobs } from "./checks/periodic-jobs";
 import { checkNames } from "./journal";
+import { dependencies, hitName, troubleKinds } from "./outside/trouble";
 import type { SeedOptions, SeedResult } from "./seed";
 import { faultNames } from "./weather";
 
@@ -20,6 +21,7 @@ export async function runSeeds(
   const names = [
     ...actionNames.map((name) => `action: ${name}`),
     ...faultNames.map((name) => `fault: ${name}`),
+    ...dependencies.flatMap((dependency) => troubleKinds.map((kind) => hitName(dependency, kind))),
     ...Object.keys(periodicJobs).map((name) => `job: ${name}`),
     ...checkNames.map((name) => `check: ${name}`),
   ];

@@ -5,6 +5,7 @@ import { pick } from "./draw";
 import { overload } from "./overload";
 import type { Journal } from "./journal";
 import type { Members } from "./members";
+import { type Dependency, dependencies, type Outside, troubleKinds } from "./outside/trouble";
 import type { Secrets } from "./secrets";
 
 interface Target {
@@ -51,9 +52,9 @@ const faults: Record<string, (target: Target) => Promise<false | void>> = {
   async "KMS outage"({ secrets, last }) {
     const kms = secrets.masterKey?.kms;
     if (kms === undefined) return false;
-    kms.plugin.set(kms.keyIds, "the vault is sealed");
+    kms.isSealed = true;
     await last(2_000);
-    return kms.plugin.set(kms.keyIds);
+    return void (kms.isSealed = false);
   },
 };
 
@@ -63,7 +64,11 @@ export const faultNames = Object.keys(faults);
 const faultsPerAction = 3;
 
 export class Weather {
+  /** While this is false, the dependencies have faults only in their own actions. */
+  reachesOutside = true;
   #isCalm = true;
+  #outsideFaultsLeft = 0;
+  #currentOutside: Promise<void> | undefined;
   #faultsLeft = 0;
   #current: Promise<void> | undefined;
 
@@ -71,8 +76,16 @@ export class Weather {
     private readonly journal: Journal,
     private readonly members: Members,
     private readonly secrets: Secrets,
+    private readonly outside: Outside,
     private readonly rng: SeededRng,
+    private readonly outsideRng: SeededRng,
   ) {
+    journal.repeat(
+      100,
+      () =>
+        (this.#currentOutside =
+          this.#isCalm || this.#outsideFaultsLeft-- <= 0 ? undefined : this.#strikeOutside()),
+    );
     journal.repeat(
       100,
       () => (this.#current = this.#isCalm || this.#faultsLeft-- <= 0 ? undefined : this.#strike()),
@@ -82,12 +95,31 @@ export class Weather {
   start(): void {
     this.#isCalm = false;
     this.#faultsLeft = faultsPerAction;
+    this.#outsideFaultsLeft = this.reachesOutside ? faultsPerAction : 0;
   }
 
-  /** Ends the current fault, and starts no other until {@link start}. */
+  /** Ends the current faults, and starts no other until {@link start}. */
   async calm(): Promise<void> {
     this.#isCalm = true;
-    await this.#current;
+    await Promise.all([this.#current, this.#currentOutside]);
+  }
+
+  /** These faults overlap with those of the members. */
+  async #strikeOutside(): Promise<void> {
+    const { journal, secrets, outside, outsideRng: rng } = this;
+    const flags = secrets.flags().join(" ");
+    const isUnused: Partial<Record<Dependency, boolean>> = {
+      KMS: !flags.includes("kms-endpoint="),
+      "key command": !flags.includes("key-command="),
+    };
+    const dependency = pick(
+      rng,
+      dependencies.filter((name) => !isUnused[name]),
+    );
+    await outside[dependency].during(pick(rng, troubleKinds), {}, () =>
+      journal.linger(3_000, () => this.#isCalm),
+    );
+    await journal.linger(1_000, () => this.#isCalm);
   }
 
   async #strike(): Promise<void> {

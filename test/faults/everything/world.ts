@@ -10,6 +10,8 @@ import type { ClusterMember } from "../../tools/cluster";
 import { GrpcClient } from "../../tools/grpc-client";
 import { Alarms, type WatchedCondition } from "./checks/alarms";
 import { Anonymous } from "./checks/anonymous";
+import { BackupAge } from "./checks/backup-age";
+import { OutsideText } from "./checks/outside-text";
 import { PlainData } from "./checks/plain-data";
 import { Pod } from "./checks/pod";
 import { Restorable } from "./checks/restorable";
@@ -20,6 +22,7 @@ import { allKeys, Epoch, podPrefix, tenantPrefix } from "./epoch";
 import type { Journal } from "./journal";
 import { Members, secureUrl } from "./members";
 import { Operator } from "./operator";
+import { newOutside, type Outside } from "./outside/trouble";
 import { Schedule } from "./schedule";
 import { type MasterKeyKind, masterKeyKinds, Secrets } from "./secrets";
 import { Weather } from "./weather";
@@ -38,6 +41,7 @@ export class World {
   /** For the choices of actions only. The other parts have their own, so that their timing does not affect these. */
   readonly rng: SeededRng;
   readonly calendar: Calendar;
+  readonly outside: Outside;
   readonly secrets: Secrets;
   readonly destinations: Destinations;
   readonly members: Members;
@@ -50,6 +54,8 @@ export class World {
   readonly restorable: Restorable;
   readonly tenant: Tenant;
   readonly pod: Pod;
+  readonly backupAge: BackupAge;
+  readonly outsideText: OutsideText;
   readonly epochs: Epoch[] = [];
 
   constructor(
@@ -60,8 +66,9 @@ export class World {
     const rngFor = (stream: number): SeededRng => new SeededRng(seed).fork(stream);
     this.rng = rngFor(1);
     const calendar = (this.calendar = new Calendar(directory));
-    const secrets = (this.secrets = new Secrets(join(directory, "secrets"), calendar));
-    const destinations = (this.destinations = new Destinations(directory, secrets));
+    const outside = (this.outside = newOutside(journal, rngFor(8)));
+    const secrets = (this.secrets = new Secrets(join(directory, "secrets"), calendar, outside));
+    const destinations = (this.destinations = new Destinations(directory, secrets, outside));
     const members = (this.members = new Members(directory, journal, secrets, destinations, calendar));
     const operator = (this.operator = new Operator(journal, members, secrets, calendar, rngFor(2)));
     // A frequent backup would soon hide a broken chain, so only some seeds have one.
@@ -72,7 +79,7 @@ export class World {
       calendar,
       seed % 3 === 0 ? "15s" : "24h",
     ));
-    this.weather = new Weather(journal, members, secrets, rngFor(3));
+    this.weather = new Weather(journal, members, secrets, outside, rngFor(3), rngFor(9));
     this.alarms = new Alarms(journal, members, operator);
     this.anonymous = new Anonymous(journal, members, rngFor(4));
     this.plainData = new PlainData(journal, members, operator, destinations, schedule);
@@ -87,7 +94,9 @@ export class World {
       rngFor(5),
     );
     this.tenant = new Tenant(journal, members, secrets, rngFor(6));
-    this.pod = new Pod(journal, members, this.anonymous, calendar, rngFor(7));
+    this.pod = new Pod(journal, members, this.anonymous, calendar, outside["identity provider"], rngFor(7));
+    this.backupAge = new BackupAge(journal, calendar, destinations, schedule, this.restorable, this.epochs);
+    this.outsideText = new OutsideText(journal, members, this.anonymous, this.pod, rngFor(10));
   }
 
   get epoch(): Epoch {
@@ -195,6 +204,7 @@ export class World {
   async close(): Promise<void> {
     for (const epoch of this.epochs) epoch.isStopped = true;
     await this.weather.calm();
+    for (const trouble of Object.values(this.outside)) trouble.end();
     await this.members.close();
     this.alarms.checkLogs();
     await Promise.all([this.journal.end(), ...this.epochs.map(({ auditor }) => auditor.stop())]);

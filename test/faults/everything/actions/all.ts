@@ -5,13 +5,27 @@ import * as backups from "./backups";
 import * as features from "./features";
 import * as keys from "./keys";
 import * as membership from "./membership";
+import * as outside from "./outside";
 import * as recoveries from "./recoveries";
 import * as restarts from "./restarts";
+import * as slowReaders from "./slow-readers";
 import * as stalls from "./stalls";
 import * as volumes from "./volumes";
 
 /** Seed N starts with the Nth action, so any range of this many seeds runs each one. */
 export const actions: Readonly<Record<string, Action>> = {
+  "churn-beside-slow-bucket": slowReaders.churnBesideSlowBucket,
+  "trouble-key-command": outside.troubleKeyCommand,
+  "lag-archive": outside.lagArchive,
+  "churn-beside-grpc-downloads": slowReaders.churnBesideGrpcDownloads,
+  "trouble-kms": outside.troubleKms,
+  "trouble-bucket": outside.troubleBucket,
+  "churn-beside-rest-downloads": slowReaders.churnBesideRestDownloads,
+  "restore-through-trouble": outside.restoreThroughTrouble,
+  "trouble-directory": outside.troubleDirectory,
+  "churn-beside-hanging-backup": slowReaders.churnBesideHangingBackup,
+  "trouble-provider": outside.troubleProvider,
+  "churn-beside-slow-directory": slowReaders.churnBesideSlowDirectory,
   "wipe-volume": volumes.wipeVolume,
   "force-member-behind": recoveries.forceMemberBehind,
   "change-kms-plugin": keys.changeKmsPlugin,

@@ -45,7 +45,7 @@ async function discardWhenUnneeded(world: World, discard: () => Promise<void> | 
   journal.check("discarded key is not needed", []);
 }
 
-async function changeMasterKey(world: World, kind: MasterKeyKind): Promise<void> {
+export async function changeMasterKey(world: World, kind: MasterKeyKind): Promise<void> {
   const { secrets } = world;
   const [old, next] = [secrets.masterKey!, await secrets.newMasterKey(kind)];
   [secrets.masterKey, secrets.oldMasterKey] = [next, old];
@@ -76,17 +76,16 @@ export const changeKmsPlugin: Action = {
 };
 
 /** The plugin reports a new key, and the members follow without a restart. */
-export const rotateKmsKey: Action = {
-  masterKey: "kms",
-  async run(world) {
-    if (world.secrets.masterKey!.kms === undefined) await changeMasterKey(world, "kms");
-    const kms = world.secrets.masterKey!.kms!;
-    const id = String(Number(kms.keyIds.at(-1)) + 1);
-    kms.plugin.set((kms.keyIds = [...kms.keyIds, id]));
-    await untilEveryMember(world, `uses KMS key ${id}`, ({ masterKeyId }) => masterKeyId === `kms:${id}`);
-    await discardWhenUnneeded(world, () => kms.plugin.set((kms.keyIds = [id])));
-  },
-};
+export async function switchToNextKmsKey(world: World): Promise<void> {
+  if (world.secrets.masterKey!.kms === undefined) await changeMasterKey(world, "kms");
+  const kms = world.secrets.masterKey!.kms!;
+  const id = String(Number(kms.keyIds.at(-1)) + 1);
+  kms.setKeys([...kms.keyIds, id]);
+  await untilEveryMember(world, `uses KMS key ${id}`, ({ masterKeyId }) => masterKeyId === `kms:${id}`);
+  await discardWhenUnneeded(world, () => kms.setKeys([id]));
+}
+
+export const rotateKmsKey: Action = { masterKey: "kms", run: switchToNextKmsKey };
 
 export const rotateDataKeys: Action = {
   async run({ journal, operator }) {

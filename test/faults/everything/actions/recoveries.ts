@@ -130,11 +130,11 @@ export const forceSurvivor: Action = {
   },
 };
 
-/** All volumes are lost. `beforeRestore` runs while they are empty. */
-async function restoreAfterLoss(
+/** All volumes are lost. `steps.before` runs while they are empty, and `steps.meanwhile` during the restore. */
+export async function restoreAfterLoss(
   world: World,
   destination: string,
-  beforeRestore?: () => Promise<void>,
+  steps: { before?(): Promise<void>; meanwhile?(): Promise<void> } = {},
 ): Promise<void> {
   const { members, schedule, epoch, rng } = world;
   await epoch.write(members.serving[0]!);
@@ -143,10 +143,11 @@ async function restoreAfterLoss(
   await world.closeEpoch();
   for (const member of members.serving) await members.wipe(member);
   members.listCurrentPeers(members.serving);
-  await beforeRestore?.();
+  await steps.before?.();
   // One of the current keys must be enough.
   world.secrets.write("identities", pick(rng, schedule.keys!).text);
   await members.launchAll(members.serving, [`--restore-from=${destination}`, `--restore-series=${series}`]);
+  await steps.meanwhile?.();
   await continueFrom(world, epoch.timeline(), archived);
 }
 
@@ -159,16 +160,19 @@ export const restoreEmptyCluster: Action = {
 export const startUnmounted: Action = {
   isCalm: true,
   run(world) {
-    const { members, destinations, journal } = world;
-    return restoreAfterLoss(world, destinations.folder, async () => {
-      destinations.unmount(false);
-      await members.launchAll(members.serving, [`--prevent-empty-start=${destinations.folder}`]);
-      const hasFormed = async () => (await Promise.all(members.serving.map(readiness))).includes("ok");
-      for (const member of members.serving) await members.reaches(member, /./);
-      await journal.linger(5_000, hasFormed);
-      journal.check("mistake has no effect", (await hasFormed()) ? ["an empty cluster formed"] : []);
-      await members.stopAll(members.serving);
-      destinations.mount();
+    const { members, destinations, journal, outsideText } = world;
+    return restoreAfterLoss(world, destinations.folder, {
+      async before() {
+        destinations.unmount(false);
+        await members.launchAll(members.serving, [`--prevent-empty-start=${destinations.folder}`]);
+        const hasFormed = async () => (await Promise.all(members.serving.map(readiness))).includes("ok");
+        for (const member of members.serving) await members.reaches(member, /./);
+        await journal.linger(5_000, hasFormed);
+        journal.check("mistake has no effect", (await hasFormed()) ? ["an empty cluster formed"] : []);
+        await outsideText.sweep(members.serving[0]!);
+        await members.stopAll(members.serving);
+        destinations.mount();
+      },
     });
   },
 };

@@ -1,4 +1,4 @@
-/** No action of the profile makes members diverge or a backup wrong, so every such report is a false alarm. */
+/** No action of the profile makes members diverge, a backup wrong or the store full, so every such report is a false alarm. */
 import type { OverviewJson } from "../../../../src/rest/operations/overview";
 import { divergenceIn } from "../../../tools/agreement";
 import type { Journal } from "../journal";
@@ -51,6 +51,12 @@ export class Alarms {
     const excusedBefore = new Set(this.#excused);
     const overview = await this.operator.overview().catch(() => undefined);
     if (overview === undefined) return;
+    this.journal.check(
+      "no write is refused",
+      overview.alarms.flatMap(({ type, member }) =>
+        type === "nospace" ? `member ${member} has a NOSPACE alarm` : [],
+      ),
+    );
     const problems = overview.alarms.flatMap(({ type, member }) =>
       type === "corrupt" ? `member ${member} has a CORRUPT alarm` : [],
     );

@@ -16,6 +16,20 @@ const earlierData = /^(?:set-aside|previous)-/;
 
 const hasMark = (bytes: Uint8Array): boolean => marksIn(bytes, [mark]).length > 0;
 
+const sliceBytes = 4 * 1024 ** 2;
+/** A value that starts in a slice is searched to its end. */
+const overlapBytes = 1024 ** 2;
+
+/** Searching a large file at once would stop the forwarders for long enough to cause an election. */
+async function hasMarkInSlices(bytes: Uint8Array): Promise<boolean> {
+  for (let at = 0; ; at += sliceBytes) {
+    const end = at + sliceBytes + overlapBytes;
+    if (hasMark(bytes.subarray(at, end))) return true;
+    if (end >= bytes.length) return false;
+    await Bun.sleep(1);
+  }
+}
+
 const zeros = Buffer.alloc(64 * 1024);
 
 /** Reads up to the first long run of zeros. Most of a log segment is preallocated, and would take most of the time. */
@@ -46,7 +60,12 @@ export class PlainData {
     private readonly destinations: Destinations,
     private readonly schedule: Schedule,
   ) {
-    journal.repeat(2_000, () => this.check(false));
+    journal.repeat(2_000, async () => {
+      const startMs = performance.now();
+      await this.check(false);
+      // After a heavy load the files are large, and searching them all the time would starve the forwarders.
+      await journal.linger(5 * Math.min(4_000, performance.now() - startMs), () => journal.isOver);
+    });
   }
 
   /** Without `isThorough`, files are searched only if they have changed, and only in their used part. */
@@ -69,7 +88,7 @@ export class PlainData {
     for (const directory of [member.dataDir, temporaryDirectory(member)]) {
       for (const name of namesIn(directory)) {
         if (wasPlain && earlierData.test(name)) continue;
-        const isMarked = this.#search(join(directory, name), isThorough);
+        const isMarked = await this.#search(join(directory, name), isThorough);
         if (isMarked === undefined) continue;
         const problem = `${join(directory, name)} has a marked value`;
         this.journal.check("no plain data on members", isMarked ? [problem] : []);
@@ -79,12 +98,12 @@ export class PlainData {
   }
 
   /** Undefined if the file is gone, or is unchanged since its last search. */
-  #search(path: string, isThorough: boolean): boolean | undefined {
+  async #search(path: string, isThorough: boolean): Promise<boolean | undefined> {
     try {
       const stats = statSync(path);
       const version = `${stats.ino} ${stats.size} ${stats.mtimeMs}`;
       if (!stats.isFile() || (!isThorough && this.#clean.get(path) === version)) return undefined;
-      if (hasMark(isThorough ? readFileSync(path) : readUsedPart(path))) return true;
+      if (await hasMarkInSlices(isThorough ? readFileSync(path) : readUsedPart(path))) return true;
       this.#clean.set(path, version);
       return false;
     } catch (error) {

@@ -4,25 +4,20 @@ import { KV } from "../../../../src/proto/gen/etcd/rpc_pb";
 import type { Calendar } from "../../../tools/calendar";
 import type { ClusterMember } from "../../../tools/cluster";
 import { GrpcClient } from "../../../tools/grpc-client";
-import { newSigningKey, TestIssuer } from "../../../tools/issuer";
+import { newSigningKey } from "../../../tools/issuer";
 import { utf8 } from "../../workloads";
 import { markedValue, pick } from "../draw";
 import { type Epoch, podPrefix } from "../epoch";
 import type { Journal } from "../journal";
 import type { Members } from "../members";
+import { Provider } from "../outside/provider";
+import type { Trouble } from "../outside/trouble";
 import type { Anonymous } from "./anonymous";
 
 const podKey = `${podPrefix}state`;
 
 export class Pod {
-  readonly #provider = new TestIssuer();
-  /** The entry for the setup. */
-  readonly issuer = {
-    name: "cluster",
-    url: this.#provider.url,
-    audience: "keelson",
-    rules: [{ subject: "alice", user: "pod" }],
-  };
+  readonly #provider: Provider;
   #isProviderSteady = false;
 
   constructor(
@@ -30,8 +25,33 @@ export class Pod {
     private readonly members: Members,
     private readonly anonymous: Pick<Anonymous, "whileEnabled">,
     private readonly calendar: Calendar,
+    trouble: Trouble,
     private readonly rng: SeededRng,
-  ) {}
+  ) {
+    this.#provider = new Provider(trouble);
+  }
+
+  /** The entry for the setup. */
+  get issuer() {
+    const rules = [{ subject: "alice", user: "pod" }];
+    return { name: "cluster", url: this.#provider.url, audience: "keelson", clientId: "keelson", rules };
+  }
+
+  /** It has the ID of the current key, but another signature. */
+  forgedToken(): string {
+    const provider = this.#provider;
+    return provider.token(
+      { exp: this.calendar.nowMs() / 1_000 + 10 },
+      newSigningKey(provider.mock.keys.at(-1)!.kid),
+    );
+  }
+
+  /** Gives each member a reason to ask the provider for its keys. */
+  async useNewKey(): Promise<void> {
+    this.#provider.rotateKey();
+    const token = this.#provider.token({ exp: this.calendar.nowMs() / 1_000 + 10 });
+    await Promise.all(this.members.serving.map((member) => put(member, token)));
+  }
 
   async run(epoch: Epoch): Promise<void> {
     const { rng, journal } = this;
@@ -39,14 +59,14 @@ export class Pod {
     for (; !epoch.isStopped; await Bun.sleep(700)) {
       const member = pick(rng, this.members.serving);
       if (!member.running || this.#isProviderSteady) continue;
-      if (rng.below(8) === 0) provider.keys = [provider.keys.at(-1)!, newSigningKey()];
-      provider.state = pick(rng, ["up", "up", "up", "down", "hanging"] as const);
+      if (rng.below(8) === 0) provider.rotateKey();
+      provider.mock.state = pick(rng, ["up", "up", "up", "down", "hanging"] as const);
       const exp = this.calendar.nowMs() / 1_000 + 10;
       const valid = provider.token({ exp });
       if (await put(member, valid)) journal.count("writes with a provider's token");
       const [name, token, key] = pick(rng, [
         ["an expired token", provider.token({ exp: this.calendar.earliestMs() / 1_000 - 1 }), podKey],
-        ["a forged token", provider.token({ exp }, newSigningKey(provider.keys.at(-1)!.kid)), podKey],
+        ["a forged token", this.forgedToken(), podKey],
         ["another audience", provider.token({ exp, aud: "other" }), podKey],
         ["a subject without a rule", provider.token({ exp, sub: "bob" }), podKey],
         ["a key outside the user's prefix", valid, "anonymous"],
@@ -63,7 +83,7 @@ export class Pod {
   /** After all faults, every member must still know the issuer. */
   async checkAccepted(): Promise<void> {
     this.#isProviderSteady = true;
-    this.#provider.resume();
+    this.#provider.mock.resume();
     for (const member of this.members.serving)
       await this.journal.until(`${member.name} accepts a provider's token`, () =>
         put(member, this.#provider.token({ exp: this.calendar.nowMs() / 1_000 + 60 })),
@@ -71,7 +91,7 @@ export class Pod {
   }
 
   close(): void {
-    this.#provider.stop();
+    this.#provider.close();
   }
 }
 

@@ -21,7 +21,7 @@ interface Restored {
 /** A restore costs about a second of CPU time, so an unchanged status is not tested more often than this. */
 const repeatMs = 20_000;
 /** The cluster's time may differ from the system clock by a second. */
-const clockErrorMs = 1_000;
+export const clockErrorMs = 1_000;
 const query = "SELECT key, value, mod_revision AS mod, (SELECT revision FROM store) AS revision FROM keys";
 
 export class Restorable {
