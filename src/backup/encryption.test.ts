@@ -85,7 +85,7 @@ test.each([".db", ".age"])("a changed or truncated %s file is found without an i
 });
 
 test("backups of an earlier series still count as needing a previous identity", async () => {
-  const { cluster } = await backedUp([first]);
+  const { cluster } = await backedUp([first.recipient]);
   cluster.recipients = [second.recipient];
   cluster.origin = { ...cluster.origin, directory: "copy" };
   const { series } = cluster.progress!;
