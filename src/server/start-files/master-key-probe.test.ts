@@ -30,15 +30,40 @@ test("each question asks the source, and a failure is retried until it ends", ()
   expect([probe.problem, attempts.length]).toEqual([undefined, 3]);
 });
 
-test("a source that misses the deadline fails, and its late success answers the next question", () => {
+test("a source that misses the deadline fails, and its late success counts at the next deadline", () => {
   const { clock, attempts, probe } = stage();
   clock.settle(probe.ask());
   expect(probe.problem).toBe("no response within 3 s");
   attempts[0]!.resolve();
   clock.run(1_000);
   clock.settle(probe.ask());
-  expect([probe.problem, attempts.length]).toEqual([undefined, 1]);
+  expect([probe.problem, attempts.length]).toEqual([undefined, 2]);
   clock.run(30_000);
+  clock.settle(probe.ask());
+  expect(probe.problem).toBe("no response within 3 s");
+});
+
+test("a late success hides no newer failure, even if it arrives after that", () => {
+  const { clock, attempts, probe } = stage();
+  clock.settle(probe.ask());
+  attempts[0]!.resolve();
+  clock.settle(probe.ask());
+  expect(probe.problem).toBeUndefined();
+  const asked = Promise.all([probe.ask(), probe.ask()]);
+  expect(attempts).toHaveLength(3);
+  attempts[2]!.reject(new Error("sealed"));
+  clock.settle(asked);
+  attempts[1]!.resolve();
+  clock.settle(probe.ask());
+  expect(probe.problem).toBe("sealed");
+});
+
+test("a late success does not count for another source", () => {
+  const { clock, attempts, probe } = stage();
+  clock.settle(probe.ask());
+  attempts[0]!.resolve();
+  clock.run(1_000);
+  probe.forgetSuccess();
   clock.settle(probe.ask());
   expect(probe.problem).toBe("no response within 3 s");
 });

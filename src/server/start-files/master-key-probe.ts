@@ -15,41 +15,55 @@ const retryMs = 10_000;
 export class MasterKeyProbe {
   /** Why the last attempt has failed or is late. */
   problem: string | undefined;
-  #running: Promise<void> | undefined;
+  #asked: Promise<void> | undefined;
+  /** The numbers of the newest attempt, and of the newest one that has ended. Late attempts overlap with newer ones. */
+  #started = 0;
+  #ended = 0;
   #endedAtMs = -Infinity;
-  #wasLate = false;
+  #isLateSuccess = false;
 
   constructor(
     private readonly clock: Pick<Clock, "after" | "monotonicMs">,
     private readonly attempt: () => Promise<void>,
   ) {}
 
-  /** Updates `problem`, and resolves by the deadline. */
-  async ask(): Promise<void> {
-    const { clock } = this;
-    const isRecent = clock.monotonicMs() < this.#endedAtMs + lateSuccessMs;
-    if (this.#wasLate && this.problem === undefined && isRecent) return;
-    const late = Promise.withResolvers<void>();
-    const cancel = clock.after(deadlineMs, () => {
-      this.problem ??= `no response within ${deadlineMs / 1_000} s`;
-      late.resolve();
-    });
-    await Promise.race([(this.#running ??= this.#run()), late.promise]);
-    cancel();
+  /** Updates `problem` with a new attempt, and resolves by the deadline. Simultaneous questions share the attempt. */
+  ask(): Promise<void> {
+    return (this.#asked ??= this.#ask().finally(() => (this.#asked = undefined)));
   }
 
   /** Call this regularly, so that a problem ends without another question. A working source is not polled. */
   retry(): void {
-    if (this.problem !== undefined && this.clock.monotonicMs() >= this.#endedAtMs + retryMs)
-      this.#running ??= this.#run();
+    const isDue = this.#ended === this.#started && this.clock.monotonicMs() >= this.#endedAtMs + retryMs;
+    if (this.problem !== undefined && isDue) void this.#run();
+  }
+
+  /** Call this when the source is replaced, because a success of the previous one proves nothing. */
+  forgetSuccess(): void {
+    this.#isLateSuccess = false;
+  }
+
+  async #ask(): Promise<void> {
+    const { clock } = this;
+    const late = Promise.withResolvers<void>();
+    const cancel = clock.after(deadlineMs, () => {
+      if (!this.#isLateSuccess || clock.monotonicMs() >= this.#endedAtMs + lateSuccessMs)
+        this.problem ??= `no response within ${deadlineMs / 1_000} s`;
+      late.resolve();
+    });
+    await Promise.race([this.#run(), late.promise]);
+    cancel();
   }
 
   async #run(): Promise<void> {
+    const number = ++this.#started;
     const startedAtMs = this.clock.monotonicMs();
-    this.problem = await this.attempt().then(() => undefined, messageOf);
+    const problem = await this.attempt().then(() => undefined, messageOf);
+    if (number < this.#ended) return;
+    this.#ended = number;
+    this.problem = problem;
     this.#endedAtMs = this.clock.monotonicMs();
-    this.#wasLate = this.#endedAtMs - startedAtMs >= deadlineMs;
-    this.#running = undefined;
+    this.#isLateSuccess = problem === undefined && this.#endedAtMs - startedAtMs >= deadlineMs;
   }
 }
 

@@ -54,6 +54,8 @@ export interface Findings {
   isOutside?: boolean;
   readonly problems: Map<FileKind, string>;
   readonly masterKeyIds: Map<FileKind, string>;
+  /** The sources of the master keys that the next start would use. */
+  keySources?: ServerOptions["encryption"];
   /** Set if a master key comes from a command, a KMS or a pipe. */
   hasUnreadKey?: boolean;
   /** Identifies the cluster secrets within this process. The member uses the first, and accepts all. */

@@ -44,7 +44,7 @@ function readAll({ options: running, environment, pipes }: ReadJob): Findings {
     if (parsed.kind === "refused") throw new Error(parsed.line.replace(/^keelson: /, ""));
     if (parsed.kind === "server") options = parsed.options;
   });
-  const { key, oldKey } = options.encryption;
+  const { key, oldKey } = (found.keySources = options.encryption);
   for (const [kind, source] of [
     ["master key file", key],
     ["old master key file", oldKey],

@@ -27,8 +27,11 @@ export class StartFiles {
   #checkedAtMs = -Infinity;
   #runningSecretIds: readonly string[] | undefined;
   #probe: MasterKeyProbe | undefined;
+  /** Replaced only when the configuration file names other sources. */
+  #keySources: ServerOptions["encryption"];
 
   constructor(private readonly options: ServerOptions) {
+    this.#keySources = options.encryption;
     const paths = Object.values(filesOf(options)).flat();
     this.#pipes = paths.filter(isPipe);
     this.#hasFiles = paths.length > this.#pipes.length;
@@ -42,12 +45,7 @@ export class StartFiles {
 
   /** Makes the files and the master key part of the member's check of its next start. */
   follow(member: Member): void {
-    const { encryption, dataDirectory } = this.options;
-    const probe = (this.#probe = new MasterKeyProbe(systemClock, async () => {
-      const { masterKeyId } = member.storage.encryption.status();
-      const isInFile = this.#found?.masterKeyIds.values().some((id) => id === masterKeyId);
-      if (isInFile !== true) await requireMasterKey(encryption, dataDirectory, masterKeyId);
-    }));
+    const probe = (this.#probe = new MasterKeyProbe(systemClock, () => this.#requireMasterKey(member)));
     member.calls.answer(masterKeyMethod, () => probe.ask());
     member.storage.restartFiles.include(() => this.check(member));
   }
@@ -63,6 +61,16 @@ export class StartFiles {
     return failure("The master key that a restart requires is unavailable", masterKeyProblem, remedy);
   }
 
+  async #requireMasterKey(member: Member): Promise<void> {
+    // The configuration file may have been edited since the last periodic check.
+    if (this.#hasFiles && !(await this.#isUnchanged())) await this.#read();
+    const sources = this.#keySources;
+    const { masterKeyId } = member.storage.encryption.status();
+    if (this.#found?.masterKeyIds.values().some((id) => id === masterKeyId)) return;
+    await requireMasterKey(sources, this.options.dataDirectory, masterKeyId);
+    if (sources !== this.#keySources) throw new Error("its source was changed during the check");
+  }
+
   async #isUnchanged(): Promise<boolean> {
     // A problem may end without a change of the file, for example a shortage of file descriptors.
     if (this.#found?.problems.size !== 0) return false;
@@ -76,6 +84,9 @@ export class StartFiles {
     const job = { options, environment: { ...process.env }, pipes: this.#pipes, failing };
     this.#found = await this.#thread.run<Findings>(job);
     this.#runningSecretIds ??= this.#found.secretIds;
+    if (Bun.deepEquals(this.#found.keySources, this.#keySources)) return;
+    this.#keySources = this.#found.keySources!;
+    this.#probe?.forgetSuccess();
   }
 
   #judge(
