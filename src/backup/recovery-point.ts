@@ -15,6 +15,9 @@ const firstReportMs = 10_000;
 /** Checks are due every two minutes, but take much longer on a slow link. */
 const checkAgeMsMax = 3_600_000;
 
+/** The age above which an archive with this log interval is overdue. */
+export const archiveAgeLimitMs = (intervalMs: number): number => intervalMs + Math.max(intervalMs, lateMsMin);
+
 /** What the leader reports about a destination. */
 interface Report {
   readonly destination: string;
@@ -67,7 +70,7 @@ export class RecoveryPoints {
   #isFirstBackupLate(records: Records, { destination }: DestinationHealth): boolean {
     const intervalMs = parseDurationMs(storedSchedule(records)!.schedule!.logInterval);
     const { beganAtMs = Infinity } = storedProgress(records, destination) ?? {};
-    return intervalMs !== undefined && this.clock.logTimeMs() > beganAtMs + archiveAgeMsMax(intervalMs);
+    return intervalMs !== undefined && this.clock.logTimeMs() > beganAtMs + archiveAgeLimitMs(intervalMs);
   }
 
   #judge(
@@ -86,7 +89,7 @@ export class RecoveryPoints {
     const limitMs =
       intervalMs === undefined
         ? overdueAtMs(schedule, takenAtMs) + clockToleranceMs - completeUntilMs
-        : archiveAgeMsMax(intervalMs);
+        : archiveAgeLimitMs(intervalMs);
     const ages = { recoveryPointAgeMs: ageMs, recoveryPointAgeMsMax: limitMs };
     if (ageMs <= limitMs || overdue || intervalMs === undefined) return ages;
     const isNew = monotonicMs < (known.archivingSinceMs ?? -Infinity) + firstReportMs;
@@ -99,10 +102,6 @@ export class RecoveryPoints {
     const past = timesMs.filter((atMs): atMs is number => atMs !== undefined && atMs <= nowMs);
     return past.length === 0 ? undefined : Math.max(...past);
   }
-}
-
-function archiveAgeMsMax(intervalMs: number): number {
-  return intervalMs + Math.max(intervalMs, lateMsMin);
 }
 
 /** The age holds only while the files exist, so a check that never ends is a failure too. */
