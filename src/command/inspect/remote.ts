@@ -3,7 +3,7 @@ import type { ClientOptions } from "../../client/grpc-client";
 import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
 import { messageOf, notServingText, refusals } from "../../base/errors";
 import type { OverviewJson } from "../../rest/operations/overview";
-import { canWrite } from "../../service/status/verdict-types";
+import { canWrite, writableKinds } from "../../service/status/verdict-types";
 import { askCause } from "../../transport/peer/sealed-cause";
 import { readSecretFile } from "../../transport/peer/cluster-secret";
 import { inPlace } from "../../config/bad-usage";
@@ -68,7 +68,10 @@ export class Remote {
     this.#closed.abort();
   }
 
-  /** Queries all endpoints. Prefers the answer of a member that can write, since others may be partitioned. */
+  /**
+   * Queries all endpoints. Prefers the answers of members that can write, since others may be partitioned. Of those, the
+   * worst verdict wins, because an older release checks less.
+   */
   async survey(query = ""): Promise<Survey> {
     const { endpoints } = this.options;
     const results = await Promise.allSettled(
@@ -78,8 +81,14 @@ export class Remote {
     const failures = results.flatMap((result) =>
       result.status === "rejected" ? [result.reason as Failure] : [],
     );
-    const overview = views.find((view) => view && canWrite(view)) ?? views.find((view) => view);
-    if (overview === undefined) throw together(failures);
+    const first = views.find((view) => view && canWrite(view)) ?? views.find((view) => view);
+    if (first === undefined) throw together(failures);
+    const rankOf = ({ verdict }: OverviewJson): number => writableKinds.indexOf(verdict.kind);
+    const overview = views.reduce<OverviewJson>(
+      (worst, view) =>
+        view && view.clusterId === first.clusterId && rankOf(view) > rankOf(worst) ? view : worst,
+      first,
+    );
     this.#preferred = endpoints[views.indexOf(overview)];
     const strangers = views.flatMap((view, at) =>
       view && view.clusterId !== overview.clusterId

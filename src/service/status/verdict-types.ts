@@ -85,8 +85,11 @@ export interface JudgedAlarm {
   readonly member: string;
 }
 
+/** The verdicts of a cluster that accepts writes, from best to worst. */
+export const writableKinds: readonly string[] = ["healthy", "slow", "at-risk", "degraded"];
+
 export function canWrite({ verdict }: { readonly verdict: { readonly kind: string } }): boolean {
-  return ["healthy", "slow", "at-risk", "degraded"].includes(verdict.kind);
+  return writableKinds.includes(verdict.kind);
 }
 
 export function unreachable(members: readonly Pick<JudgedMember, "name" | "id">[]): string {
