@@ -53,7 +53,7 @@ export async function sendRequest<Body>(remote: Remote, request: RestRequest): P
   for (const client of clients) {
     const { endpoint } = client;
     try {
-      const response = await client.request<Body>(method, path, body, request);
+      const response = await remote.request<Body>(client, method, path, body, request);
       const { status, problem } = response;
       if (status === 204 || response.body !== undefined) return { ...response, client };
       const isUnsupported =

@@ -125,19 +125,26 @@ export class Remote {
     });
   }
 
+  /** Like {@link RestClient.request}, but the problem of a waiting member has its cause, if that is available. */
+  async request<Body>(
+    client: RestClient,
+    ...request: Parameters<RestClient["request"]>
+  ): Promise<RestResponse<Body>> {
+    const response = await client.request<Body>(...request);
+    if (!String(response.problem?.detail).startsWith(notServingText)) return response;
+    const detail = await this.#causeAt(client.endpoint).catch(messageOf);
+    return detail === undefined ? response : { ...response, problem: { ...response.problem, detail } };
+  }
+
   async #ask<Answer>(endpoint: string, path: string): Promise<Answer> {
-    const response = await this.clientOf(endpoint)
-      .request<{ members?: unknown }>("GET", path)
-      .catch((error: RestUnreachable) => {
+    const response = await this.request<{ members?: unknown }>(this.clientOf(endpoint), "GET", path).catch(
+      (error: RestUnreachable) => {
         const reason = error.wasAborted ? `no response within ${milliseconds(this.timeoutMs)}` : error.reason;
         throw new Failure(exitCodes.down, `${endpoint}: ${reason}`);
-      });
+      },
+    );
     if (Array.isArray(response.body?.members)) return response.body as Answer;
-    const refusal = refusalOf(response);
-    const cause = refusal.startsWith(notServingText)
-      ? await this.#causeAt(endpoint).catch(messageOf)
-      : undefined;
-    throw new Failure(exitCodes.attention, `${endpoint}: ${cause ?? refusal}`);
+    throw new Failure(exitCodes.attention, `${endpoint}: ${refusalOf(response)}`);
   }
 
   /** Why a member waits. It tells that only to holders of the cluster secret. */

@@ -38,7 +38,7 @@ export async function askSafeToStop(remote: Remote, name: string): Promise<StopA
 async function ask(remote: Remote, endpoint: string, name: string): Promise<SafeToStopJson | string> {
   const path = `/members/${encodeURIComponent(name)}/safe-to-stop`;
   try {
-    const response = await remote.clientOf(endpoint).request<SafeToStopJson>("GET", path);
+    const response = await remote.request<SafeToStopJson>(remote.clientOf(endpoint), "GET", path);
     const { status, body } = response;
     const isAnswer = status === 200 && body !== undefined && Object.hasOwn(stopExitCodes, body.answer);
     return isAnswer ? body : `${endpoint}: ${refusalOf(response)}`;

@@ -80,7 +80,7 @@ export class ManagedClient {
   async #request<Body>(endpoint: string, method: string, path: string, json?: object): Promise<Body> {
     let response: RestResponse<Body>;
     try {
-      response = await this.#remote.clientOf(endpoint).request<Body>(method, path, json);
+      response = await this.#remote.request<Body>(this.#remote.clientOf(endpoint), method, path, json);
     } catch (error) {
       if (!(error instanceof RestUnreachable)) throw error;
       throw new Unavailable(`${endpoint}: ${error.wasAborted ? "request timed out" : error.reason}`);
