@@ -95,9 +95,8 @@ test("no write is refused while an upload and two downloads hang, and all of the
   expect(server.log()).not.toContain("backup failed");
 });
 
-test.if(isFullLevel)(
-  "a slow backup gives way on a disk without space for a copy, and reports the cause",
-  async () => {
+if (isFullLevel)
+  test("a slow backup gives way on a disk without space for a copy, and reports the cause", async () => {
     const { server, bucket, churn, schedule, leave } = await start(60, 1_000, 400);
     bucket.held = /^PUT .*\.db$/;
     await schedule("off");
@@ -109,43 +108,42 @@ test.if(isFullLevel)(
     await untilEachDestination(server.url, "the backup fails", ({ problem = "" }) =>
       problem.includes("not enough disk space for a temporary copy"),
     );
-  },
-);
+  });
 
-test.if(isFullLevel)(
-  "the log that waits for a hanging archive is released before the disk is full",
-  async () => {
+if (isFullLevel)
+  test("the log that waits for a hanging archive is released before the disk is full", async () => {
     const { server, bucket, churn, schedule } = await start(1, 1_000, 256);
     await schedule("1s");
     await untilBackedUp(server.url);
     bucket.held = /^PUT /;
     await churn(200, 2_048);
-  },
-);
+  });
 
-test.if(isFullLevel)("an idle preview gives its disk space to writes", async () => {
-  const { api, leave, freeMebibytes } = await start(40, 1_000, 800);
-  await api.run("/snapshots", {});
-  const preview = await api.open();
-  leave(100);
-  await until("the preview is removed", () => freeMebibytes() > 130);
-  expect(await (await api.send("GET", preview)).text()).toContain("closed to free disk space");
-});
+if (isFullLevel)
+  test("an idle preview gives its disk space to writes", async () => {
+    const { api, leave, freeMebibytes } = await start(40, 1_000, 800);
+    await api.run("/snapshots", {});
+    const preview = await api.open();
+    leave(100);
+    await until("the preview is removed", () => freeMebibytes() > 130);
+    expect(await (await api.send("GET", preview)).text()).toContain("closed to free disk space");
+  });
 
-test.if(isFullLevel)("a verification that waits for the bucket gives its disk space to writes", async () => {
-  const { server, api, bucket, put, schedule, leave, freeMebibytes } = await start(40, 1_000, 800);
-  await schedule("1s");
-  await untilBackedUp(server.url);
-  await put("archived");
-  await untilArchived(server.url);
-  // The search for the newest hash reads the log before the import, and the replay after it.
-  const freeBefore = freeMebibytes();
-  const verified = api.run("/backups/verify").catch(String);
-  await until("the import has begun", () => freeMebibytes() < freeBefore - 2);
-  bucket.held = /^GET .*\.gz$/;
-  await until("the replay hangs", () => bucket.waiting > 0 && freeMebibytes() < freeBefore - 35);
-  leave(100);
-  await until("the files are removed", () => freeMebibytes() > 130, 10_000);
-  bucket.held = undefined;
-  expect(await verified).toContain("not enough free disk space");
-});
+if (isFullLevel)
+  test("a verification that waits for the bucket gives its disk space to writes", async () => {
+    const { server, api, bucket, put, schedule, leave, freeMebibytes } = await start(40, 1_000, 800);
+    await schedule("1s");
+    await untilBackedUp(server.url);
+    await put("archived");
+    await untilArchived(server.url);
+    // The search for the newest hash reads the log before the import, and the replay after it.
+    const freeBefore = freeMebibytes();
+    const verified = api.run("/backups/verify").catch(String);
+    await until("the import has begun", () => freeMebibytes() < freeBefore - 2);
+    bucket.held = /^GET .*\.gz$/;
+    await until("the replay hangs", () => bucket.waiting > 0 && freeMebibytes() < freeBefore - 35);
+    leave(100);
+    await until("the files are removed", () => freeMebibytes() > 130, 10_000);
+    bucket.held = undefined;
+    expect(await verified).toContain("not enough free disk space");
+  });
