@@ -43,6 +43,12 @@ test("an archive that falls behind without an error is overdue everywhere, with 
   delayMs = 8_000;
   for (let at = 0; at < 48; at++) await put(url, "key", randomBytes(500_000).toString("hex"));
   const writtenAtMs = Date.now();
+  // Each finished segment lowers the age a little, so the state can change back and forth right at the limit of 31 s.
+  await untilEachDestination(
+    url,
+    "the age is past the limit",
+    ({ recoveryPointAgeMs = 0 }) => recoveryPointAgeMs > 36_000,
+  );
   for (const member of urls) {
     await untilCondition(member, "backup", "overdue. A restore would lose up to", {}, 50_000);
     const askedAtMs = Date.now();
