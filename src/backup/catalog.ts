@@ -36,7 +36,7 @@ export class Catalog {
   constructor(readonly store: Store) {}
 
   /**
-   * Nothing shows that a listing lacks the newest files, and a restore that trusts it loses them for good. So with
+   * An incomplete listing looks like a complete one, and a restore would silently omit the missing files. So with
    * `isForRestore`, each folder is listed twice, and a file counts if either listing has it.
    */
   async contents(isForRestore = false): Promise<Contents> {
@@ -54,7 +54,7 @@ export class Catalog {
     return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems, orphans };
   }
 
-  /** `expected` names a backup that was written. The result lacks it only if repeated listings do. */
+  /** `expected` names a backup that was written. The listing is repeated if that backup is missing from it. */
   filesOf(series: string, expected?: string): Promise<SeriesFiles> {
     const doubtOf = ({ backups, problems }: SeriesFiles) =>
       backups.some(({ name }) => name === expected) || problems.join().includes(`${expected}.json`)

@@ -1,6 +1,6 @@
 /**
- * How much a total loss would lose now. Only the leader knows how far the log is archived, so each member remembers the
- * latest time that a leader has reported. That time stays true whatever happens later, so silence only increases the age.
+ * The age of each destination's recovery point. Only the leader knows how far the log is archived, so each member remembers the
+ * latest time that a leader has reported. If the leader stops responding, the age can only be overestimated.
  */
 import { parseDurationMs } from "../base/text/duration";
 import { spanOf, written } from "../base/text/format";

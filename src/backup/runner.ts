@@ -56,7 +56,7 @@ export class Runner {
     this.#confirmedAtMs = leader.monotonicMs();
   }
 
-  /** For how long nothing has confirmed that the destination still has its files. */
+  /** The time since a check or a backup last confirmed the files at the destination. */
   get uncheckedMs(): number {
     return this.leader.monotonicMs() - this.#confirmedAtMs;
   }

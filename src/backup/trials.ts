@@ -40,7 +40,7 @@ export function attempted(before: Verifications, triedAtMs: number): Verificatio
     unfinished: unfinished + 1,
     triedAtMs,
     firstTriedAtMs: Math.min(firstTriedAtMs, triedAtMs),
-    // The attempt records such an obstacle again. Otherwise it would excuse a trial that hangs.
+    // Cleared so that a hanging trial becomes overdue. The attempt records the obstacle again if it still applies.
     ...(obstacle?.isConfigured === true && { obstacle: undefined, ruledOutUntilMs: triedAtMs }),
   };
 }

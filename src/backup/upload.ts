@@ -101,7 +101,7 @@ async function* chunksOf(snapshot: SnapshotSource): AsyncIterable<Uint8Array> {
     const chunk = await snapshot.read(offset, chunkBytes);
     if (chunk.length === 0) throw new Error("unexpected end of snapshot");
     offset += chunk.length;
-    // The last chunk may wait long for a slow destination.
+    // Close now, so that compaction does not wait while the last chunk is uploaded.
     if (offset === snapshot.bytes) snapshot.close();
     yield chunk;
   }

@@ -111,7 +111,7 @@ export async function newestHashIn(
 ): Promise<StateHash | undefined> {
   const ofBackup = await recordedHashOf(store, backup, "hashkv");
   for (const segment of segments.slice(-searchedSegmentsMax).toReversed()) {
-    // The replay reports an unusable file, together with the newest restorable point before it.
+    // Errors of unusable files are ignored here, because the replay reports them with the newest restorable point.
     const read = await readSegment(store, segment).catch((error: unknown) => {
       if (!(error instanceof MissingIdentity) && !isDamage(error)) throw error;
     });

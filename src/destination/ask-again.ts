@@ -14,7 +14,7 @@ const confirmedByStore = new WeakMap<Store, Map<string, string>>();
 interface Question<Result> {
   /** The size of what is read. */
   readonly bytes?: number;
-  /** Says what a result lacks, if anything. It is then treated like damage, but is returned in the end. */
+  /** Describes what is missing from a result. The read is then repeated, and its last result is returned. */
   readonly doubtOf?: (result: Result) => string | undefined;
 }
 

@@ -19,7 +19,7 @@ import { mountPointOf, unmountedAbove } from "./mounts";
 
 /** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */
 const syncBytesMax = 8 * 1024 ** 2;
-/** The bytes between syncs grow only while a sync is this quick. Otherwise one would time out on a slow mount. */
+/** More data is written between syncs only while they finish within this time, so that none times out on a slow mount. */
 const quickSyncMs = 2_000;
 
 const notDirectory = "not a directory; specify a directory, or move the existing file";

@@ -1,4 +1,4 @@
-/** What callers without a login learn about why no member runs: one fixed sentence for each reason. */
+/** The fixed sentences that tell callers without a login why the member is waiting. */
 import { type PublicText, publicText } from "../base/text/public-text";
 import type { PublicWait } from "../console/waiting-page";
 import { lostQuorum } from "../member/managed/managed-cluster";

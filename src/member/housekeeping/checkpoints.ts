@@ -101,7 +101,7 @@ export class Checkpoints {
     const isDue =
       loggedBytes - this.#checkpointedAtBytes >= dueBytes || this.#rewrittenBytes >= checkpointRewrittenBytes;
     if (!isDue) return;
-    // Another `truncateBytes` might not fit, least of all if the log has been held for somebody who is slow.
+    // On a tight disk, truncate at every checkpoint. Waiting for another `truncateBytes` could fill the disk.
     this.#isTruncationDue ||= this.#parts.isDiskTight();
     this.#start();
   }

@@ -21,7 +21,10 @@ export interface GiveWayParts {
 }
 
 const checkMs = 100;
-/** Unless space is needed, compaction waits this long for a reader. Most finish earlier, and then cost no copy. A failed copy is repeated after twice as long. */
+/**
+ * Unless space is needed, compaction waits this long before the snapshot is copied, because most readers finish earlier.
+ * The delay doubles after each failed copy.
+ */
 const patienceMs = 10_000;
 /** A copy stops this far before the disk gets tight, so that it makes no other job give up its space. */
 const marginBytes = 16 * 1024 ** 2;
@@ -66,7 +69,7 @@ export function giveWay(
       return space().hasSpareBytes() ? undefined : "writes needed the disk space of its temporary copy";
     if (!state.compactionPending) return undefined;
     if (stage === "reading") {
-      // Writes that are already refused cause no growth, but need the compaction most.
+      // While writes are refused the database does not grow, so the limits below would never be reached.
       if (failures > 0 && (space().isShort || state.cluster.isRaised(AlarmType.NOSPACE)))
         return cannotWait + whyNotCopied;
       waitedMs += checkMs;

@@ -167,7 +167,7 @@ export class SpaceGuard {
     }
   }
 
-  /** Calls `listener` each time the disk becomes tight, until the result is called. */
+  /** Calls `listener` each time the disk becomes tight. Returns a function that unregisters it. */
   onTight(listener: () => void): CancelTimer {
     let hadSpace = this.hasSpareBytes();
     const check = (): void => {

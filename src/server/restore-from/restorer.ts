@@ -77,7 +77,8 @@ export class Restorer implements RestoreHook {
   /** Founders cannot take back their agreement, so the point is restored on trial before it is proposed. */
   async choose(progress: RestoreProgress): Promise<string> {
     const { clock, log } = this.#parts;
-    // Nothing shows that a listing lacks the last files of the lost cluster. They are older than this process.
+    // A stale listing cannot be detected. The lost cluster wrote its last files before this process started, so wait
+    // until listings must include them.
     await pause({ clock }, (this.#catalog.store.staleMs ?? 0) - 1_000 * process.uptime());
     const newest = await planRecovery(this.#catalog, this.#from).catch(throwWithServerFlags);
     const recovery = (this.#begun = this.#mayContinue(newest) ? this.#begun! : newest);

@@ -226,7 +226,7 @@ function withFailures(found: Verdict, members: readonly JudgedMember[], sight: V
   return note === undefined ? found : { ...found, reasons: [...found.reasons, note] };
 }
 
-/** If the cluster is slow, that becomes the verdict or one more reason. */
+/** Returns "slow" for a slow cluster. If the verdict is already worse, adds the slowness to its reasons. */
 function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]): Verdict {
   if (slowness === undefined || !canWrite({ verdict: found })) return found;
   const risks = found.kind === "at-risk" ? [found.sentence] : [];

@@ -1,5 +1,5 @@
 /**
- * Tells a holder of the cluster secret why a process runs no member. Such a process has no users, and may have no TLS. So
+ * Tells a holder of the cluster secret why the member is waiting. A waiting process has no users, and may have no TLS. So
  * question and answer are sealed with the secret: a stranger gets nothing against which it could test guesses, and
  * a recorded question yields only an answer that it cannot read.
  */
@@ -13,7 +13,7 @@ import type { RestClient } from "../../client/rest-client";
 export const causeHeader = "keelson-cause";
 const nonces = new Nonces();
 
-/** The key of a question has no salt. That of an answer has the question, so that an old answer is not accepted. */
+/** Questions use an empty salt. Answers use the question as their salt, so that an old answer cannot be replayed. */
 const cipherOf = (secret: Uint8Array, salt: string): Cipher =>
   new Cipher(new Uint8Array(hkdfSync("sha256", secret, salt, "keelson waiting cause", keyBytes)), nonces);
 const seal = (cipher: Cipher, text: string): string =>

@@ -63,7 +63,8 @@ export class PlainData {
     journal.repeat(2_000, async () => {
       const startMs = performance.now();
       await this.check(false);
-      // After a heavy load the files are large, and searching them all the time would starve the forwarders.
+      // After a heavy load the files are large, and searching them continuously would block this process, which also
+      // forwards the members' traffic.
       await journal.linger(5 * Math.min(4_000, performance.now() - startMs), () => journal.isOver);
     });
   }
