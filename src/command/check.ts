@@ -8,6 +8,7 @@ import { readMasterKeyFile } from "../storage/encryption/master-key";
 import { silentLogger } from "../base/log";
 import type { Environment } from "../config/parse";
 import type { ServerOptions } from "../config/server-options";
+import { Jwt, readJwtOptions } from "../service/auth/jwt";
 import { applyFileWarnings } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
 import { readSecretFile } from "../transport/peer/cluster-secret";
@@ -94,6 +95,7 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
     const { secretFile, isSecure = false } = options.managed ?? {};
     const secrets = secretFile ? readSecretFile(secretFile, isSecure, warn).cas : undefined;
     warnings.push(...applyFileWarnings(openApplyFile(options, environment, { warn }) ?? {}));
+    if (options.jwt !== undefined) void new Jwt(readJwtOptions(options.jwt));
     // A command is not run, and a KMS is not called.
     for (const source of [options.encryption.key, options.encryption.oldKey]) {
       if (source?.kind !== "file") continue;

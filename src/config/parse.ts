@@ -99,12 +99,15 @@ function parseServer(argv: readonly string[], environment: Environment): ParsedC
 }
 
 /** The settings of a server's command line, which need not be complete. Throws {@link BadUsage}. */
-export function settingsOf(argv: readonly string[], environment: Environment): Settings {
+export function settingsOf(
+  argv: readonly string[],
+  environment: Environment,
+): ReturnType<typeof mergeSources> {
   const [first = "", ...rest] = argv;
   if (isProgramName(first) || first === "server") return settingsOf(rest, environment);
   const fromFlags = readArguments(argv);
   if (fromFlags.wants !== "server") throw new BadUsage(`--${fromFlags.wants} is not a setting`);
-  return mergeSources(fromFlags, environment).settings;
+  return mergeSources(fromFlags, environment);
 }
 
 function mergeSources(

@@ -1,5 +1,6 @@
 /** Follows the files that the settings name, and judges whether the next start could use them. */
-import { type Condition, failed } from "../../base/domain/condition";
+import { readFile, stat } from "node:fs/promises";
+import { type Condition, failed, warning } from "../../base/domain/condition";
 import { areUnchanged } from "../../base/files/outside-files";
 import { systemClock } from "../../base/system";
 import { OnDemandThread } from "../../base/worker-thread";
@@ -14,6 +15,8 @@ import { filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
 /** Longer than the time between two checks, so that a lasting problem does not start a Worker for each. */
 const workerIdleMs = 3_000;
 const evidenceMsMax = 30_000;
+/** The copies are compared with their originals once a minute. */
+const copiesReportMsMax = 300_000;
 const fix = "Restore or correct the file before you restart this member.";
 
 export class StartFiles {
@@ -48,6 +51,8 @@ export class StartFiles {
     const probe = (this.#probe = new MasterKeyProbe(systemClock, () => this.#requireMasterKey(member)));
     member.calls.answer(masterKeyMethod, () => probe.ask());
     member.storage.restartFiles.include(() => this.check(member));
+    const report = process.env["OUTDATED_COPIES_FILE"];
+    if (report) member.storage.restartFiles.include(() => checkCopies(report));
   }
 
   /** Resolves with undefined if `member` could start again. */
@@ -125,6 +130,20 @@ export class StartFiles {
       isAdvisory: true,
     };
   }
+}
+
+/** The service cannot read the originals of its copies, so `command/init/service/copies.ts` reports on them. */
+async function checkCopies(report: string): Promise<Condition | undefined> {
+  const [outdated, stats] = await Promise.all([readFile(report, "utf8"), stat(report)]).catch(() => []);
+  if (stats === undefined || Date.now() - stats.mtimeMs > copiesReportMsMax)
+    return warning(
+      restartFilesName,
+      "The service's copies of files are no longer updated.",
+      "See `systemctl status keelson-copies.service keelson-copies.timer`.",
+    );
+  if (!outdated) return undefined;
+  const remedy = "Run `sudo keelson init systemd --install` on that machine.";
+  return { ...failure("The service uses an outdated copy of a file", outdated, remedy), isAdvisory: true };
 }
 
 /** Only root sees the cause, because it may quote a file. */

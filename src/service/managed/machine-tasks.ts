@@ -175,6 +175,7 @@ function onNewMachine(cluster: Cluster, chosen: string | undefined, isRepair: bo
       `Stop the old ${name} if it is still running. If you reuse its machine, empty its data directory.`,
     `Install the same version of \`keelson\` on ${name}. The members must be able to reach ${url === undefined ? "its peer port" : `\`${url}\``}.`,
     `If backups use a mounted directory or credentials from the environment, provide them on ${name} too.`,
+    isService && "If sudo does not find `keelson`, as on RHEL, use its full path.",
     usesDns && `Add ${name} to the DNS records of ${peers}.`,
     ...certificateNotes(settings, name),
     valueOf(settings, "apply-file") &&

@@ -15,14 +15,25 @@ const errorBytesMax = 64 * 1024;
 /** The shell's exit codes for a program that is not executable, or not found. */
 const cannotRunCodes = new Set([126, 127]);
 
+/** Runs the command as another user: the words before it, and its variables. */
+interface Launcher {
+  readonly prefix: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+}
+
 /**
  * Runs the command when the key is first needed, and again after a failure and before the key wraps anything. `flag`
  * names the command-line flag in messages.
  */
-export function commandMasterKey(command: string, flag: string, timeoutMs = 30_000): MasterKey {
+export function commandMasterKey(
+  command: string,
+  flag: string,
+  timeoutMs = 30_000,
+  launcher?: Launcher,
+): MasterKey {
   let key: MasterKey | undefined;
   const run = async (): Promise<MasterKey> => {
-    const output = await outputOf(command, flag, timeoutMs);
+    const output = await outputOf(spawn(command, flag, launcher), flag, timeoutMs);
     const material = parseMasterKey(output, flag);
     if (command.includes(output.toString().trim()))
       throw new EncryptionKeyError(
@@ -46,21 +57,26 @@ export function commandMasterKey(command: string, flag: string, timeoutMs = 30_0
   };
 }
 
-function spawn(command: string, flag: string) {
+function spawn(command: string, flag: string, launcher: Launcher | undefined) {
   // Run a simple command without a shell, so that it also works in the container image, which has no shell.
   const words = /^\/[\w./-]+(?: [\w./:=@,-]+)*$/.test(command)
     ? command.split(" ")
     : ["/bin/sh", "-c", command];
   try {
     // The command gets its own process group, so that a timeout can kill a whole pipeline.
-    return Bun.spawn(words, { stdin: "ignore", stdout: "pipe", stderr: "pipe", detached: true });
+    return Bun.spawn([...(launcher?.prefix ?? []), ...words], {
+      ...(launcher && { env: launcher.env }),
+      stdin: "ignore",
+      stdout: "pipe",
+      stderr: "pipe",
+      detached: true,
+    });
   } catch (error) {
     throw new EncryptionKeyError(`${flag}: cannot run the command: ${quotable(messageOf(error))}`);
   }
 }
 
-async function outputOf(command: string, flag: string, timeoutMs: number): Promise<Buffer> {
-  const child = spawn(command, flag);
+async function outputOf(child: ReturnType<typeof spawn>, flag: string, timeoutMs: number): Promise<Buffer> {
   const kill = (): void => {
     try {
       process.kill(-child.pid, "SIGKILL");

@@ -6,24 +6,13 @@ import { keelsonVersion } from "../../../src/base/version";
 import { ensureReleased } from "../../tools/released";
 import { isolatedTest } from "../containers/isolation";
 import { gateway } from "../containers/network";
+import { expectRefusal, install } from "./installing";
 import { ensureSiteTools, startSite, type SystemdMachine } from "./site";
 
-const install = "sudo keelson init systemd --install";
 const secure = "--cluster-secret-file cluster.secret --secure";
 const single = `--peers db-1 --cluster-size 1 ${secure}`;
 const ctl = "keelson ctl --cluster-secret-file cluster.secret";
 const greeting = "greeting\nhello\n";
-
-async function expectRefusal(machine: SystemdMachine, command: string, reason: string) {
-  const state = () =>
-    machine.run(`find /etc /var/lib /usr/local/bin -name data -prune -o -printf '%p %C@\\n'; ls -A
-      cat /proc/locks | cut -d: -f2- | grep FLOCK | sort || true`);
-  const before = await state();
-  const { code, error } = await machine.attempt(command);
-  expect(error).toContain(reason);
-  expect(code).not.toBe(0);
-  expect(await state()).toBe(before);
-}
 
 isolatedTest(
   import.meta.path,
@@ -34,7 +23,7 @@ isolatedTest(
     await expectRefusal(machine, `${install} -y`, "no member is running");
     await machine.run(`keelson keygen cluster.secret; keelson keygen master.key; echo from-file > root.password
       echo 'users: [{name: root, passwordFile: root.password}, {name: web, passwordEnv: WEB, roles: [root]}]' > apply.yaml
-      echo '{election-timeout: 1200, wal-dir: raft}' > keelson.yaml; mkdir /srv/backups
+      echo '{election-timeout: 1200, wal-dir: raft}' > keelson.yaml; mkdir /srv/backups; touch /srv/backups/other.tar
       keelson keygen other.secret`);
     const password = `'a "b" $c\\d'`;
     await machine.start(
@@ -46,7 +35,7 @@ isolatedTest(
     await expectRefusal(machine, `${install} -y`, "Not safe to stop db-1");
     await expectRefusal(machine, `${install} --force`, "confirmation required");
     await expectRefusal(machine, `${forced} -- --secure=false`, "--secure");
-    await expectRefusal(machine, `${forced} -- --wal-dir /srv/other`, "but the service would use");
+    await expectRefusal(machine, `${forced} -- --wal-dir other-raft`, "but the service would use");
     await expectRefusal(machine, `${forced} -- --log-outputs member.log`, "could not write to");
     await expectRefusal(machine, `${forced} -- ${single} --data-dir /srv`, "not a Keelson data directory");
     await expectRefusal(machine, `${forced} -- ${single} --data-dir other`, "but the service would use");
@@ -68,7 +57,7 @@ isolatedTest(
       keelson apply -f - --cluster-secret-file cluster.secret`);
     await expectRefusal(machine, forced, "could not write to /srv/backups");
     await machine.untilSucceeds("keelson backup status --cluster-secret-file cluster.secret");
-    await machine.run("chown -R 2379 /srv/backups");
+    await machine.run("chown 2379 /srv/backups");
     const plan = await machine.run(`${forced} --dry-run; [ ! -e /etc/keelson ]`);
     expect(plan).toContain("Move /home/admin/default.keelson to /var/lib/keelson/data");
     expect(plan).toContain("WEB=***");
@@ -108,11 +97,11 @@ isolatedTest(
     expect(await machine.run(forced)).toContain("1. Restart keelson.service");
     expect(machine.log()).not.toMatch(/EROFS|EACCES|EPERM/);
 
-    const failed = await machine.attempt(
+    await expectRefusal(
+      machine,
       `${forced} -- --encryption-key-file= --encryption-key-command 'echo none'`,
+      "invalid key",
     );
-    expect(failed.out + failed.error).toMatch(/keelson.service exited with code|is not ready yet/);
-    expect((await machine.attempt(`${install} -y`)).code).not.toBe(0);
     await machine.run("cp master.key /run/");
     const moveKey = `${forced} -- --encryption-key-command= --encryption-key-file /run/master.key`;
     await expectRefusal(machine, moveKey, "could not read /run/master.key");

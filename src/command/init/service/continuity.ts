@@ -1,24 +1,95 @@
 /** Checks that the service would be the same member, with the same data. */
-import { readdirSync } from "node:fs";
+import { constants, Database } from "bun:sqlite";
+import { existsSync, readdirSync } from "node:fs";
+import { pathToFileURL } from "node:url";
+import type { MasterKeySource } from "../../../base/crypto/master-key-source";
+import { messageOf } from "../../../base/errors";
+import { socketPathOf } from "../../../base/net/socket-url";
+import { RowSum } from "../../../base/row-sum";
+import { hasDatabase } from "../../../bootstrap/previous-data";
 import type { ServerOptions } from "../../../config/server-options";
+import { issuersKind } from "../../../state/auth/auth-table";
+import { backupScheduleKind, scheduleName } from "../../../state/backup-records";
+import { NamedRecords } from "../../../state/database/named-records";
+import { Journal } from "../../../state/database/position";
+import { withKeys } from "../../../state/database/sealer";
+import { SettingsTable } from "../../../state/database/settings-table";
+import { storedKinds } from "../../../state/stored-kinds";
 import { systemDisk } from "../../../storage/disk";
-import { openKeyRingWith } from "../../../storage/encryption/open-ring";
+import { commandMasterKey } from "../../../storage/encryption/command-key";
+import { KeyRing } from "../../../storage/encryption/key-ring";
+import type { MasterKey } from "../../../storage/encryption/master-key";
+import { openMasterKeys } from "../../../storage/encryption/open-ring";
 import { readSecretFile } from "../../../transport/peer/cluster-secret";
+import { databasesIn } from "../../inspect/stored-state";
 import { hasData, located } from "./directories";
+import type { Variables } from "./environment-file";
+import { filesOfIssuers, type Warn } from "./settings";
+import { asService, requireAccess, serviceVariables } from "./system";
 
 /** The default data directories here that contain data. */
 export function dataInWorkingDirectory(): string[] {
   return readdirSync(".", { withFileTypes: true })
     .filter((entry) => entry.name.endsWith(".keelson") && !entry.isFile())
-    .map(({ name }) => located({ dataDirectory: name, walDirectory: undefined }, process.cwd()))
+    .map(({ name }) => located({ dataDirectory: name, walDirectory: undefined }))
     .filter(hasData)
     .map(({ dataDirectory }) => dataDirectory);
 }
 
-/** Throws if the key files do not open the data. As with `--check`, no key command or KMS is called. */
-export async function requireMasterKey({ encryption }: ServerOptions, dataDirectory: string): Promise<void> {
-  if ([encryption.key, encryption.oldKey].every((source) => source === undefined || source.kind === "file"))
-    await openKeyRingWith(encryption, dataDirectory, systemDisk());
+async function masterKeyOf(
+  source: MasterKeySource | undefined,
+  variables: Variables,
+): Promise<MasterKey | undefined> {
+  if (source?.kind === "command") {
+    const launcher = { prefix: asService(), env: { ...serviceVariables, ...variables } };
+    return commandMasterKey(source.value, `${source.flag} (as the user keelson)`, undefined, launcher);
+  }
+  if (source?.kind === "kms" && !source.value.includes("@"))
+    requireAccess("KMS plugin", "write to", socketPathOf(source.value)!);
+  return (await openMasterKeys({ key: source })).masterKey;
+}
+
+/** What the cluster's state refers to outside the data directory. */
+export interface StoredNeeds {
+  readonly destinations: readonly string[];
+  readonly issuerFiles: readonly string[];
+}
+
+/**
+ * Reads the database, which needs neither a running member nor a login. Undefined if that fails. Throws if the service would
+ * not get a master key that opens the data.
+ */
+export async function storedNeedsOf(
+  { encryption }: ServerOptions,
+  directory: string,
+  variables: Variables,
+  warn: Warn,
+): Promise<StoredNeeds | undefined> {
+  const disk = systemDisk();
+  const masterKey = await masterKeyOf(encryption.key, variables);
+  const oldMasterKey = await masterKeyOf(encryption.oldKey, variables);
+  await masterKey?.currentId();
+  if (!hasDatabase(directory, disk)) return { destinations: [], issuerFiles: [] };
+  const { keys } = await KeyRing.open({ directory, disk, masterKey, oldMasterKey });
+  try {
+    const path = databasesIn(directory).at(-1)!;
+    // Otherwise SQLite would create a WAL beside the database of a stopped member.
+    const url = `${pathToFileURL(path).href}?immutable=${!existsSync(`${path}-wal`)}`;
+    using database = new Database(url, constants.SQLITE_OPEN_READONLY | constants.SQLITE_OPEN_URI);
+    database.run("PRAGMA busy_timeout = 5000");
+    const settings = new SettingsTable(new Journal(withKeys(database, keys)), storedKinds);
+    settings.load(new RowSum());
+    const records = new NamedRecords(settings, storedKinds);
+    records.load();
+    return {
+      destinations: records.get(backupScheduleKind, scheduleName)?.value.schedule?.to ?? [],
+      issuerFiles: filesOfIssuers(settings.value(issuersKind).get()?.list ?? []),
+    };
+  } catch (error) {
+    return void warn(
+      `cannot read the backup schedule in ${directory}, so its destinations were not checked: ${messageOf(error)}`,
+    );
+  }
 }
 
 /** Throws if the peers of a running managed member would reject it after the restart. */

@@ -1,88 +1,145 @@
-/** Chooses a place under /etc/keelson for each file that a setting names, unless the service can use the original. */
-import { existsSync, readFileSync, statSync } from "node:fs";
-import { basename, dirname, join, relative } from "node:path";
-import type { ServerOptions } from "../../../config/server-options";
-import type { Variables } from "./environment-file";
-import { fileFlags, mapFiles, type SetupInputs } from "./settings";
-import { hasAccess, isVisibleToService, isWithin, paths, requireAccess } from "./system";
+/** Remembers the original of each copy in /etc/keelson, and keeps the copies up to date. */
+import { hash } from "node:crypto";
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  openSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+} from "node:fs";
+import { dirname } from "node:path";
+import { parseSetupFile } from "../../../service/setup/setup-file";
+import { readVariablesFile, type Variables } from "./environment-file";
+import { filesIn } from "./settings";
+import { installFile, lockInstallation, paths, textIn } from "./system";
 
-/** As in the files of `keelson init systemd DIRECTORY`. */
-const fixedNames: Variables = {
-  KEELSON_CLUSTER_SECRET_FILE: "secrets/cluster-secret",
-  KEELSON_APPLY_FILE: "apply.yaml",
-  KEELSON_CERTS_DIR: "certs",
-};
+const originalBytesMax = 64 * 1024 ** 2;
 
-export interface Copies {
-  /** The given variables, with the paths of the copies. */
-  readonly variables: Variables;
-  /** The source of each copy that does not exist yet. */
-  readonly missing: ReadonlyMap<string, string>;
-  /** All files that the service reads at its start. */
-  readonly inputs: readonly string[];
+export interface CopiedFile {
+  readonly original: string;
+  readonly path: string;
+  /** Of the content that both had last. It shows which of them has changed. */
+  readonly checksum: string;
+  /** The owner of the original. */
+  readonly uid: number;
 }
 
-function staysInPlace(path: string, variable: string): boolean {
-  if (isWithin(paths.configuration, path)) return true;
-  if (variable in fixedNames || !isVisibleToService(path)) return false;
-  // A master key is kept off the disk of the data on purpose.
-  if (variable.startsWith("KEELSON_ENCRYPTION_") && statSync(path).dev !== statSync("/etc").dev) return true;
-  // Another program may renew the file.
-  return hasAccess("read", path);
+/** The file or directory that a setting names. */
+export interface Copy {
+  readonly variable: string;
+  readonly path: string;
+  /** Undefined if release 0.5.0 may have made the copy, which kept no record. */
+  readonly original?: string;
+  readonly files: readonly CopiedFile[];
+  /** For a configuration file, whose copy is part of the environment file: the variables that it has set. */
+  readonly settings?: readonly string[];
 }
 
-/** `installed` has the variables that stay as they are. Throws if the service could not read a file. */
-export function planCopies(
-  given: Variables,
-  installed: Variables,
-  options: ServerOptions,
-  setup: SetupInputs,
-): Copies {
-  const sources = new Map<string, string>();
-  const inPlace = new Map(setup.issuerFiles.map((path) => [path, "KEELSON_APPLY_FILE"]));
+export const checksumOf = (content: string | Uint8Array): string => hash("sha256", content);
+export const readCopies = (): Copy[] => JSON.parse(textIn(paths.copies) ?? "[]") as Copy[];
 
-  function place(path: string, variable: string, target: string): string {
-    const add = (from: string, to: string): unknown =>
-      from === to ? inPlace.set(from, variable) : sources.set(to, from);
-    if (variable === "KEELSON_CERTS_DIR") {
-      // Only this member's files. The directory may also have the keys of the CAs.
-      for (const flag of fileFlags.filter((one) => options.settingOrigins[one] === variable)) {
-        const file = options.effectiveFlags[flag]!;
-        add(file, join(target, relative(path, file)));
-      }
-    } else add(path, target);
-    if (variable === "KEELSON_APPLY_FILE") {
-      // The setup file is copied unchanged, because the members compare theirs.
-      const text = readFileSync(path, "utf8");
-      for (const file of setup.passwordFiles) {
-        const copy = text.includes(file) ? file : join(dirname(target), relative(dirname(path), file));
-        if (copy !== file && !isWithin(paths.configuration, copy))
-          throw new Error(
-            `${path} refers to ${file}; move that file into ${dirname(path)}, or use its absolute path`,
-          );
-        add(file, copy);
-      }
+/** The copy may be the only one of a key that data or peers still need. */
+export const isNeverReplaced = (variable: string): boolean =>
+  /^KEELSON_(?:ENCRYPTION_|CLUSTER_SECRET_|RESTORE_IDENTITY_)/.test(variable);
+
+/** A certificate and its key are one group. */
+export const groupOf = (variable: string): string => variable.replace(/_KEY(?=(?:_FILE)?$)/, "_CERT");
+
+export const isInUse = ({ variable, path, settings }: Copy, variables: Variables): boolean =>
+  settings !== undefined || filesIn(variables).some((one) => one.variable === variable && one.path === path);
+
+export const isUnedited = ({ path, checksum }: CopiedFile): boolean =>
+  existsSync(path) && checksumOf(readFileSync(path)) === checksum;
+
+function isControlledByRoot(directory: string): boolean {
+  const { uid, mode } = statSync(directory);
+  return uid === 0 && (mode & 0o022) === 0 && (directory === "/" || isControlledByRoot(dirname(directory)));
+}
+
+/**
+ * Undefined if the original is unchanged or deleted. Root reads it unattended, so this throws if another user has reused
+ * its name, or has replaced it with a link to a file that only root can read.
+ */
+function newContentOf({ original, checksum, uid }: CopiedFile): Buffer | undefined {
+  if (statSync(original, { throwIfNoEntry: false }) === undefined) return undefined;
+  const descriptor = openSync(original, constants.O_RDONLY | constants.O_NONBLOCK);
+  try {
+    const stats = fstatSync(descriptor);
+    if (!stats.isFile() || stats.size > originalBytesMax) throw new Error(`${original} is not a small file`);
+    const content = readFileSync(descriptor);
+    if (checksumOf(content) === checksum) return undefined;
+    const isOwners =
+      stats.uid === 0 ? readlinkSync(`/proc/self/fd/${descriptor}`) === original : stats.uid === uid;
+    if (isOwners || isControlledByRoot(dirname(original))) return content;
+    throw new Error(`${original} has another owner`);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+interface Change {
+  readonly file: CopiedFile;
+  readonly content: Buffer;
+}
+
+/** The files whose original has changed. Undefined if only an operator can decide to take them. */
+export function changesOf({ variable, files }: Copy): Change[] | undefined {
+  try {
+    const changes = files.flatMap((file) => {
+      const content = newContentOf(file);
+      return content === undefined ? [] : [{ file, content }];
+    });
+    const isAllowed = (change: Change): boolean =>
+      isApplied(change) || (!isNeverReplaced(variable) && isUnedited(change.file));
+    return changes.every(isAllowed) ? changes : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+const isApplied = ({ file, content }: Change): boolean => content.equals(readFileSync(file.path));
+
+/**
+ * `keelson-copies.service` runs this as root, before each start of the member and once a minute. The member's status
+ * shows the originals that it lists as outdated.
+ */
+export function refreshCopies(lock = lockInstallation()): void {
+  const environment = readVariablesFile(textIn(paths.environment) ?? "", paths.environment);
+  const checksums = new Map<CopiedFile, string>();
+  function refresh(group: readonly Copy[]): void {
+    const found = group.map(changesOf);
+    const changes = found.flatMap((some) => some ?? []);
+    const pending = changes.filter((change) => !isApplied(change));
+    if (found.includes(undefined) || (pending.length > 0 && lock === undefined))
+      throw new Error("not updated");
+    // It may name a new password file, which has no copy.
+    const setup = pending.find(({ file }) => file.path === environment["KEELSON_APPLY_FILE"]);
+    if (setup) parseSetupFile(setup.content, { name: "", directory: dirname(setup.file.path), environment });
+    for (const { file, content } of pending) installFile(file.path, content);
+    for (const { file, content } of changes) checksums.set(file, checksumOf(content));
+  }
+  const copies = readCopies();
+  const used = copies.filter((copy) => isInUse(copy, environment));
+  const outdated: string[] = [];
+  for (const group of Map.groupBy(used, ({ variable }) => groupOf(variable)).values()) {
+    try {
+      refresh(group);
+    } catch {
+      outdated.push(...group.flatMap(({ original }) => original ?? []));
     }
-    return target;
   }
-
-  mapFiles(installed, (path, variable) => (variable in given ? path : place(path, variable, path)));
-  const variables = mapFiles(given, (path, variable) => {
-    if (staysInPlace(path, variable)) return place(path, variable, path);
-    let target = join(paths.configuration, fixedNames[variable] ?? `secrets/${basename(path)}`);
-    while ((sources.get(target) ?? path) !== path) target += "-2";
-    return place(path, variable, target);
+  installFile(paths.outdatedCopies, outdated.join(", "));
+  if (lock === undefined || checksums.size === 0) return;
+  const updated = (file: CopiedFile): CopiedFile => ({
+    ...file,
+    checksum: checksums.get(file) ?? file.checksum,
   });
-  for (const [path, variable] of inPlace) requireAccess(variable, "read", path);
-  const missing = new Map<string, string>();
-  for (const [target, source] of sources) {
-    const content = readFileSync(source);
-    if (!existsSync(target)) missing.set(target, source);
-    // It may be the only copy of a key, or a secret that has been rotated since.
-    else if (!content.equals(readFileSync(target)))
-      throw new Error(
-        `${source} differs from the installed ${target}; omit its flag, or update the installed file first`,
-      );
-  }
-  return { variables, missing, inputs: [...inPlace.keys(), ...sources.keys()] };
+  installFile(
+    paths.copies,
+    JSON.stringify(copies.map((copy) => ({ ...copy, files: copy.files.map(updated) }))),
+    0o600,
+  );
 }

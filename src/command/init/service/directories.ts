@@ -1,20 +1,22 @@
-/** Decides where the service keeps the member's data, and which other directories it may write to. */
-import { existsSync, realpathSync, statSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
-import { socketPathOf } from "../../../base/net/socket-url";
+/** Decides where the service keeps the member's data. */
+import { existsSync, readlinkSync, statSync } from "node:fs";
+import { dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { bytesOf, written } from "../../../base/text/format";
-import { hasOwnData } from "../../../bootstrap/previous-data";
-import { logStreams } from "../../../config/flags";
-import { auditFileOf, type ServerOptions } from "../../../config/server-options";
+import { hasDatabase, hasOwnData } from "../../../bootstrap/previous-data";
+import type { ServerOptions } from "../../../config/server-options";
 import { systemDisk } from "../../../storage/disk";
 import { lockFileName } from "../../../storage/lock";
+import { logExists } from "../../../storage/wal/open-log";
 import type { Move } from "./move-directory";
-import { isVisibleToService, isWithin, paths, requireAccess, run } from "./system";
+import { type Contents, contentsOf, requireUsable } from "./ownership";
+import { isVisibleToService, isWithin, paths, realPathOf, requireAccess, run } from "./system";
 
 export type Directories = Pick<ServerOptions, "dataDirectory" | "walDirectory">;
 
 const disk = systemDisk();
 const isEmpty = (path: string): boolean => disk.list(path).every((name) => name === "lost+found");
+const isUsed = (path: string): boolean =>
+  hasDatabase(path, disk) || logExists(path, disk) || logExists(join(path, "log"), disk);
 const nearestExisting = (path: string): string => (existsSync(path) ? path : nearestExisting(dirname(path)));
 
 export const hasData = (directories: Directories): boolean => hasOwnData(directories, disk);
@@ -23,50 +25,81 @@ export const listOf = ({ dataDirectory, walDirectory }: Directories): string[] =
   walDirectory === undefined ? [dataDirectory] : [dataDirectory, walDirectory];
 
 /** Resolves relative paths and symbolic links. */
-export function located({ dataDirectory, walDirectory }: Directories, workingDirectory: string): Directories {
-  const real = (given: string): string => {
-    const path = resolve(workingDirectory, given);
-    return existsSync(path) ? realpathSync(path) : path;
-  };
+export function located({ dataDirectory, walDirectory }: Directories, workingDirectory = "."): Directories {
+  const real = (given: string): string => realPathOf(resolve(workingDirectory, given));
   return { dataDirectory: real(dataDirectory), walDirectory: walDirectory && real(walDirectory) };
 }
 
-/** A directory that the service can reach stays where it is, because it may be on a disk that was chosen for it. */
-export function targetsOf(given: Directories, present: Directories): Directories {
-  const targetOf = (path: string, real: string, name: string): string => {
-    if (isVisibleToService(path)) return resolve(path);
-    const isLink = real !== resolve(path);
-    return isLink && isVisibleToService(real) ? real : join(paths.state, name);
-  };
-  const dataDirectory = targetOf(given.dataDirectory, present.dataDirectory, "data");
-  if (present.walDirectory === undefined) return { dataDirectory, walDirectory: undefined };
-  if (isWithin(present.dataDirectory, present.walDirectory))
-    return {
-      dataDirectory,
-      walDirectory: join(dataDirectory, relative(present.dataDirectory, present.walDirectory)),
-    };
-  return { dataDirectory, walDirectory: targetOf(given.walDirectory!, present.walDirectory, "wal") };
+export interface Layout {
+  /** Where the data is, without links. */
+  readonly present: Directories;
+  /** What the service's settings name. */
+  readonly targets: Directories;
+  readonly contents: readonly Contents[];
 }
 
-/** Throws if a directory must not be moved, or be given to the service's user. `keptPaths` must stay as they are. */
-export function planMoves(present: Directories, targets: Directories, keptPaths: readonly string[]): Move[] {
-  const isUsed = hasData(present);
-  return listOf(present).flatMap((from, at): Move[] => {
-    const to = listOf(located(targets, "/"))[at]!;
-    if (at > 0 && isWithin(present.dataDirectory, from)) return [];
-    if (!isUsed && !isEmpty(from) && !existsSync(join(from, lockFileName)))
-      throw new Error(`${from} is not empty, and is not a Keelson data directory`);
-    if (from === to) {
-      if (!isWithin(paths.state, to)) requireAccess(to, "enter", nearestExisting(dirname(to)));
-      return [];
-    }
+/**
+ * A directory that the service can reach stays where it is, because it may be on a disk that was chosen for it. If such a
+ * directory is empty, it gets the data in `movable`.
+ */
+export function planLayout(given: Directories, movable: Directories | undefined): Layout {
+  const place = (path: string, fallback: string, earlier: string | undefined): [string, string] => {
+    const real = realPathOf(path);
+    const chosen = [path, ...(real === resolve(path) ? [] : [real])].find(isVisibleToService);
+    const target = resolve(chosen ?? fallback);
+    const candidates = [real, realPathOf(target), ...(chosen && earlier && isEmpty(real) ? [earlier] : [])];
     // A start that failed because the service has the ports leaves a directory without data.
-    if (isEmpty(from) || (!isUsed && !isEmpty(to))) return [];
-    const kept = keptPaths.find((path) => isWithin(from, path));
-    if (kept !== undefined) throw new Error(`cannot move ${from}, because it contains ${kept}`);
-    checkMove({ from, to });
-    return [{ from, to }];
+    const isLeftover = isEmpty(real) || (existsSync(join(real, lockFileName)) && !isEmpty(target));
+    return [candidates.find(isUsed) ?? (isLeftover ? candidates[1]! : real), target];
+  };
+  const data = place(given.dataDirectory, join(paths.state, "data"), movable?.dataDirectory);
+  const asked = located(given);
+  let wal: readonly (string | undefined)[] = [];
+  if (asked.walDirectory !== undefined) {
+    const parent = [asked.dataDirectory, data[0]].find((path) => isWithin(path, asked.walDirectory!));
+    wal = parent
+      ? data.map((path) => join(path, relative(parent, asked.walDirectory!)))
+      : place(given.walDirectory!, join(paths.state, "wal"), movable?.walDirectory);
+  }
+  const present = { dataDirectory: data[0], walDirectory: wal[0] };
+  const contents = listOf(present).flatMap((path) => contentsOf(path, listOf(present)));
+  return { present, targets: { dataDirectory: data[1], walDirectory: wal[1] }, contents };
+}
+
+/** Throws if a directory must not be moved, or if the service could not use it. */
+export function planMoves({ present, targets, contents }: Layout): Move[] {
+  const destinations = listOf(located(targets));
+  const moves = listOf(present).flatMap((from, at): Move[] => {
+    if (at > 0 && isWithin(present.dataDirectory, from)) return [];
+    if (!isUsed(from) && !isEmpty(from) && !existsSync(join(from, lockFileName)))
+      throw new Error(`${from} is not empty, and is not a Keelson data directory`);
+    return from === destinations[at] ? [] : [{ from, to: destinations[at]! }];
   });
+  const linked = contents.flatMap(({ directory, link }) => (link === undefined ? [] : directory));
+  for (const path of new Set([...listOf(targets), ...destinations, ...linked])) {
+    if (isWithin("/dev/shm", path))
+      throw new Error(
+        `systemd may delete ${path} whenever the service stops, because it is in /dev/shm; use another file system`,
+      );
+    if (!isVisibleToService(path)) requireAccess("linked directory", "write to", path);
+    if (![paths.state, ...destinations, ...listOf(targets)].some((own) => isWithin(own, dirname(path))))
+      requireAccess(path, "enter", nearestExisting(dirname(path)));
+  }
+  for (const one of contents) {
+    const { foreign, link } = one;
+    // A relative link would lead elsewhere afterwards.
+    const pinned = [...foreign, process.cwd(), ...(link && !isAbsolute(readlinkSync(link)) ? [link] : [])];
+    for (const { from } of moves) {
+      const path = pinned.find((file) => isWithin(from, file));
+      if (path !== undefined)
+        throw new Error(
+          `cannot move ${from}, because it contains ${path}; ${path === link ? "make that link absolute" : "move that elsewhere"} first`,
+        );
+    }
+    requireUsable(one);
+  }
+  for (const move of moves) checkMove(move);
+  return moves;
 }
 
 function checkMove({ from, to }: Move): void {
@@ -75,41 +108,19 @@ function checkMove({ from, to }: Move): void {
   };
   for (const path of [from, to]) {
     if (existsSync(path) && statSync(path).dev !== statSync(dirname(path)).dev)
-      refuse(`${path} is a mount point; mount that disk at ${paths.state} instead`);
+      refuse(
+        `${path} is a mount point; ${path === to ? "use a subdirectory" : `mount that disk at ${paths.state}`} instead`,
+      );
   }
   if (disk.list(to).length > 0) refuse("both contain data; move away the one that you do not need");
-  for (const path of [`${from}.copied`, `${to}.copy`])
+  for (const path of [`${from}.copied`, `${to}.copy`, `${from}.copy`, `${to}.copied`])
     if (existsSync(path)) refuse(`${path} exists; move it away`);
   const parent = nearestExisting(to);
   if (statSync(parent).dev === statSync(from).dev) return;
   // du fails if the running member deletes a file meanwhile.
   const sizeBytes = Number.parseInt(run("sh", "-c", 'du -sb "$0" || true', from), 10);
   if (disk.freeBytes(parent) < sizeBytes)
-    refuse(`${parent} needs ${written(bytesOf(sizeBytes))} of free space`);
-}
-
-/** The directories besides the data that the member writes to. Throws if the service could not use one of its paths. */
-export function outputDirectoriesOf(options: ServerOptions, backupDestinations: readonly string[]): string[] {
-  const { auditLog, logOutputs, backupSchedule, restoreFrom, preventEmptyStart, effectiveFlags } = options;
-  const isLocal = (destination: string): boolean => !destination.includes("://");
-  for (const path of [restoreFrom?.destination ?? [], preventEmptyStart].flat().filter(isLocal))
-    requireAccess("restore source", "read", path);
-  const kms = effectiveFlags["encryption-kms-endpoint"];
-  if (kms !== undefined && !kms.includes("@"))
-    requireAccess("KMS plugin", "write to", socketPathOf(kms) ?? kms);
-
-  const scheduled = typeof backupSchedule === "object" ? backupSchedule.to : [];
-  const backups = [...backupDestinations, ...scheduled].filter(isLocal);
-  for (const path of backups) requireAccess("backup destination", "write to", path);
-  const files = [
-    ...logOutputs.filter((output) => !logStreams.has(output)),
-    ...(auditLog === "default" || auditFileOf(options) === undefined ? [] : [auditLog]),
-    ...options.listenClientEndpoints.flatMap(({ url }) => socketPathOf(url) ?? []),
-  ];
-  for (const file of files) {
-    requireAccess(file, "write to", dirname(file));
-    if (statSync(file, { throwIfNoEntry: false })?.isFile() === true)
-      requireAccess("log file", "write to", file);
-  }
-  return [...backups, ...files.map((file) => dirname(file))];
+    refuse(
+      `${parent} needs ${written(bytesOf(sizeBytes))} of free space; to use another disk, pass --data-dir after "--"`,
+    );
 }

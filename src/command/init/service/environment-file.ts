@@ -28,3 +28,15 @@ export function withVariable(text: string, name: string, value: string): string 
   const present = new RegExp(`^[ \\t]*${name}[ \\t]*=[^\\n]*\\n`, "gm");
   return present.test(lines) ? lines.replaceAll(present, () => line) : lines + line;
 }
+
+/** Edits the file so that it sets exactly these variables. */
+export function withVariables(text: string, variables: Variables): string {
+  const before = readVariablesFile(text, "keelson.env");
+  return (
+    Object.keys({ ...before, ...variables })
+      .filter((name) => (variables[name] ?? "") !== (before[name] ?? ""))
+      .reduce((edited, name) => withVariable(edited, name, variables[name] ?? ""), text)
+      // Before version 254, systemd continues a comment that ends in a backslash on the next line.
+      .replaceAll(/^[ \t]*[#;].*\\\n(?=[ \t]*\w)/gm, "$&\n")
+  );
+}

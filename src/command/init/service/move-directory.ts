@@ -4,6 +4,7 @@ import { open } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { systemDisk } from "../../../storage/disk";
 import { lockDirectory } from "../../../storage/lock";
+import { run } from "./system";
 
 export interface Move {
   readonly from: string;
@@ -29,21 +30,32 @@ export async function moveDirectory({ from, to }: Move, rename = renameDurably):
       rename(from, to);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EXDEV") throw error;
-      rmSync(copy, { recursive: true, force: true });
+      settleMove({ from, to });
       await copyDurably(from, copy);
       rename(from, original);
     } finally {
       lock.release();
     }
   }
-  if (existsSync(original) && existsSync(copy)) rename(copy, to);
+  settleMove({ from, to }, rename);
   if (systemDisk().list(to).length === 0) throw new Error(`neither ${from} nor ${to} has the member's data`);
-  rmSync(original, { recursive: true, force: true });
+}
+
+/** Finishes a move whose copy is complete, and deletes an incomplete copy. The data is then in one of the two places. */
+export function settleMove({ from, to }: Move, rename = renameDurably): void {
+  const [copy, original] = [`${to}.copy`, `${from}.copied`];
+  if (existsSync(original) && existsSync(copy)) rename(copy, to);
+  // The lock waits for the `cp` of a killed run.
+  else if (systemDisk().list(from).length > 0 && existsSync(dirname(to)))
+    run("flock", dirname(to), "rm", "-rf", copy);
+  if (systemDisk().list(to).length > 0) rmSync(original, { recursive: true, force: true });
 }
 
 async function copyDurably(from: string, to: string): Promise<void> {
   // The log's space is allocated in advance, and must not become a hole.
-  const child = Bun.spawn(["cp", "-a", "--sparse=never", from, to], { stderr: "pipe" });
+  const child = Bun.spawn(["flock", "--no-fork", dirname(to), "cp", "-a", "--sparse=never", from, to], {
+    stderr: "pipe",
+  });
   const [code, errors] = await Promise.all([child.exited, child.stderr.text()]);
   if (code !== 0) throw new Error(`cannot copy ${from} to ${to}: ${errors.trim()}`);
   const entries = readdirSync(to, { recursive: true, withFileTypes: true })

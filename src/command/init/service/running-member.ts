@@ -1,33 +1,30 @@
 /** The member that runs on this machine, as the service or from a terminal. */
-import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { readFileSync, readlinkSync } from "node:fs";
 import { createServer } from "node:net";
-import { join, resolve } from "node:path";
 import { readRandomSecrets } from "../../../base/crypto/random-secrets";
 import { connectionProblem } from "../../../client/connection-problem";
 import { fetchMember } from "../../../client/direct-fetch";
 import type { ClientOptions } from "../../../client/grpc-client";
-import type { ServerOptions } from "../../../config/server-options";
-import { isLocked, lockFileName } from "../../../storage/lock";
+import type { Endpoint, ServerOptions } from "../../../config/server-options";
 import { readSecretFile } from "../../../transport/peer/cluster-secret";
 import { askCause } from "../../../transport/peer/sealed-cause";
 import { endpointOf, tlsToItself } from "../../health";
 import { Remote } from "../../inspect/remote";
 import { askSafeToStop } from "../../inspect/safe-to-stop";
-import { isSameFile, readServerProcess } from "../../running-server";
+import { readServerProcess } from "../../running-server";
 import { readTokenFile } from "../../token-file";
 import type { Variables } from "./environment-file";
-import { optionsOf, variablesOf } from "./settings";
+import { givenBy, optionsOf } from "./settings";
+import { unitProperty } from "./system";
 
 const timeoutMs = 10_000;
 /** The member of the previous machine may have restarted a moment ago. */
 const stopCheckAttempts = 4;
 
-export interface RunningMember {
+export interface RunningMember extends ReturnType<typeof givenBy> {
   readonly pid: number;
   readonly workingDirectory: string;
   readonly environment: Variables;
-  /** Its settings, wherever they came from. */
-  readonly variables: Variables;
   readonly options: ServerOptions;
 }
 
@@ -37,35 +34,24 @@ export function readMember(pid: number): RunningMember {
   // Its configuration file may have a relative path.
   process.chdir(workingDirectory);
   try {
-    const variables = variablesOf(argv, environment);
-    return { pid, workingDirectory, environment, variables, options: optionsOf(variables) };
+    const given = givenBy(argv, environment);
+    return { ...given, pid, workingDirectory, environment, options: optionsOf(given.variables) };
   } finally {
     process.chdir(own);
   }
 }
 
-/** The member that uses this data directory, if any. Throws if this command must not stop it. */
-export function memberIn(directory: string): RunningMember | undefined {
-  if (!isLocked(directory)) return undefined;
-  const lock = join(directory, lockFileName);
-  const pid = Number.parseInt(readFileSync(lock, "utf8"), 10);
-  // The id of a process in a container belongs to an unrelated process here.
-  const descriptors = `/proc/${pid}/fd`;
-  if (
-    !existsSync(descriptors) ||
-    !readdirSync(descriptors).some((fd) => isSameFile(join(descriptors, fd), lock))
-  )
-    throw new Error(`${resolve(directory)} is in use by an unknown process; stop it first`);
-  if (/\/bun(?:\.exe)?$/.test(readlinkSync(`/proc/${pid}/exe`)))
-    throw new Error(
-      `process ${pid} runs Keelson from its sources; stop it first, and pass its flags after "--"`,
-    );
-  const member = readMember(pid);
-  if (member.environment["SYSTEMD_EXEC_PID"] === String(pid))
-    throw new Error(
-      `process ${pid} belongs to another unit, which would restart it; stop and disable that unit first`,
-    );
-  return member;
+/** Undefined unless the service runs. */
+export function readService(): RunningMember | undefined {
+  const pid = Number(unitProperty("MainPID"));
+  try {
+    // systemd sets the id before the process has become Keelson.
+    return pid > 0 && !readlinkSync(`/proc/${pid}/exe`).includes("/systemd/") ? readMember(pid) : undefined;
+  } catch (error) {
+    if (unitProperty("SubState") === "running") throw error;
+    // It is failing to start.
+    return undefined;
+  }
 }
 
 /** For a cluster with authentication, but without `--secure`. */
@@ -101,21 +87,9 @@ export async function stopProblemOf(
   }
 }
 
-/** The destinations of the cluster's backup schedule. Undefined if the member does not return it. */
-export async function backupDestinationsOf(
-  { options }: RunningMember,
-  credentials: Credentials,
-): Promise<readonly string[] | undefined> {
-  const remote = remoteOf(options, credentials);
-  const asked = remote
-    .clientOf(remote.options.endpoints[0]!)
-    .request<{ to: string[] }>("GET", "/backups/schedule");
-  const response = await asked.catch(() => undefined);
-  return response?.status === 404 ? [] : response?.body?.to;
-}
-
 export interface Readiness {
-  readonly state: "in sync" | "waiting" | "unreachable";
+  /** A member is blocked if it waits for something on its own machine. */
+  readonly state: "in sync" | "waiting" | "blocked" | "unreachable";
   readonly reason: string;
 }
 
@@ -129,13 +103,14 @@ export async function readinessOf(options: ServerOptions): Promise<Readiness> {
     const secretFile = options.managed?.secretFile;
     const secrets = secretFile === undefined ? [] : readSecretFile(secretFile, false).keys;
     const client = new Remote({ endpoints: [endpoint], tls: tlsToItself(options) }, timeoutMs, true);
-    return { state: "waiting", reason: (await askCause(client.clientOf(endpoint), secrets)) ?? reason };
+    const state = /^(?:configuration|disk|master-key):/.test(reason) ? "blocked" : "waiting";
+    return { state, reason: (await askCause(client.clientOf(endpoint), secrets)) ?? reason };
   } catch (error) {
     return { state: "unreachable", reason: connectionProblem(error, endpoint) };
   }
 }
 
-const listenersOf = (options: ServerOptions) => [
+export const listenersOf = (options: ServerOptions): Endpoint[] => [
   ...options.listenClientEndpoints,
   ...options.listenClientHttpEndpoints,
   ...options.listenPeerEndpoints,

@@ -1,29 +1,47 @@
 /** Turns server flags, and the settings of a running member, into variables for the service. */
+import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { BadUsage } from "../../../config/bad-usage";
-import { flagNames } from "../../../config/flags";
+import { openConfigFile } from "../../../config/config-file";
+import { flagNames, logStreams } from "../../../config/flags";
 import { parseCommandLine, settingsOf } from "../../../config/parse";
 import type { ServerOptions } from "../../../config/server-options";
+import { isUrl } from "../../../destination/destination";
 import { openApplyFile } from "../../../service/setup/setup-file";
 import type { Variables } from "./environment-file";
 
 export const variableOf = (flag: string): string => `KEELSON_${flag.toUpperCase().replaceAll("-", "_")}`;
 
-/** The flags that name one file to read. That of `--restore-from-file` need not exist. */
-export const fileFlags = flagNames.filter((name) =>
-  /(?<!restore-from)-file$|^(?:cacert|cert|key)$/.test(name),
-);
+/** Empty if the variable is not a setting. */
+export const flagOf = (variable: string): string =>
+  /^KEELSON_(.*)/.exec(variable)?.[1]!.toLowerCase().replaceAll("_", "-") ?? "";
+
+export type Warn = (warning: string) => void;
+
+/** The flags that name one file to read. */
+export const fileFlags = flagNames.filter((name) => /-file$|^(?:cacert|cert|key)$/.test(name));
+/** The flags that may list paths, besides URLs and the names of streams. */
+const pathListFlags = new Set([
+  "backup-to",
+  "restore-from",
+  "prevent-empty-start",
+  "log-outputs",
+  "audit-log",
+]);
 
 const fileVariables = new Set([
   ...fileFlags.map(variableOf),
   "KEELSON_CERTS_DIR",
   "AWS_CA_BUNDLE",
   "AWS_CONFIG_FILE",
+  "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
   "AWS_SHARED_CREDENTIALS_FILE",
+  "AWS_WEB_IDENTITY_TOKEN_FILE",
+  "SSL_CERT_FILE",
 ]);
 
 /** Variables that a member reads besides its settings. */
-const otherVariables = /^(?:AWS_|OIDC_|SSL_CERT_|(?:https?|no)_proxy$)/i;
+export const otherVariables = /^(?:AWS_|OIDC_|SSL_CERT_|(?:https?|no)_proxy$)/i;
 
 /** Replaces the paths of the files that the variables name. */
 export function mapFiles(variables: Variables, map: (path: string, variable: string) => string): Variables {
@@ -36,30 +54,86 @@ export function mapFiles(variables: Variables, map: (path: string, variable: str
   );
 }
 
-export function optionsOf(variables: Variables): ServerOptions {
+export interface NamedFile {
+  readonly variable: string;
+  readonly path: string;
+}
+
+export function filesIn(variables: Variables): NamedFile[] {
+  const files: NamedFile[] = [];
+  mapFiles(variables, (path, variable) => {
+    files.push({ variable, path });
+    return path;
+  });
+  return files;
+}
+
+export const without = (variables: Variables, isDropped: (name: string) => boolean): Variables =>
+  Object.fromEntries(Object.entries(variables).filter(([name]) => !isDropped(name)));
+
+export function optionsOf(variables: Variables, warn?: Warn): ServerOptions {
   const parsed = parseCommandLine([], variables);
-  if (parsed.kind === "server") return parsed.options;
+  if (parsed.kind === "server") {
+    for (const warning of parsed.warnings) warn?.(warning);
+    return parsed.options;
+  }
   throw new BadUsage(
     parsed.kind === "refused" ? parsed.line.replace(/^keelson: /, "") : "expected server flags",
   );
 }
 
-/** Files get absolute paths, but data directories stay as they were given. */
-export function variablesOf(argv: readonly string[], environment: Variables = {}): Variables {
-  const entries = [...settingsOf(argv, environment).byFlag].map(([flag, { text }]) => [
+export interface Given {
+  readonly variables: Variables;
+  /** With the variables that it sets, except for the directories. */
+  readonly configFile: { readonly path: string; readonly settings: readonly string[] } | undefined;
+}
+
+/** All paths become absolute, except for those of the data directories. */
+export function givenBy(
+  argv: readonly string[],
+  environment: Variables = {},
+): Given & { readonly warnings: readonly string[] } {
+  const { settings, configFile } = settingsOf(argv, environment);
+  const absolute = (item: string): string =>
+    item === "" || item === "off" || logStreams.has(item) || isUrl(item) ? item : resolve(item);
+  const entries = [...settings.byFlag].map(([flag, { text }]) => [
     variableOf(flag),
-    text,
+    pathListFlags.has(flag)
+      ? text
+          .split(",")
+          .map((item) => absolute(item.trim()))
+          .join()
+      : text,
   ]);
   const others = Object.entries(environment).filter(([name]) => otherVariables.test(name));
-  return mapFiles(Object.fromEntries([...entries, ...others]) as Variables, (path) => resolve(path));
+  const variables = mapFiles(Object.fromEntries([...entries, ...others]) as Variables, (path) =>
+    resolve(path),
+  );
+  const { warnings } = settings;
+  if (configFile === undefined || !statSync(configFile.text).isFile())
+    return { variables, warnings, configFile: undefined };
+  const inFile = [...openConfigFile(configFile).byFlag.keys()].filter(
+    (flag) => !/^(?:data|wal)-dir$/.test(flag),
+  );
+  return {
+    variables,
+    warnings,
+    configFile: { path: resolve(configFile.text), settings: inFile.map(variableOf) },
+  };
 }
 
 export interface SetupInputs {
-  readonly passwordFiles: readonly string[];
+  /** These must stay beside the setup file. */
+  readonly relativeFiles: readonly string[];
+  readonly absoluteFiles: readonly string[];
   readonly passwordVariables: Variables;
-  readonly issuerFiles: readonly string[];
-  readonly backupDestinations: readonly string[];
+  readonly backupDestinations: readonly string[] | undefined;
 }
+
+export const filesOfIssuers = (
+  issuers: readonly Partial<Record<"clientSecretFile" | "caFile" | "bearerTokenFile", string | undefined>>[],
+): string[] =>
+  issuers.flatMap((one) => [one.clientSecretFile ?? [], one.caFile ?? [], one.bearerTokenFile ?? []].flat());
 
 /** What the file of `--apply-file` refers to. */
 export function setupInputsOf(options: ServerOptions, environment: Variables): SetupInputs {
@@ -69,8 +143,14 @@ export function setupInputsOf(options: ServerOptions, environment: Variables): S
     get: (all, name: string) => (passwordVariables[name] = all[name]!),
   });
   const setup = openApplyFile(options, recording, { beforeRead: (path) => passwordFiles.push(path) });
-  const issuerFiles = (setup?.issuers ?? [])
-    .flatMap((issuer) => [issuer.clientSecretFile, issuer.caFile, issuer.bearerTokenFile])
-    .filter((path) => path !== undefined);
-  return { passwordFiles, passwordVariables, issuerFiles, backupDestinations: setup?.backup?.to ?? [] };
+  const text = setup === undefined ? "" : readFileSync(options.applyFile!, "utf8");
+  return {
+    relativeFiles: passwordFiles.filter((path) => !text.includes(path)),
+    absoluteFiles: [
+      ...passwordFiles.filter((path) => text.includes(path)),
+      ...filesOfIssuers(setup?.issuers ?? []),
+    ],
+    passwordVariables,
+    backupDestinations: setup?.backup?.to,
+  };
 }

@@ -1,5 +1,8 @@
-/** The changes that turn what `survey.ts` found into a running service. Each can be repeated after an interruption. */
-import { chownSync, existsSync, lstatSync, readFileSync, rmSync, statSync } from "node:fs";
+/**
+ * The changes that turn what `survey.ts` found into a running service. Each can be repeated after an interruption, and
+ * undone after a failure.
+ */
+import { existsSync, lchownSync, lstatSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { keelsonVersion } from "../../../base/version";
 import { isFlagName } from "../../../config/flags";
@@ -8,108 +11,157 @@ import { secrecyOf } from "../../../config/settings";
 import { deploymentFiles } from "../../../deploy/files";
 import { systemDisk } from "../../../storage/disk";
 import { lockFileName } from "../../../storage/lock";
-import { makeReadableDirectory, writeWholeFile } from "../directory";
-import { listOf } from "./directories";
+import { makeReadableDirectory } from "../directory";
+import { listOf, located } from "./directories";
 import { readVariablesFile } from "./environment-file";
-import { moveDirectory } from "./move-directory";
-import { type Survey, textIn, type Unfinished } from "./survey";
-import { hasServiceUser, isWithin, paths, run, serviceIds, unitProperty } from "./system";
-
-const stopTimeoutMs = 60_000;
+import { moveDirectory, settleMove } from "./move-directory";
+import { handOver, handOverData, isShared, type OnUndo } from "./ownership";
+import { flagOf, type Warn } from "./settings";
+import type { Survey } from "./survey";
+import { hasServiceUser, installFile, paths, run, textIn, unitProperty } from "./system";
+import { stopProcess } from "./terminal-member";
+import { forget, remember } from "./unfinished";
+import { unitFilesOf } from "./unit-files";
 
 export interface Step {
   readonly text: string;
-  run(): unknown;
+  run(onUndo: OnUndo): unknown;
 }
 
 export interface Plan {
   readonly steps: readonly Step[];
   readonly stopsMember: boolean;
-  readonly warnings: readonly string[];
 }
 
-const stepIf = (isNeeded: boolean, text: string, action: () => unknown): Step[] =>
+const stepIf = (isNeeded: boolean, text: string, action: Step["run"]): Step[] =>
   isNeeded ? [{ text, run: action }] : [];
 
-/** A private file is readable by the service's group. */
-function install(path: string, content: string | Uint8Array, mode = 0o640): void {
-  writeWholeFile(path, content, mode, mode === 0o640 ? serviceIds().gid : undefined);
-  for (let parent = dirname(path); parent !== "/"; parent = dirname(parent))
-    systemDisk().syncDirectory(parent);
+/** An undo keeps a new file if `keepsNew` is set. */
+function replace(
+  path: string,
+  content: string | Uint8Array,
+  mode: number,
+  onUndo: OnUndo,
+  keepsNew = false,
+): void {
+  const before = existsSync(path) ? { content: readFileSync(path), stats: statSync(path) } : undefined;
+  installFile(path, content, mode);
+  onUndo(() => {
+    if (before === undefined) return keepsNew || rmSync(path);
+    installFile(path, before.content, before.stats.mode & 0o777);
+    return lchownSync(path, before.stats.uid, before.stats.gid);
+  });
 }
 
-export function planSteps(survey: Survey): Plan {
-  const { running, isService, text, moves, directories } = survey;
-  const files = deploymentFiles("systemd");
-  const unit = files.get("keelson.service")!;
-  const warnings = [...survey.warnings, ...checkUnit(unit)];
-  const dropIn = dropInOf(survey);
-  const preparations = [
-    ...stepIf(!isExecutableInstalled(), `Install Keelson ${keelsonVersion} as ${paths.executable}`, () =>
-      install(paths.executable, readFileSync(process.execPath), 0o755),
+export function restartService(): void {
+  run("systemctl", "daemon-reload");
+  // Not `restart --no-block`, after which the old process would still answer that it is ready.
+  run("sh", "-c", "trap '' INT HUP; systemctl stop keelson; systemctl start --no-block keelson");
+}
+
+/** The steps that leave a running member alone. */
+function preparationsOf(survey: Survey, warn: Warn): Step[] {
+  const { missing, leftover } = survey.inputs;
+  return [
+    ...stepIf(
+      !isExecutableInstalled(),
+      `Install Keelson ${keelsonVersion} as ${paths.executable}`,
+      (onUndo) => replace(paths.executable, readFileSync(process.execPath), 0o755, onUndo, true),
     ),
     ...stepIf(!hasServiceUser(), "Create the user keelson", () => {
-      install(paths.user, files.get("keelson.sysusers")!, 0o644);
+      installFile(paths.user, deploymentFiles("systemd").get("keelson.sysusers")!, 0o644);
       run("systemd-sysusers", paths.user);
     }),
-    ...[...survey.copies.missing].map(([to, from]) => ({
-      text: `Copy ${from} to ${to}`,
-      run: () => install(to, readFileSync(from)),
-    })),
-    ...stepIf(!existsSync(paths.unit), `Write ${paths.unit}`, () => install(paths.unit, unit, 0o644)),
-    ...stepIf(textIn(paths.dropIn) !== dropIn, `Write ${paths.dropIn}`, () => {
-      makeReadableDirectory(paths.backups);
-      install(paths.dropIn, dropIn, 0o644);
-    }),
+    ...stepIf(leftover !== undefined, `Rename the unused ${leftover}`, () =>
+      renameSync(leftover!, `${leftover}.unused-${Date.now()}`),
+    ),
+    // A failed service may already have encrypted its keys with a new master key.
+    ...[...missing].flatMap(([to, from]) =>
+      stepIf(true, `Copy ${from} to ${to}`, (onUndo) => replace(to, readFileSync(from), 0o640, onUndo, true)),
+    ),
+    ...[...unitFilesOf(survey, warn)].flatMap(([path, text]) =>
+      stepIf(textIn(path) !== text, `Write ${path}`, (onUndo) => {
+        makeReadableDirectory(paths.backups);
+        replace(path, text, 0o644, onUndo);
+      }),
+    ),
   ];
-  const writesSettings =
-    textIn(paths.environment) !== text || existsSync(paths.unfinished) || moves.length > 0;
+}
+
+/** Gives the files of a member that is not running as the service to the service. */
+function takeOverOf({ running, unfinished, moves, layout, outputs, former, hasData }: Survey): Step[] {
+  const directories = listOf(located(layout.targets));
+  const shared = layout.contents
+    .filter(isShared)
+    .map(
+      ({ directory }) =>
+        `\n${directory} also has other files, so it keeps its owner, and the group keelson gets write access`,
+    );
+  return [
+    ...stepIf(running !== undefined, `Stop the running member (process ${running?.pid})`, () => {
+      remember(unfinished);
+      return stopProcess(running!.pid);
+    }),
+    ...moves.flatMap(({ from, to }) =>
+      stepIf(true, `Move ${from} to ${to}`, (onUndo) => {
+        remember(unfinished);
+        // The current data moves back. No earlier copy is kept, because the service may have voted since.
+        onUndo(() => {
+          settleMove({ from, to });
+          return systemDisk().list(to).length > 0 && moveDirectory({ from: to, to: from });
+        });
+        makeReadableDirectory(dirname(to));
+        return moveDirectory({ from, to });
+      }),
+    ),
+    // Before the data, whose owner tells a repeated run who the former user was.
+    ...outputs.flatMap(({ directory, list }) =>
+      stepIf(list !== undefined, `Make keelson the owner of the member's files in ${directory}`, (onUndo) =>
+        handOver(list!, former, onUndo, ({ uid }) => uid === former!.uid),
+      ),
+    ),
+    {
+      text: hasData
+        ? `Make keelson the owner of the member's files in ${directories.join(" and ")}${shared.join("")}`
+        : `Use ${directories.join(" and ")}, which has no data yet`,
+      run: (onUndo) => handOverData(directories, former, onUndo),
+    },
+  ];
+}
+
+export function planSteps(survey: Survey, warn: Warn): Plan {
+  const { running, isService, text, moves } = survey;
+  if (isService && moves.length > 0)
+    throw new Error(`keelson.service is running; stop it before ${moves[0]!.from} is moved`);
+  const preparations = preparationsOf(survey, warn);
+  const copies = JSON.stringify(survey.inputs.copies);
+  const takesOver = !isService && (running !== undefined || moves.length > 0 || existsSync(paths.unfinished));
+  const writesSettings = textIn(paths.environment) !== text || takesOver;
   const starts = !isService || preparations.length > 0 || writesSettings || isOutdated(survey);
-  const remember = (): void => {
-    if (writesSettings)
-      install(paths.unfinished, JSON.stringify({ text, moves } satisfies Unfinished), 0o600);
-  };
   const steps = [
     ...preparations,
     ...stepIf(
-      running !== undefined && !isService,
-      `Stop the running member (process ${running?.pid})`,
-      () => {
-        remember();
-        return stopProcess(running!.pid);
-      },
+      textIn(paths.copies) !== copies,
+      `Record the originals of copied files in ${paths.copies}`,
+      (onUndo) => replace(paths.copies, copies, 0o600, onUndo),
     ),
-    ...moves.map((move) => ({
-      text: `Move ${move.from} to ${move.to}`,
-      run() {
-        remember();
-        systemDisk().makeDirectory(dirname(move.to));
-        return moveDirectory(move);
-      },
-    })),
-    ...listOf(directories).flatMap((path) =>
-      stepIf(
-        !isService,
-        survey.hasData ? `Make keelson the owner of ${path}` : `Use ${path}, which has no data yet`,
-        () => handOver(path),
-      ),
-    ),
+    ...(isService ? [] : takeOverOf(survey)),
     // After the move, because without this file nobody can start the service on an empty directory.
-    ...stepIf(writesSettings, [`Write ${paths.environment}`, ...changesIn(text)].join("\n"), () => {
-      install(paths.environment, text);
-      rmSync(paths.unfinished, { force: true });
-      systemDisk().syncDirectory(paths.configuration);
+    ...stepIf(writesSettings, [`Write ${paths.environment}`, ...changesIn(text)].join("\n"), (onUndo) => {
+      replace(paths.environment, text, 0o640, onUndo);
+      if (takesOver) onUndo(() => remember(survey.unfinished));
+      forget();
     }),
-    ...stepIf(unitProperty("UnitFileState") !== "enabled", "Enable keelson.service", () =>
-      run("systemctl", "enable", "keelson"),
-    ),
-    ...stepIf(starts, `${isService ? "Restart" : "Start"} keelson.service`, () => {
-      run("systemctl", "daemon-reload");
-      // Not `restart --no-block`, after which the old process would still answer that it is ready.
-      run("sh", "-c", "trap '' INT HUP; systemctl stop keelson; systemctl start --no-block keelson");
+    ...stepIf(unitProperty("UnitFileState") !== "enabled", "Enable keelson.service", (onUndo) => {
+      run("systemctl", "enable", "keelson");
+      onUndo(() => run("systemctl", "disable", "keelson"));
+    }),
+    ...stepIf(starts, `${isService ? "Restart" : "Start"} keelson.service`, (onUndo) => {
+      onUndo(() => run("systemctl", "stop", "keelson"));
+      restartService();
     }),
   ];
-  return { steps, stopsMember: starts && running !== undefined, warnings };
+  return { steps, stopsMember: starts && running !== undefined };
 }
 
 function isExecutableInstalled(): boolean {
@@ -119,48 +171,11 @@ function isExecutableInstalled(): boolean {
   return isFile && readFileSync(paths.executable).equals(readFileSync(process.execPath));
 }
 
-/** An installed unit is never replaced, because it may have been edited. Returns warnings. */
-function checkUnit(unit: string): string[] {
-  const path = existsSync(paths.unit) ? paths.unit : unitProperty("FragmentPath");
-  const present = textIn(path);
-  if (present === undefined || present === unit) return [];
-  const lacking = unit
-    .match(/^(?:EnvironmentFile|ExecStart|User)=.*\n/gm)!
-    .find((line) => !present.includes(line));
-  if (lacking !== undefined)
-    throw new Error(
-      `${path} was not written by keelson init (it lacks ${lacking.trim()}); stop and remove that unit first`,
-    );
-  return [
-    `keeping ${path}, which differs from this release's unit; to replace it, delete it and run this command again`,
-  ];
-}
-
-/**
- * Earlier entries stay, because the backup schedule is read only when a member is taken over. All of /var/backups is listed, so
- * that a directory which is created there later needs no restart.
- */
-function dropInOf({ directories, outputDirectories }: Survey): string {
-  const isElsewhere = (path: string): boolean =>
-    !isWithin(paths.state, path) && !isWithin(paths.backups, path);
-  const quoted = (path: string): string => JSON.stringify(path.replaceAll("%", "%%"));
-  const earlier = textIn(paths.dropIn)?.match(/^ReadWritePaths=.*/gm) ?? [];
-  const data = listOf(directories).filter(isElsewhere);
-  const writable = [paths.backups, ...data, ...outputDirectories.filter(isElsewhere)];
-  return [
-    "[Unit]",
-    ...data.map((path) => `RequiresMountsFor=${quoted(path)}`),
-    "[Service]",
-    ...new Set([...earlier, ...writable.map((path) => `ReadWritePaths=${quoted(`-${path}`)}`)]),
-    "",
-  ].join("\n");
-}
-
 /** Whether something that the service reads at its start has changed since then. */
-function isOutdated({ running, options, text, copies, directories }: Survey): boolean {
+function isOutdated({ running, options, text, inputs, layout }: Survey): boolean {
   const changedAtMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
-  const startedAtMs = changedAtMs(join(directories.dataDirectory, lockFileName));
-  const files = [paths.executable, paths.environment, paths.unit, dirname(paths.dropIn), ...copies.inputs];
+  const startedAtMs = changedAtMs(join(layout.present.dataDirectory, lockFileName));
+  const files = [paths.executable, paths.environment, paths.unit, dirname(paths.dropIn), ...inputs.files];
   const variables = Object.entries(readVariablesFile(text, paths.environment));
   return (
     [...files, options.configFile?.path ?? ""].some((path) => changedAtMs(path) > startedAtMs) ||
@@ -175,25 +190,7 @@ function changesIn(text: string): string[] {
   return Object.keys({ ...before, ...after })
     .filter((name) => before[name] !== after[name])
     .map((name) => {
-      const flag = /^KEELSON_(.*)/.exec(name)?.[1]!.toLowerCase().replaceAll("_", "-") ?? "";
+      const flag = flagOf(name);
       return `${name}=${shown(isFlagName(flag) ? secrecyOf(flag) : "value", after[name] ?? "")}`;
     });
-}
-
-async function stopProcess(pid: number): Promise<void> {
-  process.kill(pid, "SIGTERM");
-  // The process may remain as a zombie. Its files are closed when its other threads have exited.
-  const isRunning = (): boolean =>
-    existsSync(`/proc/${pid}/exe`) || systemDisk().list(`/proc/${pid}/task`).length > 1;
-  for (const endMs = performance.now() + stopTimeoutMs; isRunning(); await Bun.sleep(50))
-    if (performance.now() > endMs)
-      throw new Error(`process ${pid} did not stop within ${stopTimeoutMs / 1_000} s`);
-}
-
-function handOver(path: string): void {
-  const { uid, gid } = serviceIds();
-  makeReadableDirectory(dirname(path));
-  systemDisk().makeDirectory(path);
-  if (isWithin(paths.state, path)) chownSync(paths.state, uid, gid);
-  run("chown", "-hR", `${uid}:${gid}`, `${path}/`);
 }

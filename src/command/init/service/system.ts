@@ -1,23 +1,48 @@
 /** The paths, the user and the state of `keelson.service` on this machine. */
 import { spawnSync } from "node:child_process";
-import { existsSync, realpathSync } from "node:fs";
-import { isAbsolute } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, isAbsolute } from "node:path";
+import { systemDisk } from "../../../storage/disk";
+import { type DirectoryLock, DirectoryLockedError, lockDirectory } from "../../../storage/lock";
+import { makeReadableDirectory, writeWholeFile } from "../directory";
 
 export const paths = {
   executable: "/usr/local/bin/keelson",
   configuration: "/etc/keelson",
   environment: "/etc/keelson/keelson.env",
+  previousEnvironment: "/etc/keelson/keelson.env.previous",
+  failedEnvironment: "/etc/keelson/keelson.env.failed",
+  copies: "/etc/keelson/copies.json",
   unfinished: "/etc/keelson/unfinished-install.json",
   state: "/var/lib/keelson",
   backups: "/var/backups",
+  outdatedCopies: "/run/keelson-install/outdated-copies",
   user: "/etc/sysusers.d/keelson.conf",
   unit: "/etc/systemd/system/keelson.service",
   dropIn: "/etc/systemd/system/keelson.service.d/writable-paths.conf",
 } as const;
 
+/** With the full path, because RHEL's sudo does not search /usr/local/bin. */
+export const installCommand = `sudo ${paths.executable} init systemd --install`;
+/** What systemd sets for the service. */
+export const serviceVariables = {
+  PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+  HOME: paths.state,
+  USER: "keelson",
+};
+
 /** The id that `keelson.sysusers` asks for. */
-const preferredId = 2379;
-const accessTimeoutMs = 10_000;
+export const preferredId = 2379;
+const unusedId = 65_533;
+const accessTimeoutMs = 30_000;
+/** `ProtectHome=` hides the former, and `PrivateTmp=` replaces the latter. */
+const homeDirectories = ["/home", "/root", "/run/user"];
+const temporaryDirectories = ["/tmp", "/var/tmp"];
+
+export interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
 
 /** Returns standard output. Throws if the program fails. */
 export function run(program: string, ...args: string[]): string {
@@ -26,43 +51,101 @@ export function run(program: string, ...args: string[]): string {
   throw new Error(`${[program, ...args].join(" ")} failed: ${error?.message ?? stderr.trim()}`);
 }
 
-export const unitProperty = (name: string): string =>
-  run("systemctl", "show", "--value", `--property=${name}`, "keelson");
+export const unitProperty = (name: string, unit = "keelson"): string =>
+  run("systemctl", "show", "--value", `--property=${name}`, unit);
+
+export const textIn = (path: string): string | undefined =>
+  existsSync(path) ? readFileSync(path, "utf8") : undefined;
+
+/** A private file is readable by the service's group. */
+export function installFile(path: string, content: string | Uint8Array, mode = 0o640): void {
+  writeWholeFile(path, content, mode, mode === 0o640 ? serviceIds().gid : undefined);
+  for (let parent = dirname(path); parent !== "/"; parent = dirname(parent))
+    systemDisk().syncDirectory(parent);
+}
+
+/** Undefined while another process changes the installation. */
+export function lockInstallation(): DirectoryLock | undefined {
+  makeReadableDirectory(dirname(paths.outdatedCopies));
+  try {
+    return lockDirectory(dirname(paths.outdatedCopies));
+  } catch (error) {
+    if (error instanceof DirectoryLockedError) return undefined;
+    throw error;
+  }
+}
 
 export const hasServiceUser = (): boolean => spawnSync("id", ["keelson"]).status === 0;
 
-export function serviceIds(): { readonly uid: number; readonly gid: number } {
-  if (!hasServiceUser()) return { uid: preferredId, gid: preferredId };
-  return { uid: Number(run("id", "-u", "keelson")), gid: Number(run("id", "-g", "keelson")) };
+/** Until the user exists, returns ids that have the same access. */
+export function serviceIds(): Owner {
+  const [, , uid, gid] = spawnSync("getent", ["passwd", "keelson"], { encoding: "utf8" }).stdout.split(":");
+  if (gid !== undefined) return { uid: Number(uid), gid: Number(gid) };
+  // systemd-sysusers chooses another id if a person has the preferred one.
+  const isTaken = ["passwd", "group"].some(
+    (table) => spawnSync("getent", [table, `${preferredId}`]).status === 0,
+  );
+  return isTaken ? { uid: unusedId, gid: unusedId } : { uid: preferredId, gid: preferredId };
 }
 
 export const isWithin = (directory: string, path: string): boolean =>
   `${path}/`.startsWith(directory.replace(/\/?$/, "/"));
 
-/** Whether the path means the same to the service, which starts in / with `ProtectHome=` and `PrivateTmp=`. */
+/** Also follows a link whose target does not exist. */
+export const realPathOf = (path: string): string => run("realpath", "-m", "--", path);
+
+/** Whether the path means the same to the service, which starts in /. */
 export function isVisibleToService(path: string): boolean {
-  const hidden = /^\/(?:home|root|tmp|var\/tmp|run\/user)(?:\/|$)/;
-  return isAbsolute(path) && !hidden.test(path) && !(existsSync(path) && hidden.test(realpathSync(path)));
+  const isHidden = (one: string): boolean =>
+    [...homeDirectories, ...temporaryDirectories].some((directory) => isWithin(directory, one));
+  return isAbsolute(path) && !isHidden(path) && !isHidden(realPathOf(path));
+}
+
+/** The words before a command that is to run as the service's user, without the directories that the unit hides. */
+export function asService(): string[] {
+  const { uid, gid } = serviceIds();
+  const mounts = [...homeDirectories, ...temporaryDirectories].map(
+    (path) =>
+      `mount -nt tmpfs -o mode=${homeDirectories.includes(path) ? 0 : 1777} tmpfs ${path} 2>/dev/null;`,
+  );
+  // Some containers allow no mount namespaces. systemd then hides nothing either.
+  const canHide = spawnSync("unshare", ["--mount", "true"]).status === 0;
+  return [
+    ...(canHide ? ["unshare", "--mount", "sh", "-c", `${mounts.join(" ")} exec "$@"`, "sh"] : []),
+    ..."env --chdir=/ setpriv --no-new-privs".split(" "),
+    `--reuid=${uid}`,
+    `--regid=${gid}`,
+    hasServiceUser() ? "--init-groups" : "--clear-groups",
+  ];
+}
+
+/** Throws only if the command does not finish, as with a network file system that hangs. */
+export function runAsService(...command: string[]): {
+  readonly status: number | null;
+  readonly stdout: string;
+} {
+  const [program, ...args] = [...asService(), ...command];
+  const limits = { timeout: accessTimeoutMs, killSignal: "SIGKILL", maxBuffer: 2 ** 28 } as const;
+  const result = spawnSync(program!, args, { ...limits, encoding: "utf8" });
+  if (result.error !== undefined) throw new Error(`${command.join(" ")} failed: ${result.error.message}`);
+  return result;
 }
 
 const accessTests = { read: "-r", "write to": "-w", enter: "-x" } as const;
 
 type Access = keyof typeof accessTests;
 
-export function hasAccess(access: Access, path: string): boolean {
-  const { uid, gid } = serviceIds();
-  const groups = hasServiceUser() ? "--init-groups" : "--clear-groups";
-  const test = [`--reuid=${uid}`, `--regid=${gid}`, groups, "test", accessTests[access], path];
-  const { status, error } = spawnSync("setpriv", test, { timeout: accessTimeoutMs, killSignal: "SIGKILL" });
-  if (error !== undefined) throw new Error(`cannot check the permissions of ${path}: ${error.message}`);
-  return status === 0 && isVisibleToService(path);
-}
+export const hasAccess = (access: Access, path: string): boolean =>
+  isVisibleToService(path) && runAsService("test", accessTests[access], path).status === 0;
 
 /** Throws unless the service would have this access. `source` is the setting that names the path. */
 export function requireAccess(source: string, access: Access, path: string): void {
   if (hasAccess(access, path)) return;
+  const { uid } = serviceIds();
+  const user =
+    uid === unusedId ? 'the user keelson (create it with "useradd --system keelson")' : `user ID ${uid}`;
   const fix = isVisibleToService(path)
-    ? `make sure that it exists, and that user ID ${serviceIds().uid} has access to it`
+    ? `make sure that it exists, and that ${user} has access to it`
     : "use an absolute path outside home and temporary directories";
   throw new Error(`${source}: the service could not ${access} ${path}; ${fix}`);
 }

@@ -1,0 +1,216 @@
+/** Decides for each file that a setting names whether the service reads the original, or a copy in /etc/keelson. */
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { basename, dirname, join, relative } from "node:path";
+import type { ServerOptions } from "../../../config/server-options";
+import {
+  changesOf,
+  checksumOf,
+  type CopiedFile,
+  type Copy,
+  groupOf,
+  isInUse,
+  isNeverReplaced,
+  isUnedited,
+  readCopies,
+} from "./copies";
+import type { Variables } from "./environment-file";
+import {
+  fileFlags,
+  filesIn,
+  flagOf,
+  type Given,
+  mapFiles,
+  type NamedFile,
+  type SetupInputs,
+  type Warn,
+} from "./settings";
+import { hasAccess, isVisibleToService, isWithin, paths, requireAccess } from "./system";
+
+const secretVariable = "KEELSON_CLUSTER_SECRET_FILE";
+/** As in the files of `keelson init systemd DIRECTORY`. */
+const fixedNames: Variables = {
+  [secretVariable]: "secrets/cluster-secret",
+  KEELSON_APPLY_FILE: "apply.yaml",
+  KEELSON_CERTS_DIR: "certs",
+};
+
+export interface Inputs {
+  /** All variables, with the paths of the copies. */
+  readonly variables: Variables;
+  readonly copies: readonly Copy[];
+  /** The original of each file that must be written. */
+  readonly missing: ReadonlyMap<string, string>;
+  /** A cluster secret that no member with data uses, in the place of the new one. */
+  readonly leftover: string | undefined;
+  /** All files that the service reads at its start. */
+  readonly files: readonly string[];
+}
+
+/** `members` are the files that the service finds through `path`. */
+type Input = NamedFile & { readonly members: readonly string[] };
+
+const isInstalled = ({ path }: NamedFile): boolean => isWithin(paths.configuration, path);
+const nameOf = ({ variable, path }: NamedFile): string => fixedNames[variable] ?? `secrets/${basename(path)}`;
+const differs = ({ path, checksum }: CopiedFile): boolean =>
+  existsSync(path) && checksumOf(readFileSync(path)) !== checksum;
+
+/** The recorded copies, without those that `given` names itself: the operator maintains these in /etc/keelson. */
+export function knownCopies(installed: Variables, given: Variables): Copy[] {
+  if (existsSync(paths.copies) || !existsSync(paths.dropIn))
+    return readCopies().filter(
+      (copy) => existsSync(copy.path) && !(copy.settings === undefined && isInUse(copy, given)),
+    );
+  return filesIn(installed)
+    .map((file) => ({ ...file, files: [] }))
+    .filter((copy) => isInstalled(copy) && !isNeverReplaced(copy.variable) && !isInUse(copy, given));
+}
+
+/** Names the originals that have changed, so that they are validated and copied again. Warns of the other outdated copies. */
+export function withChangedOriginals(
+  installed: Variables,
+  copies: readonly Copy[],
+  given: Given,
+  warn: Warn,
+): Variables {
+  const changed = copies.filter((copy) => {
+    const { variable, path, original } = copy;
+    if (!isInUse(copy, installed) || (copy.settings ? given.configFile : variable in given.variables))
+      return false;
+    const changes = changesOf(copy);
+    const flag = flagOf(variable) ? `--${flagOf(variable)}` : variable;
+    if (original === undefined)
+      warn(
+        `${path} may be an outdated copy, because its original was not recorded; set ${flag} to the original, or to this path if you maintain it there`,
+      );
+    else if (changes === undefined)
+      warn(
+        `${original} has changed, but the service uses the outdated copy in ${path}; set ${flag} to the one that you need, or delete the original`,
+      );
+    return (
+      Boolean(changes?.length) &&
+      !isNeverReplaced(variable) &&
+      copy.files.every((file) => existsSync(file.original))
+    );
+  });
+  return mapFiles(
+    installed,
+    (path, variable) =>
+      changed.find((one) => one.variable === variable && one.path === path)?.original ?? path,
+  );
+}
+
+function membersOf({ variable, path }: NamedFile, options: ServerOptions, setup: SetupInputs): string[] {
+  // Only this member's files. The directory may also have the keys of the CAs.
+  if (variable === "KEELSON_CERTS_DIR")
+    return fileFlags.flatMap((flag) =>
+      options.settingOrigins[flag] === variable ? options.effectiveFlags[flag]! : [],
+    );
+  if (variable === "KEELSON_APPLY_FILE") return [path, ...setup.relativeFiles];
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() === true) return [path];
+  // These are needed only for a restore, and may be provided then.
+  if (variable.startsWith("KEELSON_RESTORE_") && isVisibleToService(path)) return [];
+  throw new Error(`${variable}: ${path} does not exist, or is not a regular file`);
+}
+
+function needsCopy(input: Input): boolean {
+  const { variable, path, members } = input;
+  if (isInstalled(input)) return false;
+  // The manual's rotation of the secret writes to the fixed path.
+  if (variable === secretVariable || !isVisibleToService(path)) return true;
+  // A master key is kept off the disk of the data on purpose.
+  if (variable.startsWith("KEELSON_ENCRYPTION_") && statSync(path).dev !== statSync("/etc").dev) return false;
+  return ![path, ...members].filter((one) => existsSync(one)).every((one) => hasAccess("read", one));
+}
+
+/** The members keep their relative paths. A setup file is not edited, because the cluster's members compare theirs. */
+function copyAt(path: string, { variable, path: original, members }: Input): Copy {
+  const files = members.map((file) => ({
+    original: file,
+    path: join(path, relative(original, file)),
+    checksum: checksumOf(readFileSync(file)),
+    uid: statSync(file).uid,
+  }));
+  return { variable, path, original, files };
+}
+
+/** `installed` has the variables of the environment file. Throws if the service could not read a file. */
+export function planInputs(
+  { variables, configFile }: Given,
+  installed: Variables,
+  known: readonly Copy[],
+  options: ServerOptions,
+  setup: SetupInputs,
+): Inputs {
+  const inputs = filesIn(variables).map((file) => ({ ...file, members: membersOf(file, options, setup) }));
+  const copiedGroups = new Set(inputs.filter(needsCopy).map(({ variable }) => groupOf(variable)));
+  const unedited = known.flatMap(({ files }) => files).filter(isUnedited);
+  const made: Copy[] = [];
+
+  /** An old command line must not undo a later edit, or a rotation of the secret. */
+  function requireNoNewerCopy(input: Input): void {
+    for (const { variable, path } of filesIn(installed).filter(isInstalled)) {
+      if (variable !== input.variable || !path.endsWith(`/${nameOf(input)}`) || isInstalled(input)) continue;
+      const isNewer = (file: CopiedFile): boolean =>
+        !isNeverReplaced(variable) &&
+        !unedited.some((one) => one.path === file.path) &&
+        statSync(file.path).mtimeMs > statSync(file.original).mtimeMs;
+      const file = copyAt(path, input).files.find(
+        (one) => differs(one) && (variable === secretVariable || isNewer(one)),
+      );
+      if (file !== undefined)
+        throw new Error(
+          `${file.original} differs from the installed ${file.path}; omit its flag, or update the installed file first`,
+        );
+    }
+  }
+
+  /** Only an unedited copy of the same original is replaced. Otherwise the new one gets another directory. */
+  function place(input: Input, attempt = 1): Copy {
+    const root = join(paths.configuration, attempt === 1 ? "" : `copy-${attempt}`);
+    const copy = copyAt(join(root, nameOf(input)), input);
+    const others = [...made, ...known.filter((one) => isInUse(one, variables))].flatMap(({ files }) => files);
+    const isFree = (file: CopiedFile): boolean => {
+      if (!isWithin(root, file.path))
+        throw new Error(
+          `${input.path} refers to ${file.original}; move that file into ${dirname(input.path)}, or use its absolute path`,
+        );
+      if (others.some((one) => one.path === file.path && one.original !== file.original)) return false;
+      const isOwn = unedited.some((one) => one.path === file.path && one.original === file.original);
+      return !differs(file) || (isOwn && !isNeverReplaced(input.variable));
+    };
+    return input.variable === secretVariable || copy.files.every(isFree) ? copy : place(input, attempt + 1);
+  }
+
+  const files = [...setup.absoluteFiles];
+  for (const path of files) requireAccess("KEELSON_APPLY_FILE", "read", path);
+  for (const input of inputs) {
+    requireNoNewerCopy(input);
+    if (copiedGroups.has(groupOf(input.variable)) && !isInstalled(input)) made.push(place(input));
+    else {
+      for (const path of input.members) requireAccess(input.variable, "read", path);
+      files.push(...input.members);
+    }
+  }
+  const copied = made.flatMap((copy) => copy.files);
+  if (configFile !== undefined) {
+    const { path, settings } = configFile;
+    made.push({
+      ...copyAt(paths.environment, { variable: "KEELSON_CONFIG_FILE", path, members: [path] }),
+      settings,
+    });
+  }
+  const byPlace = new Map([...known, ...made].map((copy) => [`${copy.variable} ${copy.path}`, copy]));
+  return {
+    variables: mapFiles(
+      variables,
+      (path, variable) =>
+        made.find((one) => one.variable === variable && one.original === path)?.path ?? path,
+    ),
+    copies: [...byPlace.values()],
+    missing: new Map(
+      copied.filter((file) => !isUnedited(file)).map(({ path, original }) => [path, original]),
+    ),
+    leftover: made.find(({ variable }) => variable === secretVariable)?.files.find(differs)?.path,
+    files: [...files, ...copied.map(({ path }) => path)],
+  };
+}

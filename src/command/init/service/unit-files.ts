@@ -1,0 +1,93 @@
+/** The units and drop-ins of an installed service. */
+import { existsSync } from "node:fs";
+import { deploymentFiles } from "../../../deploy/files";
+import { checksumOf } from "./copies";
+import { listOf } from "./directories";
+import type { Warn } from "./settings";
+import type { Survey } from "./survey";
+import { isVisibleToService, isWithin, paths, realPathOf, textIn, unitProperty } from "./system";
+
+/** Checksums of the units of 0.3.0, and of 0.4.0 and 0.5.0. */
+const releasedUnits = /^(?:3ddb2630473d5064|9ddb38175bacafeb)/;
+
+const copiesDropIn = `[Unit]
+Wants=keelson-copies.service keelson-copies.timer
+After=keelson-copies.service
+[Service]
+Environment=OUTDATED_COPIES_FILE=${paths.outdatedCopies}
+`;
+
+const copiesService = `[Unit]
+Description=Update the copies in ${paths.configuration} from their originals
+After=remote-fs.target
+StartLimitIntervalSec=0
+[Service]
+Type=oneshot
+ExecStart=${paths.executable} __refresh-copies
+TimeoutStartSec=30s
+SyslogLevel=err
+LogLevelMax=notice
+`;
+
+const copiesTimer = `[Unit]
+PartOf=keelson.service
+[Timer]
+OnActiveSec=1min
+OnUnitInactiveSec=1min
+AccuracySec=1s
+`;
+
+/** The text of each file by its path. */
+export function unitFilesOf(survey: Survey, warn: Warn): Map<string, string> {
+  return new Map([
+    [paths.unit, unitOf(warn)],
+    [paths.dropIn, dropInOf(survey)],
+    [`${paths.unit}.d/copies.conf`, copiesDropIn],
+    ["/etc/systemd/system/keelson-copies.service", copiesService],
+    ["/etc/systemd/system/keelson-copies.timer", copiesTimer],
+  ]);
+}
+
+/** An edited unit is never replaced. */
+function unitOf(warn: Warn): string {
+  const unit = deploymentFiles("systemd").get("keelson.service")!;
+  const path = existsSync(paths.unit) ? paths.unit : unitProperty("FragmentPath");
+  const present = textIn(path);
+  if (present === undefined || present === unit || releasedUnits.test(checksumOf(present))) return unit;
+  const lacking = unit
+    .match(/^(?:EnvironmentFile|ExecStart|User)=.*\n/gm)!
+    .find((line) => !present.includes(line));
+  if (lacking !== undefined)
+    throw new Error(
+      `${path} was not written by keelson init (it lacks ${lacking.trim()}); stop and remove that unit first`,
+    );
+  warn(
+    `keeping ${path}, which differs from this release's unit; to replace it, delete it and run this command again`,
+  );
+  return present;
+}
+
+/**
+ * Earlier entries stay, because the operator may have added them. All of /var/backups is listed, so that a directory which
+ * is created there later needs no restart.
+ */
+function dropInOf({ layout, outputs }: Survey): string {
+  const outside = (all: readonly string[]): string[] =>
+    all
+      .map(realPathOf)
+      .filter(
+        (path) => !isWithin(paths.state, path) && !isWithin(paths.backups, path) && isVisibleToService(path),
+      );
+  const quoted = (path: string): string => JSON.stringify(path.replaceAll("%", "%%"));
+  const earlier = textIn(paths.dropIn)?.match(/^ReadWritePaths=.*/gm) ?? [];
+  const linked = layout.contents.flatMap(({ directory, link }) => (link === undefined ? [] : directory));
+  const data = outside([...listOf(layout.targets), ...linked.sort()]);
+  const writable = [paths.backups, ...data, ...outside(outputs.map(({ directory }) => directory))];
+  return [
+    "[Unit]",
+    ...data.map((path) => `RequiresMountsFor=${quoted(path)}`),
+    "[Service]",
+    ...new Set([...earlier, ...writable.map((path) => `ReadWritePaths=${quoted(`-${path}`)}`)]),
+    "",
+  ].join("\n");
+}

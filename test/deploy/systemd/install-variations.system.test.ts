@@ -1,0 +1,281 @@
+/** `keelson init systemd --install` with files, disks and units as they are on real machines. */
+import { expect } from "bun:test";
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+import { ensureReleased } from "../../tools/released";
+import { isolatedTest } from "../containers/isolation";
+import { addAdmin, addFailure, asAdmin, expectRefusal, failingFlags, install } from "./installing";
+import { ensureSiteTools, startSite, type SystemdMachine } from "./site";
+
+const forced = `${install} -y --force`;
+const refresh = "systemctl start keelson-copies";
+const tls = (folder: string) =>
+  `--listen-client-urls http://127.0.0.1:2379,https://0.0.0.0:2479 --advertise-client-urls https://db-1:2479 --cert-file ${folder}/server.crt --key-file ${folder}/server.key`;
+const setupWith = (roles: string) =>
+  `echo 'users: [{name: web, passwordFile: web.password, roles: [${roles}]}]'`;
+const outdated = "(keelson doctor || true) | grep 'outdated copy'";
+
+function variation(name: string, body: (machine: SystemdMachine) => Promise<void>): void {
+  const run = async () => {
+    await using site = await startSite();
+    const machine = await site.add("db-1");
+    await machine.run(addAdmin);
+    await body(machine);
+    expect(await machine.run("keelson ctl get greeting")).toBe("greeting\nhello\n");
+  };
+  isolatedTest(import.meta.path, name, run, () => {
+    ensureSiteTools();
+    ensureReleased("0.5.0");
+  });
+}
+
+async function start(machine: SystemdMachine, command: string): Promise<void> {
+  await machine.start(command);
+  await machine.untilSucceeds("keelson ctl put greeting hello");
+}
+
+/** Resolves with the warnings. */
+async function succeeds(machine: SystemdMachine, command: string): Promise<string> {
+  const result = await machine.attempt(command);
+  expect(result).toMatchObject({ code: 0 });
+  return result.error;
+}
+
+variation(
+  "a renewed certificate and its private key take effect, with or without a restart",
+  async (machine) => {
+    const renew = "rm -rf certs; keelson certs db-1; cp -p certs/db-1/server.* /srv/";
+    const isServed = "curl -fsS --cacert certs/ca.crt https://db-1:2479/health";
+    await machine.run(renew);
+    await start(machine, `keelson ${tls("/srv")}`);
+    await succeeds(machine, forced);
+    await machine.run(`${renew}; systemctl restart keelson; ${isServed}; ${renew}`);
+    await machine.untilSucceeds(isServed);
+    expect(await machine.run("stat -c '%U %a' /srv/server.key")).toBe("root 600\n");
+  },
+);
+
+for (const [folder, kind] of [
+  ["/srv", "readable"],
+  [".", "copied"],
+])
+  variation(`an edit of a ${kind} setup file takes effect`, async (machine) => {
+    await machine.run(`echo secret > ${folder}/web.password; ${setupWith("root")} > ${folder}/apply.yaml`);
+    await start(machine, `keelson --apply-file ${folder}/apply.yaml`);
+    await succeeds(machine, forced);
+    expect(await machine.run("keelson ctl user get web")).toContain("root");
+    await machine.run(`${setupWith("")} > ${folder}/apply.yaml; systemctl restart keelson`);
+    expect(await machine.run("keelson ctl user get web")).not.toContain("root");
+  });
+
+variation(
+  "the status names a copy that cannot be updated, until the next run takes its original",
+  async (machine) => {
+    await machine.run(
+      `echo secret > web.password; ${setupWith("")} > apply.yaml; printf 'max-txn-ops: 200\\nsnapshot-count: 999\\n' > k.yaml`,
+    );
+    await start(machine, "keelson --apply-file apply.yaml --config-file k.yaml");
+    await succeeds(machine, forced);
+    await machine.run(
+      `cp web.password new.password; sed -i s/web.password/new.password/ apply.yaml; systemctl restart keelson`,
+    );
+    await machine.untilSucceeds(outdated);
+    await succeeds(machine, forced);
+    await machine.untilSucceeds(`test -z "$(${outdated})"; cmp apply.yaml /etc/keelson/apply.yaml`);
+
+    await machine.run(`echo 'max-txn-ops: 300' > k.yaml; ${refresh}`);
+    await machine.untilSucceeds(outdated);
+    expect(await succeeds(machine, forced)).toContain("/home/admin/k.yaml has changed");
+    await succeeds(machine, `${forced} -- --config-file k.yaml`);
+    expect(await machine.run("grep -E 'TXN|COUNT' /etc/keelson/keelson.env")).toBe(
+      "KEELSON_MAX_TXN_OPS=300\n",
+    );
+
+    // Neither a link to another file nor a file of another user takes the place of an original.
+    for (const swap of [
+      "ln -sf /etc/machine-id new.password",
+      "rm new.password; echo x > new.password; chown 1234 new.password",
+    ])
+      expect(await machine.run(`${swap}; ${refresh}; cat /etc/keelson/new.password`)).toBe("secret\n");
+    await machine.run(
+      `rm new.password; cp web.password new.password; echo '# edited' >> /etc/keelson/apply.yaml; ${refresh}`,
+    );
+    await expectRefusal(machine, `${forced} -- --apply-file apply.yaml`, "differs from the installed");
+    await machine.run(
+      "systemctl stop keelson-copies.timer; touch -d '10 min ago' /run/keelson-install/outdated-copies",
+    );
+    await machine.untilSucceeds("(keelson doctor || true) | grep 'no longer updated'");
+  },
+);
+
+variation(
+  "a service of 0.5.0 keeps working, and each run reports its copies until their originals are named",
+  async (machine) => {
+    copyFileSync(ensureReleased("0.5.0"), join(machine.home, "released"));
+    await machine.run(
+      `cp /usr/local/bin/keelson .; echo secret > /srv/web.password; ${setupWith("root")} > /srv/apply.yaml`,
+    );
+    await start(machine, "./released --apply-file /srv/apply.yaml");
+    await succeeds(machine, forced.replace("keelson", "./released"));
+    await machine.run(`${setupWith("")} > /srv/apply.yaml`);
+    for (const command of [forced.replace("keelson", "./keelson"), forced])
+      expect(await succeeds(machine, command)).toContain("/etc/keelson/apply.yaml may be an outdated copy");
+    expect(await machine.run("systemctl show -p RemoveIPC keelson")).toBe("RemoveIPC=no\n");
+    await succeeds(machine, `${forced} -- --apply-file /srv/apply.yaml`);
+    expect(await machine.run("keelson ctl user get web")).not.toContain("root");
+    expect(await succeeds(machine, forced)).not.toContain("outdated");
+  },
+);
+
+variation(
+  "a master key is rotated to a file of the same name, and neither key is overwritten",
+  async (machine) => {
+    const installed = "/etc/keelson/secrets/master.key";
+    await machine.run("keelson keygen master.key");
+    await start(machine, "keelson --encryption-key-file master.key");
+    await succeeds(machine, forced);
+    await machine.run("mv master.key first.key; keelson keygen master.key; systemctl restart keelson");
+    await succeeds(
+      machine,
+      `${forced} -- --encryption-key-file master.key --encryption-old-key-file ${installed}`,
+    );
+    await succeeds(machine, `${forced} -- --encryption-old-key-file=; cmp first.key ${installed}`);
+  },
+);
+
+for (const isRunning of [true, false])
+  variation(`the backups of a ${isRunning ? "running" : "stopped"} member continue`, async (machine) => {
+    await machine.run("install -d -m 777 /srv/backups; install -o admin /dev/null /srv/backups/other.tar");
+    await start(machine, `${asAdmin} keelson`);
+    await machine.run(
+      "echo 'backup: {schedule: 1h, logInterval: 1s, to: [/srv/backups]}' | keelson apply -f -",
+    );
+    await machine.untilSucceeds("keelson ctl put a b; keelson backup status; ls /srv/backups/log-*/*.gz");
+    if (!isRunning) await machine.run("kill $!; wait $! || true");
+    await succeeds(machine, `${forced} -- --name default`);
+    await machine.run("keelson backup now; keelson backup verify");
+    expect(await machine.run("find /srv/backups/* ! -user keelson")).toBe("/srv/backups/other.tar\n");
+  });
+
+const smallDisk = "mkdir /var/lib/keelson; mount -t tmpfs -o size=400m tmpfs /var/lib/keelson";
+const wrapCp = (script: string) =>
+  `printf '#!/bin/sh\\nrm $0; ${script}' > /usr/local/bin/cp; chmod +x /usr/local/bin/cp`;
+
+variation(
+  "if the disk fills during the copy, the member runs as before, and another disk is accepted",
+  async (machine) => {
+    await start(machine, `${asAdmin} env 'NOTE=a "b"' keelson --max-txn-ops 200`);
+    await machine.run(
+      `${smallDisk}; ${wrapCp('mount -o remount,size=64k /var/lib/keelson; exec /bin/cp "$@"')}`,
+    );
+    const { error } = await machine.attempt(forced);
+    expect(error).toContain("No space left on device");
+    await machine.run("keelson ctl put after failure");
+    expect(error).toContain("is running with its previous settings");
+    expect(
+      await machine.run(
+        "p=/proc/$(cat default.keelson/LOCK); stat -c %U $p; grep -z NOTE $p/environ; ls /var/lib/keelson",
+      ),
+    ).toBe('admin\nNOTE=a "b"\0');
+    await succeeds(machine, `${forced} -- --data-dir /srv/keelson`);
+    expect(await machine.run("keelson ctl get after; grep -c OPS=200 /etc/keelson/keelson.env; ls")).toBe(
+      "after\nfailure\n1\n",
+    );
+  },
+);
+
+variation("after a run was killed during the copy, another disk is accepted", async (machine) => {
+  await start(machine, "keelson");
+  await machine.run(wrapCp('kill -KILL $PPID; sleep 1; exec /bin/cp "$@"'));
+  expect((await machine.attempt(forced)).code).toBe(137);
+  await succeeds(machine, `${forced} -- --data-dir /srv/keelson`);
+  expect(await machine.run("sleep 1; ls /var/lib/keelson; ls")).toBe("");
+});
+
+variation(
+  "a service that fails returns to the previous settings, with its current data and master key",
+  async (machine) => {
+    const expectReturn = async (flags: string, note: string) => {
+      const { code, error } = await machine.attempt(`${forced} -- ${flags}`);
+      expect(error).toContain("is running with its previous settings");
+      expect(error).toContain(note);
+      expect(code).toBe(1);
+      await machine.run("keelson ctl put a b");
+    };
+    await machine.run(`${addFailure}; ${asAdmin} keelson keygen a.key; keelson keygen b.key
+    sed -i 's/"test/"keelson ctl put by service; test/' /etc/systemd/system/keelson.service.d/fail.conf`);
+    await start(machine, `${asAdmin} keelson`);
+    await expectReturn(`${failingFlags} --encryption-key-file a.key`, "background process");
+    expect(
+      await machine.run(
+        "keelson ctl get by; find default.keelson ! -user admin; test ! -e /etc/keelson/keelson.env",
+      ),
+    ).toBe("by\nservice\n");
+    await succeeds(machine, forced);
+    await expectReturn(
+      `${failingFlags} --encryption-key-file b.key --encryption-old-key-file a.key`,
+      "keeps the new encryption settings",
+    );
+    await machine.run("echo KEELSON_MAX_TXN_OPS=666 >> /etc/keelson/keelson.env");
+    await expectReturn("", "Your edits are in");
+
+    await machine.run("systemctl restart keelson; systemctl stop keelson");
+    const { error } = await machine.attempt(`${forced} -- ${failingFlags}`);
+    await succeeds(machine, `${/previous settings, run: (.*)/.exec(error)![1]} -y`);
+  },
+);
+
+variation("the files of other programs in the data directory keep their owner", async (machine) => {
+  const others =
+    "find /srv/data/postgres /srv/data/log/nginx -printf '%p %U %G %m\\n'; stat -c %U /srv/data /srv/data/log";
+  const before = await machine.run(
+    `mkdir -p /srv/data/{postgres/base,log/nginx}; chown -R 26:26 /srv/data/postgres; ${others}`,
+  );
+  await start(machine, "keelson --data-dir /srv/data");
+  await succeeds(machine, `${forced} -- --data-dir /srv/data`);
+  expect(await machine.run(others)).toBe(before);
+  const { error } = await machine.attempt(
+    "setpriv --reuid=keelson --regid=keelson --clear-groups mv /srv/data/{postgres,x}",
+  );
+  expect(error).toContain("Operation not permitted");
+});
+
+variation("the plan shows the warnings of --check", async (machine) => {
+  await start(machine, "env KEELSON_ENCRYPTION_KEY_FLIE=master.key keelson");
+  expect(await succeeds(machine, forced)).toContain("did you mean KEELSON_ENCRYPTION_KEY_FILE?");
+  await machine.run("echo KEELSON_SNAPSHOT_CONT=5 >> /etc/keelson/keelson.env");
+  const { warnings } = JSON.parse(
+    (await machine.attempt(`${forced} --dry-run -w json -- --enable-pprof`)).out,
+  );
+  expect(warnings.join()).toContain("did you mean KEELSON_SNAPSHOT_COUNT?");
+  expect(warnings.join()).toContain("pprof");
+});
+
+variation("a data directory in /dev/shm is refused", async (machine) => {
+  await start(machine, "keelson --data-dir /dev/shm/keelson");
+  await expectRefusal(machine, `${forced} -- --data-dir /dev/shm/keelson`, "it is in /dev/shm");
+});
+
+variation(
+  "the member of another unit is refused, also without the variable of systemd 248",
+  async (machine) => {
+    await machine.run(`printf '[Service]\\nExecStart=/usr/bin/env -u SYSTEMD_EXEC_PID keelson --data-dir /srv/etcd\\n' > /etc/systemd/system/etcd.service
+    systemctl daemon-reload; systemctl start etcd`);
+    await machine.untilSucceeds("keelson ctl put greeting hello");
+    await expectRefusal(machine, `${forced} -- --data-dir /srv/etcd`, "belongs to another unit");
+  },
+);
+
+variation(
+  "a linked log, a person with the ID 2379 and a shell's AWS variables do no harm, and the boot does not wait",
+  async (machine) => {
+    await machine.run(`mkdir default.keelson /srv/log; ln -s /srv/log default.keelson/log
+    echo bob:x:2379:2379::/:/bin/sh >> /etc/passwd; keelson keygen /srv/token; chown bob /srv/token`);
+    await start(machine, "env AWS_SECRET_ACCESS_KEY=mine keelson --admin-token-file /srv/token");
+    expect(await succeeds(machine, forced)).toContain("cannot have the ID 2379");
+    expect(await machine.run("cat /etc/keelson/keelson.env")).not.toContain("AWS");
+    expect(await machine.run("systemctl show -p Before keelson")).not.toContain("multi-user.target");
+    await machine.run(`printf '%s\\n' '# as in C:\\' KEELSON_MAX_TXN_OPS=200 >> /etc/keelson/keelson.env`);
+    await succeeds(machine, `${forced}; grep -q OPS=200 /proc/$(cat /var/lib/keelson/data/LOCK)/environ`);
+  },
+);
