@@ -44,7 +44,7 @@ export class Series {
         : whyNotOwn(progress, files.backups, leader.origin, leader.state.appliedIndex);
       if (reason === undefined)
         return { ...files, series, claims: claimsOf(progress, files.backups), mountPoint };
-      await this.#begin(series, reason);
+      await this.#begin(series, reason, mountPoint);
     }
   }
 
@@ -107,7 +107,8 @@ export class Series {
     });
   }
 
-  #begin(previous: string | undefined, reason: string | undefined): Promise<void> {
+  /** A new series has no backup that proves its folder to be the right one, so it takes over a verified `mountPoint`. */
+  #begin(previous: string | undefined, reason: string | undefined, mountPoint?: string): Promise<void> {
     const { leader } = this;
     return this.#saves.run(async () => {
       const before = leader.progress();
@@ -121,7 +122,7 @@ export class Series {
         beganAtIndex: leader.state.appliedIndex + 1,
         ...(ancestors !== undefined && { ancestors }),
         directories: withOrigin(undefined, leader.origin),
-        mountPoint: before?.mountPoint,
+        mountPoint: mountPoint ?? before?.mountPoint,
         notice:
           reason &&
           `Series ${series} replaced series ${previous}: ${reason}. The files of the previous series are retained.`,

@@ -130,6 +130,29 @@ test("deleted backups are replaced, and an unmounted folder is not written to th
   }
 });
 
+test("a copied member continues its backups in a folder that is no longer a mount point", async () => {
+  await using disk = new FreezableDisk(join(scratchDir("moved"), "disk"));
+  const [flags, saved, dataDir] = [flagsFor(disk.path), scratchDir("saved"), scratchDir("copy")];
+  let server = await startKeelson({ flags });
+  try {
+    await untilBackedUp(server.url);
+    await server.stop();
+    cpSync(server.dataDir, dataDir, { recursive: true });
+    cpSync(disk.path, saved, { recursive: true, filter: (path) => !path.endsWith("lost+found") });
+    disk.unmount();
+    cpSync(saved, disk.path, { recursive: true });
+    server = await startKeelson({ flags, dataDir, port: server.port });
+    await backUpNow(server.url);
+    await until("the backup has ended", () => /backup stored|backup failed/.test(server.log()));
+    expect(server.log()).toContain("starting a new backup series");
+    expect(server.log()).not.toContain("is not mounted");
+  } finally {
+    await server.kill();
+    // Disposing of the disk unmounts it.
+    if (!existsSync(join(disk.path, "lost+found"))) disk.mount();
+  }
+});
+
 test("a backup directory that does not exist yet allows an empty start only on a mounted volume", async () => {
   const dataDirectory = scratchDir("volume");
   const disk = SmallDisk.mount(join(dataDirectory, "backups"), 1);
