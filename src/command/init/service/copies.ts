@@ -5,12 +5,14 @@ import {
   constants,
   existsSync,
   fstatSync,
+  lstatSync,
   openSync,
   readFileSync,
   readlinkSync,
+  realpathSync,
   statSync,
 } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { parseSetupFile } from "../../../service/setup/setup-file";
 import { readVariablesFile, type Variables } from "./environment-file";
 import { filesIn } from "./settings";
@@ -54,9 +56,15 @@ export const isInUse = ({ variable, path, settings }: Copy, variables: Variables
 export const isUnedited = ({ path, checksum }: CopiedFile): boolean =>
   existsSync(path) && checksumOf(readFileSync(path)) === checksum;
 
-function isControlledByRoot(directory: string): boolean {
-  const { uid, mode } = statSync(directory);
-  return uid === 0 && (mode & 0o022) === 0 && (directory === "/" || isControlledByRoot(dirname(directory)));
+/** Whether only root decides which file the path leads to. */
+function isControlledByRoot(path: string): boolean {
+  if (path === "/") return true;
+  const { uid, mode } = statSync(dirname(path));
+  if (uid !== 0 || (mode & 0o022) !== 0 || !isControlledByRoot(dirname(path))) return false;
+  return (
+    !lstatSync(path).isSymbolicLink() ||
+    isControlledByRoot(resolve(realpathSync(dirname(path)), readlinkSync(path)))
+  );
 }
 
 /**
@@ -73,7 +81,7 @@ function newContentOf({ original, checksum, uid }: CopiedFile): Buffer | undefin
     if (checksumOf(content) === checksum) return undefined;
     const isOwners =
       stats.uid === 0 ? readlinkSync(`/proc/self/fd/${descriptor}`) === original : stats.uid === uid;
-    if (isOwners || isControlledByRoot(dirname(original))) return content;
+    if (isOwners || isControlledByRoot(original)) return content;
     throw new Error(`${original} has another owner`);
   } finally {
     closeSync(descriptor);

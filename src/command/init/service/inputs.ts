@@ -14,6 +14,7 @@ import {
   readCopies,
 } from "./copies";
 import type { Variables } from "./environment-file";
+import { treeOf } from "./ownership";
 import {
   fileFlags,
   filesIn,
@@ -178,7 +179,11 @@ export function planInputs(
       const isOwn = unedited.some((one) => one.path === file.path && one.original === file.original);
       return !differs(file) || (isOwn && !isNeverReplaced(input.variable));
     };
-    return input.variable === secretVariable || copy.files.every(isFree) ? copy : place(input, attempt + 1);
+    // In a directory of certificates, a remaining file would change the layout or be trusted as a CA.
+    const isWhole = treeOf(copy.path).every((path) => copy.files.some((file) => isWithin(path, file.path)));
+    return input.variable === secretVariable || (isWhole && copy.files.every(isFree))
+      ? copy
+      : place(input, attempt + 1);
   }
 
   const files = [...setup.absoluteFiles];

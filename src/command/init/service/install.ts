@@ -71,7 +71,8 @@ export async function installService(
   const inSync = state === "in sync";
   refreshCopies(lock);
   if (inSync)
-    for (const path of [paths.previousEnvironment, paths.failedEnvironment]) rmSync(path, { force: true });
+    for (const path of [paths.previousEnvironment, paths.failedEnvironment, paths.unfinished])
+      rmSync(path, { force: true });
   else if (survey.hasData && returnHint() !== "") complain(returnHint().trim());
   // A new member learns the backup schedule only from its cluster.
   if (inSync && !survey.hasData) {
