@@ -3,6 +3,7 @@
  * store refuses all other writes, because they would use up those revisions.
  */
 import { fromBinary } from "@bufbuild/protobuf";
+import { Type } from "@sinclair/typebox";
 import { emptyBytes } from "../base/bytes";
 import type { RefusalName } from "../base/errors";
 import { digestLevel } from "../base/feature-level";
@@ -11,8 +12,8 @@ import { leaseTtlSecondsMax } from "../base/limits";
 import { type MoveBatch, MoveBatchSchema, type MoveInRequest } from "../proto/gen/keelson/move_pb";
 import type { AuthTable } from "./auth/auth-table";
 import type { ClusterTable } from "./cluster-table";
-import { bigintCodec, bytesCodec, fieldsOf, numberCodec } from "./database/codecs";
-import { declareMap, declareValue } from "./database/kinds";
+import { bigintCodec, bytesCodec, fieldsOf, jsonCodec, numberCodec } from "./database/codecs";
+import { declareMap, declareRecords, declareValue } from "./database/kinds";
 import { kindOfRecord } from "./mvcc/foreign-record";
 import { parseRecord, RecordFields } from "./mvcc/record";
 import type { MvccStore } from "./mvcc/store";
@@ -86,6 +87,18 @@ export const resetIndexKind = declareValue({
   restore: "from-cluster",
   rebase: "drop",
   export: "drop",
+});
+
+/**
+ * `MoveInResponse.Last`, with the source in hex. Its fates are those that older releases apply to a record that they do
+ * not know, so it needs no feature level.
+ */
+export const lastMigrationKind = declareRecords({
+  id: "migration",
+  codec: jsonCodec(Type.Object({ source: Type.String(), authRevision: Type.Integer() })),
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
 });
 
 const batchBytesMax = 256 * 1024 ** 2;

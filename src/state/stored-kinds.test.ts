@@ -358,6 +358,7 @@ test.each([
   ['record:["backup","schedule"]', "from-cluster keep keep"],
   ['record:["backup-progress","/b"]', "from-cluster drop keep"],
   ['record:["clock","jumps"]', "from-cluster keep keep"],
+  ['record:["migration","last"]', "from-cluster keep keep"],
   ['record:["moment","a"]', "drop keep keep-unless-compacted"],
   ['record:["protected","a"]', "from-cluster keep keep"],
   ['record:["restore","1"]', "from-cluster drop keep"],

@@ -18,7 +18,13 @@ import { comparedFromKind, writerBlockKind } from "./history/writers";
 import { labelKind } from "./label-record";
 import { lineageKind } from "./lineage";
 import { managedKind } from "./managed-record";
-import { migrationPartKind, migrationProgressKind, migrationSourceKind, resetIndexKind } from "./migration";
+import {
+  lastMigrationKind,
+  migrationPartKind,
+  migrationProgressKind,
+  migrationSourceKind,
+  resetIndexKind,
+} from "./migration";
 import { bumpsKind } from "./mvcc/bumps";
 import { rowFormKind } from "./mvcc/conversion";
 import { dictionaryKind } from "./mvcc/dictionaries";
@@ -48,6 +54,7 @@ export const storedKinds = new Catalog([
   grantedAccessKind,
   issuersKind,
   labelKind,
+  lastMigrationKind,
   leaseOwnerKind,
   keyTableKind,
   lineageKind,

@@ -1,7 +1,7 @@
 /** Provides a real etcd, etcdctl and etcdutl as the reference. They are built from Go modules. */
 import { join } from "node:path";
-import { etcdModule, goEntryName, runGo } from "./go";
-import { cachedTool, runToEnd } from "./install";
+import { etcdModule, goEntryName, goTool, runGo } from "./go";
+import { cachedTool, condaTool, runToEnd, type Tool } from "./install";
 
 /** test/tools/etcd/go.mod must have the same version. */
 const etcdVersion = "3.7.4";
@@ -18,6 +18,13 @@ export const etcdTool = cachedTool(
     return folder;
   },
 );
+
+/** The servers of the older releases that users migrate from. Only tests of the full level may use them. */
+export const olderEtcdTools: Readonly<Record<"3.4" | "3.5" | "3.6", Tool>> = {
+  "3.4": condaTool("etcd", "etcd", "3.4.16"),
+  "3.5": goTool("etcd-3.5", `${etcdModule}-3.5`, "."),
+  "3.6": goTool("etcd-3.6", `${etcdModule}-3.6`, "."),
+};
 
 /** The paths of the three programs, and their version. */
 type EtcdPrograms = Readonly<Record<keyof typeof goPackages | "version", string>>;

@@ -13,6 +13,7 @@ export const fullOnlyPaths: readonly string[] = [
 
   // Upgrades from older releases
   "test/compat/managed-upgrade",
+  "test/compat/migration/weak-freeze",
   "test/compat/mixed-guard",
   "test/compat/mixed-writers",
   "test/compat/released-settings",

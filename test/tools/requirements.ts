@@ -5,7 +5,7 @@ import { ageKeygenTool, ageTool } from "./age";
 import { applicationTools } from "./applications";
 import { clientLibraryTools } from "./client-libraries";
 import { composeTool, promtoolTool } from "./deploy-tools";
-import { etcdTool } from "./etcd";
+import { etcdTool, olderEtcdTools } from "./etcd";
 import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
 import { kmsPluginTool } from "./kms";
 import { apiServerTool, controllerManagerTool, helmTool } from "./kubernetes";
@@ -53,12 +53,13 @@ const systemTools: readonly Tool[] = [
   ...clientLibraryTools,
 ];
 
-/** The applications have their own tools, which CI does not install. */
+/** CI installs neither the tools of the applications nor the older releases of etcd. */
 function toolsOf(files: readonly string[]): Tool[] {
   return [
     ...new Set(
       files.flatMap((file) => (file.startsWith("test/applications/") ? applicationTools : systemTools)),
     ),
+    ...(files.includes("test/compat/migration/weak-freeze.test.ts") ? Object.values(olderEtcdTools) : []),
   ];
 }
 

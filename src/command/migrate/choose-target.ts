@@ -4,16 +4,32 @@ import { wasRefused } from "../../client/grpc-client";
 import { plural } from "../../base/text/format";
 import { hexId, type Revision } from "../../base/ids";
 import { resetSourceId } from "../../state/migration";
-import { EtcdTarget, markOf } from "./etcd-target";
+import { EtcdTarget } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
 import { type BatchLimits, KeelsonTarget } from "./keelson-target";
+import { isCopyOf, leasesOnlyOn, lostKeys } from "./losses";
+import { markId, markedValues, unfinishedMarkOf } from "./marks";
 import { resetTarget, type SaveTarget } from "./reset-target";
 import { answerOf, type Store } from "./store";
-import type { Display, Target } from "./target";
+import { changedAfterChecks, type Display, type Target } from "./target";
+
+/** A migration that the target remembers. */
+interface EarlierMigration {
+  readonly text: string;
+  /** Changes with each write of keys to the target. */
+  readonly position: string;
+  /** If the target has one of these auth revisions, only the migration has changed its users and roles. */
+  readonly authRevisions: readonly number[];
+  /** Describes the keys and leases that the new run would discard. */
+  lostData(): Promise<string[]>;
+}
 
 /** What the target is, and how the migration continues with it. Nothing is written until `open` is called. */
 export interface TargetChoice {
   readonly resets: boolean;
+  /** True if the target imports the records of a snapshot, to which its request limit does not apply. */
+  readonly takesRecords?: boolean;
+  readonly earlier?: EarlierMigration | undefined;
   /** For the report. */
   readonly summary: string;
   /** Why the migration cannot start. */
@@ -47,20 +63,48 @@ export async function chooseTarget(
   }
   const found = await store.callIfKnown("moveIn", {});
   const revision = found === undefined ? await store.revision() : Number(found.revision);
-  const mark = markOf(clusterId);
+  const [mark, marks] = [unfinishedMarkOf(clusterId), await store.marks()];
+  const isSaving = found?.source === resetSourceId;
+  const isImporting = Boolean(found?.source) && !isSaving;
+  const isResumed = isImporting || (await store.leaseIds()).has(mark);
+  // Releases up to 0.5.0 keep no record of a migration, but they count its steps.
+  const hasImported = found?.last ? found.last.source !== 0n : (found?.step ?? 0n) > (isSaving ? 1n : 0n);
+  const isRepeated = isResumed || hasImported || markedValues(marks, "source").length > 0;
+  const isFromSource = found?.last?.source === clusterId || marks.has(markId("source", clusterId));
+  const past = isResumed
+    ? "the migration was interrupted"
+    : `a migration${isFromSource ? " from this source" : ""} into the target has already ended`;
+  const earlier = (keys: () => Promise<string[]> | string[]): EarlierMigration | undefined =>
+    isRepeated
+      ? {
+          text: past,
+          position: `${clusterId} ${revision} ${found?.step}`,
+          authRevisions: [...markedValues(marks, "auth"), Number(found?.last?.authRevision ?? -1)],
+          lostData: async () => [
+            ...(await keys()),
+            ...(isImporting ? [] : await leasesOnlyOn(store, source, mark)),
+            // A client of the target may have revoked these.
+            ...(isResumed ? [] : await leasesOnlyOn(source, store, mark)),
+          ],
+        }
+      : undefined;
   const keelson = (summary: string): TargetChoice => ({
     summary,
     resets: false,
+    takesRecords: true,
+    earlier: earlier(() => []),
     open: async () => new KeelsonTarget(store, clusterId, found!, display, limits),
   });
   const etcd = (summary: string, common?: Revision): TargetChoice => ({
     summary,
     resets: false,
-    open: async () => new EtcdTarget(store, source, mark, common, display),
+    earlier: earlier(() =>
+      common === revision || revision === 1 ? [] : lostKeys(source, store, isResumed ? marks : undefined),
+    ),
+    open: () => new EtcdTarget(store, source, clusterId, common, display).open(revision),
   });
-  const isSaving = found?.source === resetSourceId;
-  if (found?.source && !isSaving) {
-    if (found.source !== clusterId || revision > (await source.revision())) {
+  if (found !== undefined && isImporting) {
+    if (found.source !== clusterId || !(await isCopyOf(source, store, revision))) {
       throw new Error(
         `--to: a migration from another cluster (${hexId(found.source)}) is in progress; finish it, or use a new target`,
       );
@@ -70,7 +114,7 @@ export async function chooseTarget(
   const keys = await store.count();
   const contents = `the target already contains data (${plural(keys, "key")}, revision ${revision})`;
   const refused = (reason: string): TargetChoice => {
-    const refusal = `--to: ${contents}; ${reason}`;
+    const refusal = `--to: ${isRepeated ? `${past}, and ` : ""}${contents}; ${reason}`;
     return { summary: contents, resets: false, refusal, open: () => Promise.reject(new Error(refusal)) };
   };
   if (save !== undefined && (revision > 1 || isSaving)) {
@@ -79,12 +123,17 @@ export async function chooseTarget(
       return refused(
         "the source is frozen, so a migration may already be complete. To reset the target anyway, first run keelson ctl alarm disarm on the source",
       );
+    // A confirmed loss covers no later write.
+    const saveAsChecked: SaveTarget = (blocked) =>
+      isRepeated && blocked !== revision ? Promise.reject(new Error(changedAfterChecks)) : save(blocked);
     return {
       summary:
         `${contents}. It will be saved to a file, and then its keys, history, leases and moments will be deleted. ` +
         "Revisions will be those of the source, so restart any clients of the target",
       resets: true,
-      open: () => resetTarget(store, clusterId, save, display, limits),
+      takesRecords: true,
+      earlier: earlier(() => [`its ${plural(keys, "key")} at revision ${revision}`]),
+      open: () => resetTarget(store, clusterId, saveAsChecked, display, limits),
     };
   }
   if (isSaving)
@@ -96,7 +145,7 @@ export async function chooseTarget(
     const summary = `the target matches the source at revision ${revision}; continuing from there`;
     return found === undefined ? etcd(summary, revision) : keelson(summary);
   }
-  if (!overwrites && !(await store.leaseIds()).has(mark)) {
+  if (!overwrites && !isResumed) {
     const common = await revisionBeforeExpiry(source, store, revision);
     if (common !== undefined)
       return etcd("a copy of the source in which leases have expired; it assigns new revisions", common);

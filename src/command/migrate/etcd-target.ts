@@ -10,25 +10,22 @@ import { leaseTtlSecondsMax } from "../../base/limits";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { replaceUsers } from "./etcd-users";
-import type { Changes } from "./follower";
+import { type Changes, readHistory } from "./follower";
 import { LeaseKeeper } from "./lease-keeper";
+import { markedValues, markId, type MarkKind, unfinishedMarkOf } from "./marks";
 import { type LeaseTtls, ttlsOf } from "./source";
 import { answerOf, inParallel, type Store } from "./store";
-import type { Display, Target } from "./target";
+import { changedAfterChecks, type Display, type Target } from "./target";
 
 /** Limits for one transaction, chosen to fit etcd's default --max-txn-ops and --max-request-bytes. */
 const txnOpsMax = 128;
 const txnBytesMax = 1024 ** 2;
 const txnsAtOnce = 8;
 
-/** The id of the lease that marks an unfinished migration. Unlike a key, a lease consumes no revision. */
-export function markOf(source: ClusterId): LeaseId {
-  return BigInt.asUintN(63, source ^ 0x6b65656c736f6en);
-}
-
 export class EtcdTarget implements Target {
   revision: Revision;
   isExact: boolean;
+  #checkedRevision: Revision = 0;
   #hasCopied = false;
   /**
    * True while each revision of the source is replayed as one request. Even if the numbers differ, this keeps the
@@ -36,6 +33,7 @@ export class EtcdTarget implements Target {
    */
   #replaysEach: boolean;
   readonly #leases: LeaseKeeper;
+  #marks = new Set<LeaseId>();
 
   /**
    * If the target began as a copy of the source (as after a restore), `commonRevision` is a revision at which both had
@@ -44,7 +42,7 @@ export class EtcdTarget implements Target {
   constructor(
     readonly store: Store,
     readonly source: Store,
-    readonly mark: LeaseId,
+    readonly sourceId: ClusterId,
     commonRevision: Revision | undefined,
     readonly display: Display,
   ) {
@@ -58,8 +56,41 @@ export class EtcdTarget implements Target {
     this.#leases[Symbol.dispose]();
   }
 
+  /** Marks the target before anything else is written. `checked` is the revision at which its keys were examined. */
+  async open(checked: Revision): Promise<this> {
+    const { store } = this;
+    this.#checkedRevision = checked;
+    await this.#requireUnchanged();
+    this.#marks = await store.marks();
+    await this.#mark("copying", ...(this.isExact ? [] : [checked]));
+    await this.#mark("copied", ...(this.isExact ? [this.revision] : []));
+    await this.#mark("auth", await store.authRevision());
+    await this.grant(new Map([[unfinishedMarkOf(this.sourceId), BigInt(leaseTtlSecondsMax)]]));
+    await this.#mark("source", this.sourceId);
+    return this;
+  }
+
+  /** Deletes are allowed, because leases expire until {@link begin}. */
+  async #requireUnchanged(): Promise<void> {
+    const { store } = this;
+    let hasPut = false;
+    const visit = ({ version }: KeyValue) => (hasPut ||= version > 0n);
+    if (!(await readHistory(store, this.#checkedRevision, await store.revision(), visit)) || hasPut)
+      throw new Error(changedAfterChecks);
+  }
+
+  /** Replaces the marks of one kind. */
+  async #mark(kind: MarkKind, ...values: readonly (number | bigint)[]): Promise<void> {
+    const wanted = new Map(values.map((value) => [markId(kind, value), BigInt(leaseTtlSecondsMax)]));
+    const outdated = new Set(markedValues(this.#marks, kind).map((value) => markId(kind, value))).difference(
+      wanted,
+    );
+    await this.grant(wanted);
+    for (const id of outdated) await this.#leases.revoke(id);
+    this.#marks = this.#marks.difference(outdated).union(wanted);
+  }
+
   async begin(): Promise<void> {
-    await this.grant(new Map([[this.mark, BigInt(leaseTtlSecondsMax)]]));
     await this.grant(await ttlsOf(this.store, await this.store.leaseIds()));
     await this.#leases.renewOrForget();
   }
@@ -68,6 +99,7 @@ export class EtcdTarget implements Target {
   async copy(): Promise<void> {
     const isFirst = !this.#hasCopied;
     this.#hasCopied = true;
+    if (isFirst) await this.#requireUnchanged();
     if (this.isExact && isFirst) {
       // `begin` has stopped leases from expiring. Keys that were lost before that are written again.
       if ((await this.store.revision()) === this.revision) return;
@@ -81,6 +113,7 @@ export class EtcdTarget implements Target {
 
   async #copyKeysAt(revision: Revision): Promise<void> {
     const total = await this.source.count();
+    await this.#mark("copied", ...markedValues(this.#marks, "copied"), revision);
     await this.display.during(
       "copying the keys",
       async (progress) => {
@@ -109,10 +142,13 @@ export class EtcdTarget implements Target {
       },
       "keys",
     );
-    this.revision = revision;
+    await this.#mark("copying");
+    await this.#mark("copied", (this.revision = revision));
   }
 
   async apply(revisions: readonly Changes[]): Promise<void> {
+    const last = Number(revisions.at(-1)![0]!.modRevision);
+    await this.#mark("copied", this.revision, last);
     let at = 0;
     while (this.#replaysEach && at < revisions.length) {
       const changes = revisions[at]!;
@@ -128,7 +164,7 @@ export class EtcdTarget implements Target {
         .map((change) => [toBinaryString(change.key), change]),
     );
     await this.#write(newest.values());
-    this.revision = Number(revisions.at(-1)![0]!.modRevision);
+    await this.#mark("copied", (this.revision = last));
   }
 
   grant(leases: LeaseTtls): Promise<void> {
@@ -137,12 +173,19 @@ export class EtcdTarget implements Target {
 
   async keepLeases(ids: ReadonlySet<LeaseId>): Promise<void> {
     await inParallel((await this.store.leaseIds()).difference(ids), 32, async (id) => {
-      if (id !== this.mark && (await this.#keysOf(id)).length === 0) await this.#leases.revoke(id);
+      // A lease that the keeper does not know was granted by a client of the target.
+      if (
+        id !== unfinishedMarkOf(this.sourceId) &&
+        this.#leases.has(id) &&
+        (await this.#keysOf(id)).length === 0
+      )
+        await this.#leases.revoke(id);
     });
   }
 
-  replaceAuth(auth: AuthContents): Promise<void> {
-    return replaceUsers(this.store, auth);
+  async replaceAuth(auth: AuthContents): Promise<void> {
+    await replaceUsers(this.store, auth);
+    await this.#mark("auth", await this.store.authRevision());
   }
 
   async compact(revision: Revision): Promise<void> {
@@ -154,7 +197,8 @@ export class EtcdTarget implements Target {
 
   async finish(): Promise<void> {
     await this.#leases.renewAll();
-    await this.#leases.revoke(this.mark);
+    await this.#leases.revoke(unfinishedMarkOf(this.sourceId));
+    await Promise.all([this.#mark("copied"), this.#mark("auth")]);
   }
 
   #loseRevisions(reason: string): void {

@@ -3,17 +3,17 @@ import type { Permission, Role, User } from "../../proto/gen/etcd/auth_pb";
 import type { AuthContents } from "../../state/auth/auth-table";
 import type { Store } from "./store";
 
-const nameOf = ({ name }: User | Role) => Buffer.from(name).toString();
-const textOf = ({ permType, key, rangeEnd }: Permission) => `${permType} ${key.toHex()} ${rangeEnd.toHex()}`;
+export const nameOf = ({ name }: User | Role): string => Buffer.from(name).toString();
+export const textOf = ({ permType, key, rangeEnd }: Permission): string =>
+  `${permType} ${key.toHex()} ${rangeEnd.toHex()}`;
+
+/** Only etcd 3.4 and older lack AuthStatus. They would ignore the password hash and set an empty password. */
+export const noPasswordImport =
+  "--to: etcd 3.4 cannot import user passwords; restore a snapshot with its etcdctl instead";
 
 export async function replaceUsers(target: Store, { enabled, users, roles }: AuthContents): Promise<void> {
   const status = await target.callIfKnown("authStatus", {});
-  if (status === undefined) {
-    // Only etcd 3.4 and older lack AuthStatus. They would ignore the password hash and set an empty password.
-    throw new Error(
-      "--to: etcd 3.4 cannot import user passwords; restore a snapshot with its etcdctl instead",
-    );
-  }
+  if (status === undefined) throw new Error(noPasswordImport);
   if (status.enabled && !enabled) await target.call("authDisable", {});
   const otherRoles = new Set((await target.call("roleList", {})).roles);
   const otherUsers = new Set((await target.call("userList", {})).users);

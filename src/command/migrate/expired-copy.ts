@@ -6,9 +6,9 @@ import { wasRefused } from "../../client/grpc-client";
 import type { Revision } from "../../base/ids";
 import { hashOfKeys } from "./compare";
 import { differences } from "./etcd-target";
-import { FellBehind, Follower } from "./follower";
+import { readHistory } from "./follower";
 import { compactionAfter } from "./source";
-import { answerOf, callTimeoutMs, type Store } from "./store";
+import { answerOf, type Store } from "./store";
 
 /** Whether both clusters had the same keys at `revision`. False if either cannot read that revision. */
 export async function hadSameKeys(source: Store, store: Store, revision: Revision): Promise<boolean> {
@@ -29,11 +29,7 @@ export async function revisionBeforeExpiry(
   store: Store,
   revision: Revision,
 ): Promise<Revision | undefined> {
-  const common = await lastPutOf(source, store, revision).catch((error: unknown) => {
-    // The target's history has a gap, so nothing is known about it.
-    if (error instanceof FellBehind) return revision;
-    throw error;
-  });
+  const common = await lastPutOf(source, store, revision);
   if (common >= revision || !(await hadSameKeys(source, store, common))) return undefined;
   const leases = await store.leaseIds();
   for await (const deleted of differences(store.keys(common), store.keys(revision))) {
@@ -51,15 +47,9 @@ async function lastPutOf(source: Store, store: Store, revision: Revision): Promi
   let last = 1;
   for await (const { modRevision } of store.keys(revision, true)) last = Math.max(last, Number(modRevision));
   for (const side of [source, store]) last = (await compactionAfter(side, last)) ?? last;
-  if (last >= revision) return last;
   // Later puts are visible only in the history, because their keys were deleted again.
-  using follower = new Follower(store, last);
-  for (let seen = last, heardAtMs = store.clock.monotonicMs(); seen < revision;) {
-    if (store.clock.monotonicMs() > heardAtMs + callTimeoutMs) return revision;
-    for (const changes of await follower.take(callTimeoutMs)) {
-      [seen, heardAtMs] = [Number(changes[0]!.modRevision), store.clock.monotonicMs()];
-      if (changes.some(({ version }) => version > 0n)) last = seen;
-    }
-  }
-  return last;
+  const isComplete = await readHistory(store, last, revision, ({ version, modRevision }) => {
+    if (version > 0n) last = Number(modRevision);
+  });
+  return isComplete ? last : revision;
 }

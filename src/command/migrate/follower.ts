@@ -112,3 +112,27 @@ export class Follower {
     return "no reason given";
   }
 }
+
+/** Visits the changes after revision `after`, at least up to `last`. Returns false if the history has a gap. */
+export async function readHistory(
+  store: Store,
+  after: Revision,
+  last: Revision,
+  visit: (change: KeyValue) => unknown,
+): Promise<boolean> {
+  if (after >= last) return true;
+  using follower = new Follower(store, after);
+  try {
+    for (let seen = after, heardAtMs = store.clock.monotonicMs(); seen < last;) {
+      if (store.clock.monotonicMs() > heardAtMs + callTimeoutMs) return false;
+      for (const change of (await follower.take(callTimeoutMs)).flat()) {
+        [seen, heardAtMs] = [Number(change.modRevision), store.clock.monotonicMs()];
+        visit(change);
+      }
+    }
+    return true;
+  } catch (error) {
+    if (error instanceof FellBehind) return false;
+    throw error;
+  }
+}

@@ -2,13 +2,15 @@
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { toBinaryString } from "../../base/bytes";
 import type { ClusterId, LeaseId, Revision } from "../../base/ids";
+import { leaseTtlSecondsMax } from "../../base/limits";
 import { MoveBatchSchema, type MoveInResponse } from "../../proto/gen/keelson/move_pb";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { encodeInt64 } from "../../proto/wire";
 import { encodeRecord, encodeTombstone, parseRecord } from "../../state/mvcc/record";
 import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
-import type { Store } from "./store";
+import { mayBeMark } from "./marks";
+import { isTooLarge, type Store } from "./store";
 import type { Display, SourceSnapshot, Target } from "./target";
 
 type Batch = Omit<MessageInitShape<typeof MoveBatchSchema>, "$typeName">;
@@ -28,6 +30,7 @@ export interface BatchLimits {
 }
 
 const batchLimits: BatchLimits = { batchBytes: 512 * 1024, partBytes: 768 * 1024 };
+const partBytesMin = 1024;
 const rowOverheadBytes = 64;
 const batchLeases = 2_000;
 /** `#missedDeletes` numbers its tombstones from this sub revision. Real transactions have lower sub revisions. */
@@ -44,7 +47,7 @@ export class KeelsonTarget implements Target {
     readonly source: ClusterId,
     found: MoveInResponse,
     readonly display: Display,
-    readonly limits = batchLimits,
+    private limits = batchLimits,
   ) {
     this.revision = Number(found.revision);
     this.#step = found.step;
@@ -71,7 +74,11 @@ export class KeelsonTarget implements Target {
   async copy(snapshot: () => Promise<SourceSnapshot>): Promise<void> {
     const database = await snapshot();
     const { bolt, compactedRevision } = database;
-    await this.grant(new Map(database.leases().map(({ id, ttlSeconds }) => [id, ttlSeconds])));
+    // Marks describe the source itself.
+    const leases = database
+      .leases()
+      .filter(({ id, ttlSeconds }) => !mayBeMark(id) || ttlSeconds < leaseTtlSecondsMax);
+    await this.grant(new Map(leases.map(({ id, ttlSeconds }) => [id, ttlSeconds])));
     const deletes =
       this.revision > 1 && compactedRevision > this.revision ? await this.#missedDeletes(database) : [];
     const before = bolt.readBytes;
@@ -174,13 +181,22 @@ export class KeelsonTarget implements Target {
     const bytes = toBinary(MoveBatchSchema, batch);
     for (let part = 0, at = 0; at < bytes.length; part++, this.#step++) {
       const data = bytes.subarray(at, (at += this.limits.partBytes));
-      const response = await this.store.call("moveIn", {
-        source: this.source,
-        step: this.#step,
-        data,
-        part,
-        hasMore: at < bytes.length,
-      });
+      const response = await this.store
+        .call("moveIn", {
+          source: this.source,
+          step: this.#step,
+          data,
+          part,
+          hasMore: at < bytes.length,
+        })
+        .catch((error: unknown) => {
+          if (!isTooLarge(error) || part > 0 || data.length < partBytesMin) throw error;
+        });
+      if (response === undefined) {
+        // The target has a low --max-request-bytes.
+        this.limits = { ...this.limits, partBytes: data.length >> 1 };
+        return this.#send(fields);
+      }
       this.#keepsGenerations = response.keepsGenerations;
     }
     this.revision = Number(batch.revision);

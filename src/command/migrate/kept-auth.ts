@@ -1,9 +1,15 @@
-/** The users for a target that has authentication enabled, from a source that does not. */
+/** Which users and roles a target gets from a source, and how they differ from those that it has. */
+import { shortened } from "../../base/text/format";
 import { type AuthContents, rootName } from "../../state/auth/auth-table";
+import { nameOf, textOf } from "./etcd-users";
+import { type Loss, lossOf } from "./losses";
 
 const isRoot = ({ name }: { readonly name: Uint8Array }) => Buffer.from(name).toString() === rootName;
 
-/** The target keeps its root, because the source may have none, or one whose password was never used. */
+/**
+ * If only the target has authentication enabled, it keeps its root, because the source may have none, or one whose
+ * password was never used.
+ */
 export function withAuthOf(target: AuthContents | undefined, source: AuthContents): AuthContents {
   if (target === undefined || source.enabled) return source;
   return {
@@ -12,4 +18,36 @@ export function withAuthOf(target: AuthContents | undefined, source: AuthContent
     users: [...source.users.filter((user) => !isRoot(user)), ...target.users.filter(isRoot)],
     roles: source.roles.some(isRoot) ? source.roles : [...source.roles, ...target.roles.filter(isRoot)],
   };
+}
+
+function entriesOf({ enabled, users, roles }: AuthContents): Map<string, string> {
+  const entries = new Map([["the authentication setting", String(enabled)]]);
+  for (const user of users)
+    entries.set(
+      `user ${JSON.stringify(nameOf(user))}`,
+      JSON.stringify([user.password.toHex(), user.roles.toSorted()]),
+    );
+  // The root role has all permissions, whether or not it is listed.
+  for (const role of roles.filter((one) => !isRoot(one)))
+    entries.set(`role ${JSON.stringify(nameOf(role))}`, role.keyPermission.map(textOf).sort().join());
+  return entries;
+}
+
+/** Names what would change if the users and roles of `source` were copied to `target`. */
+export function accessChanges(target: AuthContents, source: AuthContents): string[] {
+  const [before, after] = [entriesOf(target), entriesOf(withAuthOf(target, source))];
+  return [...new Set([...before.keys(), ...after.keys()])]
+    .filter((name) => before.get(name) !== after.get(name))
+    .sort();
+}
+
+/** An administrator's change just before a weak freeze looks the same as anyone's change during it. */
+export function frozenAccessLoss(copied: AuthContents, source: AuthContents): Loss | undefined {
+  const changes = accessChanges(copied, source);
+  if (changes.length === 0) return undefined;
+  const entries = entriesOf(source);
+  return lossOf(
+    `the frozen source differs from the target in ${shortened(changes.join(", "), 400)}. That is not copied, because this etcd version lets any client change users and roles while it is frozen`,
+    changes.map((name) => entries.get(name)),
+  );
 }

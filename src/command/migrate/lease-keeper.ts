@@ -14,7 +14,7 @@ const renewalsPerStream = 1_000;
 
 export class LeaseKeeper {
   readonly #leases = new Map<LeaseId, { readonly everyMs: number; dueAtMs: number }>();
-  readonly #timer = setInterval(() => void this.#tick(), tickMs);
+  readonly #timer = setInterval(() => void this.#tick(), tickMs).unref();
   #isRenewing = false;
 
   constructor(readonly store: Store) {}

@@ -14,6 +14,8 @@ test("a user added to a frozen source during hash comparison is migrated", async
     signal: AbortSignal.abort(),
     client: { options: {}, stream: () => new Promise(() => {}) },
     isFrozen: async () => true,
+    hasWeakFreeze: async () => false,
+    authRevision: async () => 0,
     revision: async () => 1,
     count: async () => 0,
     keys: () => [],

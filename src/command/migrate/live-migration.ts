@@ -8,16 +8,21 @@ import { droppedRevocationsWarning, revocationsText } from "../../state/auth/res
 import type { Progress } from "../../storage/snapshot-file";
 import { Comparer, type Comparison, HashesDiffer } from "./compare";
 import { FellBehind, Follower } from "./follower";
-import { withAuthOf } from "./kept-auth";
+import { accessChanges, frozenAccessLoss, withAuthOf } from "./kept-auth";
 import { LeaseCopier } from "./lease-copier";
+import { refusalOf } from "./losses";
 import { timeout } from "./ports";
 import { missingLogin } from "./report";
 import { compactionAfter, hasSameAuth } from "./source";
 import { answerOf, callTimeoutMs, type Store } from "./store";
-import type { Display, SourceSnapshot, Target } from "./target";
+import { changedAfterChecks, type Display, type SourceSnapshot, type Target } from "./target";
 
 export interface LiveMigrationOptions {
   readonly freezesSource: boolean;
+  /** The codes of the losses that the user has confirmed. */
+  readonly discards?: readonly string[] | undefined;
+  /** The target's auth revision before the checks. */
+  readonly checkedAuthRevision?: number | undefined;
   readonly display: Display;
   takeSnapshot(of: Store, progress: Progress): Promise<SourceSnapshot>;
   /** Called once, when the target has caught up. */
@@ -60,6 +65,9 @@ export class LiveMigration {
   #compactedRevision: Revision = 0;
   #hasCaughtUp = false;
   #isFrozen = false;
+  #hasWeakFreeze = false;
+  /** Any other auth revision on the target means that a client has changed its users or roles. */
+  #ownAuthRevision: number | undefined;
   #copies = 0;
   #upkeep = { atMs: 0, revision: 0 };
 
@@ -76,6 +84,8 @@ export class LiveMigration {
   async run(): Promise<MigrationResult> {
     const { source, store, target } = this;
     const wasFrozen = (this.#isFrozen = await source.isFrozen());
+    this.#hasWeakFreeze = await source.hasWeakFreeze();
+    this.#ownAuthRevision = this.options.checkedAuthRevision;
     let isFinishing = false;
     try {
       const comparison = await this.#copyAndFollow();
@@ -95,16 +105,30 @@ export class LiveMigration {
       if (this.#isFrozen && !wasFrozen && !isFinishing) {
         using deadline = timeout(source.clock, callTimeoutMs);
         source.signal = deadline.signal;
-        this.#isFrozen = await source.freeze(false).then(
-          () => false,
-          () => true,
-        );
+        await this.#unfreeze().catch(() => {});
       }
+      const review = this.#hasWeakFreeze && this.#auth?.enabled ? ", and review its users and roles" : "";
       const frozen = this.#isFrozen
-        ? ". The source is frozen; unfreeze it with keelson ctl alarm disarm"
+        ? `. The source is frozen; unfreeze it with keelson ctl alarm disarm${review}`
         : "";
       throw new Error(messageOf(error) + advice + frozen, { cause: error });
     }
+  }
+
+  /** If access has changed under a weak freeze, the source stays frozen, because the next run would copy that change. */
+  async #unfreeze(): Promise<void> {
+    const { source } = this;
+    const copied = this.#auth;
+    const isUnchanged = async () => {
+      if (!this.#hasWeakFreeze || !copied?.enabled || (await hasSameAuth(source, copied))) return true;
+      using snapshot = await this.#snapshot();
+      return snapshot.auth().enabled && accessChanges(copied, snapshot.auth()).length === 0;
+    };
+    if (!(await isUnchanged())) return;
+    await source.freeze(false);
+    this.#isFrozen = false;
+    if (await isUnchanged()) return;
+    await source.freeze((this.#isFrozen = true));
   }
 
   /** The hash at the revision that {@link run} has returned. It is separate, because clients need not wait for it. */
@@ -163,11 +187,23 @@ export class LiveMigration {
     if (await hasSameAuth(source, this.#auth)) return;
     const snapshot = await read();
     const [auth, generations] = [snapshot.auth(), snapshot.generations()];
+    if (this.#hasWeakFreeze && (await source.isFrozen())) {
+      // The target keeps what it got before the freeze, possibly from an earlier run.
+      using own = this.#auth === undefined ? await this.#snapshot(store) : undefined;
+      // No source has auth revision 0, so the next call compares again.
+      this.#auth ??= { ...own!.auth(), revision: 0n };
+      const refusal = refusalOf(frozenAccessLoss(this.#auth, auth), this.options.discards);
+      if (refusal !== undefined) throw new Error(refusal);
+      return;
+    }
+    if (Bun.deepEquals(auth, this.#auth)) return;
     if (!auth.enabled && this.#auth === undefined && (await store.callIfKnown("authStatus", {}))?.enabled) {
       using own = await this.#snapshot(store);
       this.#ownAuth = own.auth();
     }
     if (auth.enabled && !store.hasCredentials) throw new Error(missingLogin);
+    if (this.#ownAuthRevision !== undefined && this.#ownAuthRevision !== (await store.authRevision()))
+      throw new Error(changedAfterChecks);
     const { display } = this.options;
     if (this.#auth === undefined)
       display.say(
@@ -176,6 +212,7 @@ export class LiveMigration {
       );
     const hasGenerations = await this.target.replaceAuth(withAuthOf(this.#ownAuth, auth), generations);
     this.#auth = auth;
+    this.#ownAuthRevision = await store.authRevision();
     if (generations.size === 0) return;
     display.say(
       hasGenerations === true
@@ -220,6 +257,7 @@ export class LiveMigration {
       else if (options.freezesSource && !this.#isFrozen && this.#rehearsals < rehearsalsMax)
         await this.#rehearse();
       else if (options.freezesSource && !this.#isFrozen) {
+        if (this.#hasWeakFreeze) await this.#refreshAuth();
         options.display.say(
           'freezing the source: it rejects writes from now on, with the error "corrupt cluster"',
         );
@@ -302,6 +340,11 @@ export class LiveMigration {
     // Users and roles can change even on a frozen source, and the revision check below cannot detect that. So copy them
     // as late as possible.
     await this.#refreshAuth();
+    if (this.#isFrozen && this.#hasWeakFreeze && !(await this.source.rejectsWrites())) {
+      this.options.display.say("the source accepts writes despite the freeze; freezing it again");
+      for (const on of [false, true]) await this.source.freeze(on);
+      return undefined;
+    }
     return (await this.source.revision()) === this.target.revision ? comparison : undefined;
   }
 }

@@ -29,15 +29,16 @@ import { printFacts, progressOf, reportFlags } from "../framework/report";
 import { keyFlags, masterKeysOf } from "../key-flags";
 import { memberFlags, newMemberOf } from "../snapshot/member-flags";
 import { checkVariables } from "../variable-conflicts";
+import { checkMigration } from "./checks";
 import { chooseTarget } from "./choose-target";
 import { migrateDirectory } from "./from-directory";
 import { releaseTarget } from "./keelson-target";
 import { LiveMigration } from "./live-migration";
-import { reportLines, reportOn } from "./report";
+import { reportLines } from "./report";
 import { saveTarget } from "./reset-target";
 import { takeSnapshot } from "./source";
 import { Store } from "./store";
-import type { Display } from "./target";
+import type { Display, SourceSnapshot } from "./target";
 import { etcdQuotaWarning } from "../snapshot/etcd-quota";
 import { convertToEtcd } from "./to-etcd";
 
@@ -56,6 +57,11 @@ const runningFlags = inGroup("Between running clusters", {
     { conflicts: ["overwrite", "release"] },
   ),
   ...confirmFlags,
+  discard: flag(
+    textAs("code"),
+    "confirm the loss of the changes for which an earlier run printed this code",
+    { repeats: true },
+  ),
   release: flag(
     boolean,
     "make the partially migrated Keelson cluster at --to writable; use this if the source is lost",
@@ -292,10 +298,26 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
     save: flags.resetTarget === true ? save : undefined,
     display,
   });
-  const { report, refusal } = await reportOn(source, store, choice);
+  const freezesSource = flags.freezeSource === true;
+  const workDirectory = flags.workDir ?? tmpdir();
+  const snapshotOf = (of: Store) =>
+    withProgress((progress) => takeSnapshot(of, workDirectory, progress), progressOf(flags));
+  const checkedAuthRevision = choice.earlier && (await store.authRevision());
+  // The copy takes over the snapshot that the checks have downloaded.
+  const unused: SourceSnapshot[] = [];
+  using cleanUp = new DisposableStack();
+  cleanUp.defer(() => unused.pop()?.[Symbol.dispose]());
+  const { report, refusal } = await checkMigration(source, store, choice, {
+    discards: flags.discard,
+    sourceSnapshot: async () => (unused[0] = await snapshotOf(source)),
+    async targetAuth() {
+      using own = await snapshotOf(store);
+      return own.auth();
+    },
+  });
   if (flags.dryRun !== true) for (const line of reportLines(report)) say(line);
   else printLines(flags.writeOut === "json" ? [JSON.stringify(report)] : reportLines(report));
-  if (refusal !== undefined) throw new Error(refusal);
+  if (refusal !== undefined) throw new Error(safe(refusal));
   if (flags.dryRun === true) return;
   if (choice.resets) await confirm(flags, safe(`Save and reset ${to.endpoints.join()}?`));
   // Until here there is nothing to undo, and Ctrl+C must end the prompt.
@@ -303,12 +325,13 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
     process.once(signal, () => ended.abort(new Error("interrupted")));
   using opened = new DisposableStack();
   const target = opened.use(await choice.open());
-  using cleanUp = new DisposableStack();
   cleanUp.defer(() => ended.abort());
-  const freezesSource = flags.freezeSource === true;
   const migration = new LiveMigration(source, store, target, {
-    takeSnapshot: (of, progress) => takeSnapshot(of, flags.workDir ?? tmpdir(), progress),
     freezesSource,
+    discards: flags.discard,
+    checkedAuthRevision,
+    takeSnapshot: async (of, progress) =>
+      (of === source && unused.pop()) || takeSnapshot(of, workDirectory, progress),
     display,
     isToldToCutOver: () => isTold,
     following() {

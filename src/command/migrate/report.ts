@@ -9,19 +9,23 @@ import type { Store } from "./store";
 const labels = {
   notCopied: "Not copied",
   target: "Target",
+  discards: "Discards",
   space: "Space",
+  requestLimit: "Request limit",
+  freeze: "Freeze",
   tls: "TLS",
   logins: "Logins",
   rootPassword: "Root password",
+  revocations: "Revocations",
   setupFile: "Setup file",
   backups: "Backups",
 } as const;
 
-type Report = Readonly<Record<keyof typeof labels, string | undefined>>;
+export type Report = { readonly [Name in keyof typeof labels]?: string | undefined };
 type Side = Awaited<ReturnType<typeof inspect>>;
 
 export const missingLogin =
-  "--to: the target will require authentication once the users are copied; pass a user with the root role as --to-user";
+  "--to: the target will require authentication once the users are copied; pass a user of the source with the root role as --to-user";
 
 async function inspect(store: Store) {
   const { users } = await store.call("userList", {});
@@ -38,17 +42,14 @@ async function inspect(store: Store) {
   };
 }
 
-export async function reportOn(
-  source: Store,
-  store: Store,
-  choice: TargetChoice,
-): Promise<{ readonly report: Report; readonly refusal: string | undefined }> {
+export async function reportOn(source: Store, store: Store, choice: TargetChoice): Promise<Report> {
   const [from, to] = [await inspect(source), await inspect(store)];
   const { hasSetupFile, backupDestinations } = to.keelson?.settings ?? {};
-  const report = {
+  return {
     notCopied: notCopied(from),
     target: choice.summary,
     space: space(from, to),
+    freeze: (await source.hasWeakFreeze()) ? weakFreeze(from) : undefined,
     tls: tls(from, to),
     logins: logins(from, to),
     rootPassword: rootPassword(from, to),
@@ -59,10 +60,6 @@ export async function reportOn(
     backups: backupDestinations
       ? `the target keeps its schedule and its backups${choice.resets ? ", and starts a new series" : ""}; run keelson backup now after the cut-over`
       : undefined,
-  };
-  return {
-    report,
-    refusal: choice.refusal ?? (from.hasAuth && !store.hasCredentials ? missingLogin : undefined),
   };
 }
 
@@ -97,6 +94,13 @@ function space({ status: { dbSizeInUse } }: Side, { status: { dbSizeQuota } }: S
   if (dbSizeQuota <= 0n || dbSizeInUse <= dbSizeQuota) return undefined;
   const [used, quota] = [dbSizeInUse, dbSizeQuota].map((bytes) => written(bytesOf(Number(bytes))));
   return `the source uses ${used}, which may not fit into the target's --quota-backend-bytes of ${quota}`;
+}
+
+function weakFreeze({ status, hasAuth }: Side): string {
+  const access =
+    ". While it is frozen, any client can list and change its users and roles, and so read all keys. Such changes are not " +
+    "copied. Restarting its members restores the permission checks; review its users before you use it again";
+  return `on etcd ${status.version}, a NOSPACE alarm undoes --freeze-source, so stop the source after the cut-over${hasAuth === false ? "" : access}`;
 }
 
 function tls({ tls: from }: Side, { tls: to }: Side): string {

@@ -18,6 +18,8 @@ import {
   type ResponseHeader,
 } from "../../proto/gen/etcd/rpc_pb";
 import type { Clock } from "../../base/ports";
+import { leaseTtlSecondsMax } from "../../base/limits";
+import { mayBeMark } from "./marks";
 import { sleep, type StoreClient, systemPorts } from "./ports";
 
 export const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
@@ -55,6 +57,13 @@ export function isTransient(error: unknown): boolean {
   );
 }
 
+/** Far above its limit, a server rejects the message before it has read the request. */
+export function isTooLarge(error: unknown): boolean {
+  return (
+    wasRefused(answerOf(error), "requestTooLarge") || /larger than max/.test(answerOf(error)?.message ?? "")
+  );
+}
+
 export class Store {
   readonly client: StoreClient;
   readonly clock: Clock;
@@ -64,7 +73,7 @@ export class Store {
    * The credentials to try, in order. The target has two: its own, and the source's. Its own may stop working when the
    * migration replaces the target's users with those of the source.
    */
-  readonly #logins: Login[];
+  readonly logins: Login[];
 
   constructor(
     readonly flag: "--from" | "--to",
@@ -74,7 +83,7 @@ export class Store {
     otherLogin?: Login,
     ports = systemPorts,
   ) {
-    const logins = (this.#logins = [options.login, otherLogin].filter((login) => login !== undefined));
+    const logins = (this.logins = [options.login, otherLogin].filter((login) => login !== undefined));
     this.clock = ports.clock;
     this.client = ports.connect({
       ...options,
@@ -102,7 +111,7 @@ export class Store {
         return response;
       } catch (error) {
         this.#failedCalls++;
-        if (wasRefused(error, "authFailed") && this.#logins.length > 1) this.#logins.shift();
+        if (wasRefused(error, "authFailed") && this.logins.length > 1) this.logins.shift();
         else if (!this.#hasAnswered || !isTransient(error) || clock.monotonicMs() > untilMs)
           throw this.failure(error);
       }
@@ -134,9 +143,7 @@ export class Store {
     }
     if (wasRefused(error, "noSpace"))
       return "; free disk space or raise --quota-backend-bytes on that cluster, then disarm the alarm";
-    return wasRefused(error, "requestTooLarge")
-      ? "; restart that cluster with a higher --max-request-bytes"
-      : "";
+    return isTooLarge(error) ? "; restart that cluster with a higher --max-request-bytes" : "";
   }
 
   /** The current revision, read linearizably: it includes every write acknowledged so far. */
@@ -155,13 +162,13 @@ export class Store {
     }
   }
 
-  /** False if the revision is compacted, or if the cluster refuses reads because it is frozen. */
+  /** False if the revision is compacted or in the future, or if the cluster refuses reads because it is frozen. */
   async canRead(revision: Revision): Promise<boolean> {
     try {
       await this.call("range", { key: allKeys.key, countOnly: true, revision: BigInt(revision) });
       return true;
     } catch (error) {
-      if (wasRefused(answerOf(error), "compacted", "corrupt")) return false;
+      if (wasRefused(answerOf(error), "compacted", "futureRev", "corrupt")) return false;
       throw error;
     }
   }
@@ -199,11 +206,30 @@ export class Store {
     }
   }
 
+  /** 0 for etcd 3.4, which does not report it. */
+  async authRevision(): Promise<number> {
+    return Number((await this.callIfKnown("authStatus", {}))?.authRevision ?? 0);
+  }
+
+  /** The leases of clients, without {@link marks}. */
+  async leaseIds(): Promise<Set<LeaseId>> {
+    const ids = await this.#allLeaseIds();
+    return ids.difference(await this.marks(ids));
+  }
+
+  /** See `marks.ts`. */
+  async marks(among?: ReadonlySet<LeaseId>): Promise<Set<LeaseId>> {
+    const marks = new Set<LeaseId>();
+    for (const ID of [...(among ?? (await this.#allLeaseIds()))].filter(mayBeMark))
+      if ((await this.call("leaseTimeToLive", { ID })).grantedTTL >= leaseTtlSecondsMax) marks.add(ID);
+    return marks;
+  }
+
   /**
    * etcd lists leases from local state, so a linearizable read makes the member catch up first. Both calls are repeated
    * if the list may come from another member, or from one that has restarted since.
    */
-  async leaseIds(): Promise<Set<LeaseId>> {
+  async #allLeaseIds(): Promise<Set<LeaseId>> {
     for (let attempt = 1; ; attempt++) {
       const { memberId } = await this.#currentHeader();
       const failedCalls = this.#failedCalls;
@@ -219,6 +245,21 @@ export class Store {
    */
   async freeze(on: boolean): Promise<void> {
     await this.call("alarm", { ...freezeAlarm, action: on ? AlarmAction.ACTIVATE : AlarmAction.DEACTIVATE });
+  }
+
+  /**
+   * When an alarm changes, etcd 3.4 and 3.5 replace all their checks of writes. So the freeze turns off the permission
+   * checks for users and roles, and a NOSPACE alarm ends the freeze, although that stays in the list of alarms.
+   */
+  async hasWeakFreeze(): Promise<boolean> {
+    return /^3\.[0-5]\./.test((await this.call("status", {})).version);
+  }
+
+  /** Tests the freeze with a write that has no effect. */
+  async rejectsWrites(): Promise<boolean> {
+    const error = await this.call("leaseRevoke", { ID: 0n }).catch((thrown: unknown) => thrown);
+    if (!wasRefused(answerOf(error), "corrupt", "leaseNotFound")) throw error;
+    return wasRefused(answerOf(error), "corrupt");
   }
 
   async isFrozen(): Promise<boolean> {

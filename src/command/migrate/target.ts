@@ -6,6 +6,8 @@ import type { Progress } from "../../storage/snapshot-file";
 import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
 
+export const changedAfterChecks = "--to: the target was changed after it was checked; stop its clients";
+
 /** What a migration reads from a snapshot of the source. */
 export interface SourceSnapshot
   extends Pick<EtcdDatabase, "compactedRevision" | "leases" | "auth" | "generations">, Disposable {

@@ -2,6 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
+import { ownCall } from "../../api/plain-call";
 import { refuse } from "../../base/errors";
 import { digestLevel, recordsLevel } from "../../base/feature-level";
 import { hexId } from "../../base/ids";
@@ -13,6 +14,7 @@ import {
 } from "../../proto/gen/keelson/move_pb";
 import { storedSchedule } from "../../state/backup-records";
 import { labelKind } from "../../state/label-record";
+import { lastMigrationKind, resetSourceId } from "../../state/migration";
 import { quotaKind } from "../../state/quotas/quota-records";
 import { isAsSaved } from "../../state/restore/restores";
 import { momentKind } from "../../state/safeguards/moments";
@@ -20,8 +22,11 @@ import { protectedKind } from "../../state/safeguards/protected-prefixes";
 import { rollbackKind } from "../../state/safeguards/rollback-records";
 import { appliedFilesKind } from "../../state/setup";
 import { openStateDatabase } from "../../storage/sqlite";
+import { RecordService } from "../records";
 
 type Host = MemberWith<"requests" | "state" | "storage">;
+
+const recordName = "last";
 
 function emptyDatabaseFile(): Uint8Array {
   using database = openStateDatabase(":memory:");
@@ -47,8 +52,11 @@ export class MigrationService {
     if (request.source === 0n) await member.linearizable();
     else if (!(await member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
     const keepsGenerations = member.state.featureLevel >= digestLevel;
-    if (request.source !== 0n)
-      await (request.resetFromRevision > 0n ? this.#reset(request, call) : this.#step(request, call));
+    if (request.resetFromRevision > 0n && request.source !== 0n) {
+      await this.#reset(request, call);
+      await this.#remember(request, true);
+    } else if (request.source !== 0n) await this.#step(request, call);
+    const last = member.state.namedRecords.get(lastMigrationKind, recordName)?.value;
     const { source, step } = member.state.migration.status();
     const revision = BigInt(member.state.revision);
     return create(MoveInResponseSchema, {
@@ -57,8 +65,21 @@ export class MigrationService {
       revision,
       keepsGenerations,
       canReset: keepsGenerations,
+      ...(last && { last: { source: BigInt(`0x${last.source}`), authRevision: BigInt(last.authRevision) } }),
       ...(request.source === 0n && { settings: this.#settings() }),
     });
+  }
+
+  /** Updates the record of the latest migration after a step. If that fails, the caller repeats the step. */
+  async #remember(request: MoveInRequest, ownsAuth: boolean): Promise<void> {
+    const { namedRecords, auth } = this.#member.state;
+    const last = namedRecords.get(lastMigrationKind, recordName)?.value;
+    const isSaving = request.source === resetSourceId;
+    const source = hexId(isSaving ? 0n : request.source);
+    if (isSaving ? last !== undefined || request.step > 0n : last?.source === source && !ownsAuth) return;
+    const value = { source, authRevision: ownsAuth ? Number(auth.revision) : 0 };
+    // The step may have replaced the caller's user.
+    await new RecordService(this.#member).put(lastMigrationKind, recordName, value, ownCall);
   }
 
   #settings() {
@@ -135,5 +156,6 @@ export class MigrationService {
         action: "Move/MoveIn",
         detail: `source=${hexId(request.source)} revision=${revision} ${what}`,
       });
+    await this.#remember(request, batch !== undefined && (begins || batch.auth !== undefined));
   }
 }

@@ -13,9 +13,8 @@ import { newSecureCluster, quickFlags, urlOf } from "../../tools/secure-cluster"
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { Terminal } from "../../tools/terminal";
 import { until } from "../../tools/until";
-import { bytes, hashOf, put, Stage, valuesOf } from "./support";
+import { atOnce, bytes, hashOf, put, Stage, valuesOf } from "./support";
 
-const atOnce = ["--cut-over", "--freeze-source"];
 const resetting = ["--reset-target", "--yes", ...atOnce];
 const migrateIn = (stage: Stage, folder: string, ...words: string[]) =>
   stage.start([...keelsonCommand(), "migrate", "-w", "json", ...words], folder);
@@ -248,6 +247,9 @@ test("a Keelson source is reached with its secret, lists what is not copied firs
     cluster.secretFile,
   ];
   expect(await stage.migrate(...sides, "--dry-run").refusal()).toContain("--to-user");
+  expect(await stage.migrate(...sides, "--dry-run", "--to-user=root:other").refusal()).toContain(
+    "a user of the source",
+  );
   sides.push("--to-user", "root:root-pw");
   expect(await stage.migrate(...sides, "--dry-run").result()).toMatchObject({
     tls: expect.stringContaining("http://"),

@@ -2,7 +2,9 @@
 import { GrpcClient, type Login } from "../../../src/client/grpc-client";
 import { allKeys } from "../../../src/command/migrate/store";
 import { type Cluster, type ClusterMember, startCluster } from "../../tools/cluster";
-import { keelsonCommand, type Server } from "../../tools/server";
+import { olderEtcdTools } from "../../tools/etcd";
+import { isFullLevel } from "../../tools/level";
+import { keelsonCommand, scratchDir, type Server, startEtcd } from "../../tools/server";
 import { until } from "../../tools/until";
 
 export const bytes = (text: string) => Buffer.from(text);
@@ -53,6 +55,50 @@ export class Stage extends AsyncDisposableStack {
       refusal: (code = 1) => ended(code).then(() => said.trimEnd().split("\n").at(-1)),
     };
   }
+}
+
+export const atOnce = ["--cut-over", "--freeze-source"];
+
+/** The flag that a refusal asks for. */
+export const discarding = (refusal = ""): string[] => /--discard \w+/.exec(refusal)![0].split(" ");
+
+export const quickEtcd: typeof startEtcd = (options = {}) =>
+  startEtcd({
+    ...options,
+    flags: ["--heartbeat-interval=10", "--election-timeout=100", "--bcrypt-cost=4", ...(options.flags ?? [])],
+  });
+
+export function etcdStarter(release: keyof typeof olderEtcdTools): typeof startEtcd {
+  const executable = olderEtcdTools[release].ensure();
+  return (options) => quickEtcd({ ...options, executable });
+}
+
+/** The releases that live migrations are tested with. CI has only the reference. */
+export const etcdReleases: (readonly [release: string, start: typeof startEtcd])[] = [
+  ...(isFullLevel ? (["3.4", "3.5", "3.6"] as const) : []).map(
+    (release) => [release, etcdStarter(release)] as const,
+  ),
+  ["3.7", quickEtcd],
+];
+
+/** A source and a target, with their clients and the command between them. */
+export async function pairOf(stage: Stage, source: Promise<Server>, target: Promise<Server>) {
+  const [from, to] = await Promise.all([stage.own(source), stage.own(target)]);
+  const command = [...keelsonCommand(), "migrate", "-w", "json", "--from", from.url, "--to", to.url];
+  const migrate = (...words: string[]) => stage.start([...command, ...words], scratchDir("migration"));
+  const interrupt = async (...words: string[]) => {
+    const run = migrate(...words);
+    await run.says("following");
+    run.child.kill("SIGKILL");
+    await run.child.exited;
+  };
+  return { from, to, source: stage.client(from.url), target: stage.client(to.url), migrate, interrupt };
+}
+
+export async function enableAuth(client: GrpcClient, password: string): Promise<void> {
+  await client.call("userAdd", { name: "root", password });
+  await client.call("userGrantRole", { user: "root", role: "root" });
+  await client.call("authEnable", {});
 }
 
 /** Three members that are not started. */

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_move: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChJrZWVsc29uL21vdmUucHJvdG8SB2tlZWxzb24ieAoNTW92ZUluUmVxdWVzdBIOCgZzb3VyY2UYASABKAQSDAoEc3RlcBgCIAEoBBIMCgRkYXRhGAMgASgMEgwKBHBhcnQYBCABKA0SEAoIaGFzX21vcmUYBSABKAgSGwoTcmVzZXRfZnJvbV9yZXZpc2lvbhgGIAEoAyLYAgoOTW92ZUluUmVzcG9uc2USDgoGc291cmNlGAEgASgEEgwKBHN0ZXAYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSGQoRa2VlcHNfZ2VuZXJhdGlvbnMYBCABKAgSEQoJY2FuX3Jlc2V0GAUgASgIEjIKCHNldHRpbmdzGAYgASgLMiAua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZS5TZXR0aW5ncxqzAQoIU2V0dGluZ3MSDgoGcXVvdGFzGAEgASgNEhoKEnByb3RlY3RlZF9wcmVmaXhlcxgCIAEoDRIPCgdpc3N1ZXJzGAMgASgNEg8KB21vbWVudHMYBCABKA0SEQoJcm9sbGJhY2tzGAUgASgNEhsKE2JhY2t1cF9kZXN0aW5hdGlvbnMYBiABKA0SEQoJaGFzX2xhYmVsGAcgASgIEhYKDmhhc19zZXR1cF9maWxlGAggASgIItQDCglNb3ZlQmF0Y2gSFQoNZnJvbV9yZXZpc2lvbhgBIAEoAxIQCghyZXZpc2lvbhgCIAEoAxIaChJjb21wYWN0ZWRfcmV2aXNpb24YAyABKAMSDwoHcmVjb3JkcxgEIAMoDBIMCgRzdWJzGAUgAygNEg0KBWJ1bXBzGAYgAygDEigKBmxlYXNlcxgHIAMoCzIYLmtlZWxzb24uTW92ZUJhdGNoLkxlYXNlEiUKBGF1dGgYCCABKAsyFy5rZWVsc29uLk1vdmVCYXRjaC5BdXRoEg8KB2lzX2xhc3QYCSABKAgaKAoFTGVhc2USCgoCaWQYASABKAMSEwoLdHRsX3NlY29uZHMYAiABKAMaLgoKR2VuZXJhdGlvbhIMCgR1c2VyGAEgASgJEhIKCmdlbmVyYXRpb24YAiABKAQalwEKBEF1dGgSDwoHZW5hYmxlZBgBIAEoCBIQCghyZXZpc2lvbhgCIAEoBBIbCgV1c2VycxgDIAMoCzIMLmF1dGhwYi5Vc2VyEhsKBXJvbGVzGAQgAygLMgwuYXV0aHBiLlJvbGUSMgoLZ2VuZXJhdGlvbnMYBSADKAsyHS5rZWVsc29uLk1vdmVCYXRjaC5HZW5lcmF0aW9uMkMKBE1vdmUSOwoGTW92ZUluEhYua2VlbHNvbi5Nb3ZlSW5SZXF1ZXN0Ghcua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZSIAYgZwcm90bzM",
+    "ChJrZWVsc29uL21vdmUucHJvdG8SB2tlZWxzb24ieAoNTW92ZUluUmVxdWVzdBIOCgZzb3VyY2UYASABKAQSDAoEc3RlcBgCIAEoBBIMCgRkYXRhGAMgASgMEgwKBHBhcnQYBCABKA0SEAoIaGFzX21vcmUYBSABKAgSGwoTcmVzZXRfZnJvbV9yZXZpc2lvbhgGIAEoAyKzAwoOTW92ZUluUmVzcG9uc2USDgoGc291cmNlGAEgASgEEgwKBHN0ZXAYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSGQoRa2VlcHNfZ2VuZXJhdGlvbnMYBCABKAgSEQoJY2FuX3Jlc2V0GAUgASgIEjIKCHNldHRpbmdzGAYgASgLMiAua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZS5TZXR0aW5ncxIqCgRsYXN0GAcgASgLMhwua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZS5MYXN0GrMBCghTZXR0aW5ncxIOCgZxdW90YXMYASABKA0SGgoScHJvdGVjdGVkX3ByZWZpeGVzGAIgASgNEg8KB2lzc3VlcnMYAyABKA0SDwoHbW9tZW50cxgEIAEoDRIRCglyb2xsYmFja3MYBSABKA0SGwoTYmFja3VwX2Rlc3RpbmF0aW9ucxgGIAEoDRIRCgloYXNfbGFiZWwYByABKAgSFgoOaGFzX3NldHVwX2ZpbGUYCCABKAgaLQoETGFzdBIOCgZzb3VyY2UYASABKAQSFQoNYXV0aF9yZXZpc2lvbhgCIAEoBCLUAwoJTW92ZUJhdGNoEhUKDWZyb21fcmV2aXNpb24YASABKAMSEAoIcmV2aXNpb24YAiABKAMSGgoSY29tcGFjdGVkX3JldmlzaW9uGAMgASgDEg8KB3JlY29yZHMYBCADKAwSDAoEc3VicxgFIAMoDRINCgVidW1wcxgGIAMoAxIoCgZsZWFzZXMYByADKAsyGC5rZWVsc29uLk1vdmVCYXRjaC5MZWFzZRIlCgRhdXRoGAggASgLMhcua2VlbHNvbi5Nb3ZlQmF0Y2guQXV0aBIPCgdpc19sYXN0GAkgASgIGigKBUxlYXNlEgoKAmlkGAEgASgDEhMKC3R0bF9zZWNvbmRzGAIgASgDGi4KCkdlbmVyYXRpb24SDAoEdXNlchgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgEGpcBCgRBdXRoEg8KB2VuYWJsZWQYASABKAgSEAoIcmV2aXNpb24YAiABKAQSGwoFdXNlcnMYAyADKAsyDC5hdXRocGIuVXNlchIbCgVyb2xlcxgEIAMoCzIMLmF1dGhwYi5Sb2xlEjIKC2dlbmVyYXRpb25zGAUgAygLMh0ua2VlbHNvbi5Nb3ZlQmF0Y2guR2VuZXJhdGlvbjJDCgRNb3ZlEjsKBk1vdmVJbhIWLmtlZWxzb24uTW92ZUluUmVxdWVzdBoXLmtlZWxzb24uTW92ZUluUmVzcG9uc2UiAGIGcHJvdG8z",
     [file_etcd_auth],
   );
 
@@ -113,6 +113,13 @@ export type MoveInResponse = Message<"keelson.MoveInResponse"> & {
    * @generated from field: keelson.MoveInResponse.Settings settings = 6;
    */
   settings?: MoveInResponse_Settings | undefined;
+
+  /**
+   * The latest migration, which has ended unless `source` names it. From release 0.6.0.
+   *
+   * @generated from field: keelson.MoveInResponse.Last last = 7;
+   */
+  last?: MoveInResponse_Last | undefined;
 };
 
 /**
@@ -177,6 +184,33 @@ export type MoveInResponse_Settings = Message<"keelson.MoveInResponse.Settings">
 export const MoveInResponse_SettingsSchema: GenMessage<MoveInResponse_Settings> =
   /*@__PURE__*/
   messageDesc(file_keelson_move, 1, 0);
+
+/**
+ * @generated from message keelson.MoveInResponse.Last
+ */
+export type MoveInResponse_Last = Message<"keelson.MoveInResponse.Last"> & {
+  /**
+   * The cluster id of its source. 0 if the only steps so far were those of an abandoned reset.
+   *
+   * @generated from field: uint64 source = 1;
+   */
+  source: bigint;
+
+  /**
+   * The store's auth revision when the migration began or last replaced the users. 0 if unknown.
+   *
+   * @generated from field: uint64 auth_revision = 2;
+   */
+  authRevision: bigint;
+};
+
+/**
+ * Describes the message keelson.MoveInResponse.Last.
+ * Use `create(MoveInResponse_LastSchema)` to create a new message.
+ */
+export const MoveInResponse_LastSchema: GenMessage<MoveInResponse_Last> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_move, 1, 1);
 
 /**
  * @generated from message keelson.MoveBatch

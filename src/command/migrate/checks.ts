@@ -1,0 +1,109 @@
+/** Everything that is checked before a live migration writes. `--dry-run` is a run that stops after these checks. */
+import { randomBytes } from "node:crypto";
+import { countOf, shortened } from "../../base/text/format";
+import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
+import { type AuthContents, rootName } from "../../state/auth/auth-table";
+import { droppedRevocationsWarning } from "../../state/auth/restored-access";
+import type { TargetChoice } from "./choose-target";
+import { noPasswordImport } from "./etcd-users";
+import { accessChanges, frozenAccessLoss } from "./kept-auth";
+import { keyText, type Loss, lossOf, refusalOf } from "./losses";
+import { missingLogin, type Report, reportOn } from "./report";
+import { hasSameAuth } from "./source";
+import { isTooLarge, isTransient, type Store } from "./store";
+import type { SourceSnapshot } from "./target";
+
+interface CheckOptions {
+  readonly discards: readonly string[] | undefined;
+  /** The caller disposes of it, because the copy uses it too. */
+  sourceSnapshot(): Promise<SourceSnapshot>;
+  targetAuth(): Promise<AuthContents>;
+}
+
+export async function checkMigration(
+  source: Store,
+  store: Store,
+  choice: TargetChoice,
+  options: CheckOptions,
+): Promise<{ readonly report: Report; readonly refusal: string | undefined }> {
+  const report = await reportOn(source, store, choice);
+  if (choice.refusal !== undefined) return { report, refusal: choice.refusal };
+  const hasAccounts = !(await hasSameAuth(source, undefined));
+  // Only a download shows whether --work-dir is large enough, because Keelson's snapshot is larger than its database.
+  const snapshot = hasAccounts || choice.takesRecords ? await options.sourceSnapshot() : undefined;
+  const auth = hasAccounts ? snapshot?.auth() : undefined;
+  const own = auth && choice.earlier && (await options.targetAuth());
+  const isUnguarded = auth !== undefined && (await source.hasWeakFreeze()) && (await source.isFrozen());
+  const losses = [
+    await lossOnTarget(store, choice, own && !isUnguarded ? accessChanges(own, auth) : []),
+    own && isUnguarded ? frozenAccessLoss(own, auth) : undefined,
+  ].filter((loss) => loss !== undefined);
+  const requestLimit = await exceededRequestLimit(source, store);
+  const generations = snapshot?.generations();
+  const dropsRevocations =
+    generations?.size && !(choice.takesRecords && (await store.call("moveIn", {})).keepsGenerations);
+  const refusals = [
+    (await store.call("alarm", {})).alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE) &&
+      "--to: the target has a NOSPACE alarm; free space or raise --quota-backend-bytes, then disarm the alarm",
+    auth && (await store.callIfKnown("authStatus", {})) === undefined && noPasswordImport,
+    auth?.enabled && !(await canLogIn(store, auth)) && missingLogin,
+    isUnguarded &&
+      (own === undefined || (auth.enabled && !own.enabled)) &&
+      "--from: the source is frozen, so this etcd version lets any client change users and roles; unfreeze it with keelson ctl alarm disarm, and review them",
+    requestLimit && !choice.takesRecords && `--to: ${requestLimit}`,
+    ...losses.map((loss) => refusalOf(loss, options.discards)),
+  ];
+  return {
+    report: {
+      ...report,
+      requestLimit,
+      revocations: dropsRevocations
+        ? droppedRevocationsWarning(generations).replace("were not", "are not")
+        : undefined,
+      discards: losses.map(({ text, code }) => `${text} (--discard ${code})`).join("; ") || undefined,
+    },
+    refusal: refusals.find((refusal) => typeof refusal === "string"),
+  };
+}
+
+async function lossOnTarget(
+  store: Store,
+  { earlier }: TargetChoice,
+  access: readonly string[],
+): Promise<Loss | undefined> {
+  if (earlier === undefined) return undefined;
+  const authRevision = await store.authRevision();
+  const lost = [
+    ...(await earlier.lostData()),
+    ...(earlier.authRevisions.includes(authRevision) ? [] : access),
+  ];
+  if (lost.length === 0) return undefined;
+  const text = `${earlier.text}, and clients may have changed the target since. This run would replace or delete ${shortened(lost.join("; "), 400)}`;
+  return lossOf(text, lost, earlier.position, authRevision);
+}
+
+/** Whether the command is still root on the target once that has the source's users. */
+async function canLogIn(store: Store, { users }: AuthContents): Promise<boolean> {
+  if (store.logins.length === 0) return store.hasCredentials;
+  for (const { name, password } of store.logins) {
+    const user = users.find((one) => Buffer.from(name).equals(one.name) && one.roles.includes(rootName));
+    // bcrypt ignores all but the first 72 bytes.
+    const given = Buffer.from(password).subarray(0, 72);
+    if (user && (await Bun.password.verify(given, user.password).catch(() => true))) return true;
+  }
+  return false;
+}
+
+/** etcd does not report its request limit. So this sends a put of the largest key's size, which cannot take effect. */
+async function exceededRequestLimit(source: Store, store: Store): Promise<string | undefined> {
+  let [name, bytes] = ["", 0];
+  for await (const { key, value } of source.keys(0))
+    if (key.length + value.length > bytes) [name, bytes] = [keyText(key), key.length + value.length];
+  // `ignoreLease` requires that the key exists, and takes two bytes.
+  const key = randomBytes(16);
+  const value = new Uint8Array(Math.max(0, bytes - key.length - 2));
+  const error = await store.call("put", { key, value, ignoreLease: true }).catch((thrown: unknown) => thrown);
+  if (isTransient(error)) throw error;
+  if (!isTooLarge(error)) return undefined;
+  return `the largest key, ${name} (${countOf(bytes)} bytes with its value), exceeds the target's --max-request-bytes, so clients cannot write it there; set that flag as on the source`;
+}
