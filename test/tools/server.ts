@@ -203,7 +203,8 @@ export class Server {
         throw new ServerEndedEarly(this.kind, this.#exited, this.log());
       }
       try {
-        const page = when === "serving" ? "/livez" : "/health";
+        // etcd 3.4 has no /livez.
+        const page = when === "healthy" ? "/health" : this.kind === "etcd" ? "/version" : "/livez";
         const answer = await fetch(this.url + page, { signal: AbortSignal.timeout(1_000) });
         if (when === "serving" && answer.ok) return;
         const body = (await answer.json()) as { health?: string; reason?: string };

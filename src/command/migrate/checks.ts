@@ -45,7 +45,10 @@ export async function checkMigration(
   const refusals = [
     (await store.call("alarm", {})).alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE) &&
       "--to: the target has a NOSPACE alarm; free space or raise --quota-backend-bytes, then disarm the alarm",
-    auth && (await store.callIfKnown("authStatus", {})) === undefined && noPasswordImport,
+    auth &&
+      (await store.callIfKnown("authStatus", {})) === undefined &&
+      accessChanges(own ?? (await options.targetAuth()), auth).length > 0 &&
+      noPasswordImport,
     auth?.enabled && !(await canLogIn(store, auth)) && missingLogin,
     isUnguarded &&
       (own === undefined || (auth.enabled && !own.enabled)) &&

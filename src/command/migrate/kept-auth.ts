@@ -11,7 +11,7 @@ const isRoot = ({ name }: { readonly name: Uint8Array }) => Buffer.from(name).to
  * password was never used.
  */
 export function withAuthOf(target: AuthContents | undefined, source: AuthContents): AuthContents {
-  if (target === undefined || source.enabled) return source;
+  if (!target?.enabled || source.enabled) return source;
   return {
     ...source,
     enabled: true,

@@ -21,7 +21,7 @@ test("a user added to a frozen source during hash comparison is migrated", async
     keys: () => [],
     leaseIds: async () => new Set(),
     call: async () => ({ users, roles: [] }),
-    callIfKnown: nothing,
+    callIfKnown: async () => ({}),
   } as unknown as Store;
   const target: Target = {
     revision: 1,

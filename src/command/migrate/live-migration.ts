@@ -197,7 +197,12 @@ export class LiveMigration {
       return;
     }
     if (Bun.deepEquals(auth, this.#auth)) return;
-    if (!auth.enabled && this.#auth === undefined && (await store.callIfKnown("authStatus", {}))?.enabled) {
+    const status = await store.callIfKnown("authStatus", {});
+    if (status === undefined) {
+      // etcd 3.4 cannot import users, but the cluster that they came from still has them.
+      using own = await this.#snapshot(store);
+      if (accessChanges(own.auth(), auth).length === 0) return void (this.#auth = auth);
+    } else if (!auth.enabled && this.#auth === undefined && status.enabled) {
       using own = await this.#snapshot(store);
       this.#ownAuth = own.auth();
     }

@@ -22,8 +22,11 @@ const options: LiveMigrationOptions = {
 };
 const storeOf = (...endpoints: string[]) => new Store("--from", { endpoints }, new AbortController().signal);
 
+/** The servers of all releases at once would overload two cores. */
+const sideBySide = test.concurrentIf(etcdReleases.length === 1);
+
 describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
-  test.concurrent.each([
+  sideBySide.each([
     ["hashkv", startKeelson],
     ["keys", quickEtcd],
   ] as const)(
@@ -88,7 +91,7 @@ describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
     },
   );
 
-  test.concurrent.each([
+  sideBySide.each([
     ["a write", (client: GrpcClient) => put(client, "b")],
     ["a compaction", (client: GrpcClient) => client.call("compact", { revision: 3n, physical: true })],
   ])("the result has the hash of the last revision if %s follows the bulk", async (_what, change) => {
@@ -106,28 +109,25 @@ describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
     expect(migration.said()).toMatch(/migration complete[^]*hashing revision/);
   });
 
-  test.concurrent(
-    "a snapshot has etcd's hash and key count, also after deletes and compactions",
-    async () => {
-      await using stage = new Stage();
-      const { url } = await stage.own(quickEtcd());
-      const client = stage.client(url);
-      using source = storeOf(url);
-      for (const step of "+a +b +a +c -b compact +c +b -a compact +a -a -b -c compact +a".split(" ")) {
-        if (step === "compact")
-          await client.call("compact", { revision: BigInt(await source.revision()), physical: true });
-        else if (step[0] === "+") await put(client, step[1]!);
-        else await client.call("deleteRange", { key: bytes(step[1]!) });
-        using snapshot = await takeSnapshot(source, scratchDir("snapshot"), () => {});
-        expect(await hashOfSnapshot(snapshot, async () => {}), step).toEqual({
-          hash: (await hashOf(client)).hash,
-          keys: await source.count(),
-        });
-      }
-    },
-  );
+  sideBySide("a snapshot has etcd's hash and key count, also after deletes and compactions", async () => {
+    await using stage = new Stage();
+    const { url } = await stage.own(quickEtcd());
+    const client = stage.client(url);
+    using source = storeOf(url);
+    for (const step of "+a +b +a +c -b compact +c +b -a compact +a -a -b -c compact +a".split(" ")) {
+      if (step === "compact")
+        await client.call("compact", { revision: BigInt(await source.revision()), physical: true });
+      else if (step[0] === "+") await put(client, step[1]!);
+      else await client.call("deleteRange", { key: bytes(step[1]!) });
+      using snapshot = await takeSnapshot(source, scratchDir("snapshot"), () => {});
+      expect(await hashOfSnapshot(snapshot, async () => {}), step).toEqual({
+        hash: (await hashOf(client)).hash,
+        keys: await source.count(),
+      });
+    }
+  });
 
-  test.concurrent("the unsettled hash of a source without keys is no difference", async () => {
+  sideBySide("the unsettled hash of a source without keys is no difference", async () => {
     await using stage = new Stage();
     const [from, to] = await Promise.all([stage.own(quickEtcd()), stage.own(startKeelson())]);
     const client = stage.client(from.url);
@@ -149,7 +149,7 @@ describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
     record: Buffer.from(row.record).fill("?", row.record.length - 1),
   });
 
-  test.concurrent.each<[string, (rows: EtcdRow[], pass: number) => EtcdRow[], isCutOver: boolean]>([
+  sideBySide.each<[string, (rows: EtcdRow[], pass: number) => EtcdRow[], isCutOver: boolean]>([
     ["a value that is copied wrongly", (rows, pass) => (pass === 0 ? rows.map(withOtherValue) : rows), false],
     ["a key that the snapshot lacks", (rows) => rows.slice(1), false],
     ["a wrong value in the snapshot", (rows) => rows.map(withOtherValue), true],
@@ -206,23 +206,18 @@ describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
     ],
   ];
 
-  test.concurrent.each(differences)(
-    "a difference after the bulk is found: %s",
-    async (_what, isExact, write) => {
-      await using stage = new Stage();
-      const servers = await Promise.all(
-        Array.from({ length: isExact ? 3 : 2 }, () => stage.own(quickEtcd())),
-      );
-      const urls = servers.map(({ url }) => url);
-      for (const url of urls) await put(stage.client(url), "bulk");
-      using source = storeOf(urls[0]!);
-      using store = storeOf(...urls.slice(1));
-      const target = { revision: 2, isExact, async compact(_revision: number) {} };
-      const comparer = new Comparer(source, store, target as Target, display);
-      expect(await comparer.compare()).toMatchObject({ comparedBy: isExact ? "hashkv" : "keys" });
-      for (const url of urls) await write(stage.client(url), url === urls.at(-1));
-      target.revision = 4;
-      expect(await comparer.compare().catch((error: unknown) => error)).toBeInstanceOf(HashesDiffer);
-    },
-  );
+  sideBySide.each(differences)("a difference after the bulk is found: %s", async (_what, isExact, write) => {
+    await using stage = new Stage();
+    const servers = await Promise.all(Array.from({ length: isExact ? 3 : 2 }, () => stage.own(quickEtcd())));
+    const urls = servers.map(({ url }) => url);
+    for (const url of urls) await put(stage.client(url), "bulk");
+    using source = storeOf(urls[0]!);
+    using store = storeOf(...urls.slice(1));
+    const target = { revision: 2, isExact, async compact(_revision: number) {} };
+    const comparer = new Comparer(source, store, target as Target, display);
+    expect(await comparer.compare()).toMatchObject({ comparedBy: isExact ? "hashkv" : "keys" });
+    for (const url of urls) await write(stage.client(url), url === urls.at(-1));
+    target.revision = 4;
+    expect(await comparer.compare().catch((error: unknown) => error)).toBeInstanceOf(HashesDiffer);
+  });
 });

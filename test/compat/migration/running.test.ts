@@ -104,7 +104,7 @@ describe.each(etcdReleases)("etcd %s", (release, startEtcd) => {
     await using stage = new Stage();
     const [etcd, keelson] = await Promise.all([
       stage.own(
-        startEtcd({ dataDir: etcdFixture(release === "3.4" ? "3.4.23/plain" : `${fixtures}/bumped`).data }),
+        startEtcd({ dataDir: etcdFixture(`${fixtures}/${fixtures === "3.6.16" ? "bumped" : "plain"}`).data }),
       ),
       stage.own(startKeelson()),
     ]);

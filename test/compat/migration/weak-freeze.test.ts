@@ -1,8 +1,13 @@
 /** The freeze of etcd 3.4 and 3.5 turns off permission checks, and another alarm ends it. */
 import { describe, expect, test } from "bun:test";
 import { freezeMemberId } from "../../../src/base/domain/migration-freeze";
+import { chooseTarget } from "../../../src/command/migrate/choose-target";
+import { LiveMigration } from "../../../src/command/migrate/live-migration";
+import { takeSnapshot } from "../../../src/command/migrate/source";
+import { Store } from "../../../src/command/migrate/store";
+import type { Display } from "../../../src/command/migrate/target";
 import { AlarmRequest_AlarmAction as Action, AlarmType } from "../../../src/proto/gen/etcd/rpc_pb";
-import { startKeelson } from "../../tools/server";
+import { scratchDir, startKeelson } from "../../tools/server";
 import { atOnce, discarding, enableAuth, etcdStarter, pairOf, put, Stage, valuesOf } from "./support";
 
 const root = { name: "root", password: "root-pw" };
@@ -60,6 +65,34 @@ describe.each(["3.4", "3.5"] as const)("etcd %s", (release) => {
       "review them",
     );
   });
+
+  test.each([false, true])(
+    "a failed run unfreezes the source unless access has changed: %p",
+    async (changes) => {
+      await using stage = new Stage();
+      const { from, to } = await withUsers(stage);
+      const { signal } = new AbortController();
+      using source = new Store("--from", { endpoints: [from.url], login: root }, signal);
+      using store = new Store("--to", { endpoints: [to.url], login: root }, signal);
+      const setFreeze = source.freeze.bind(source);
+      source.rejectsWrites = () => Promise.reject(new Error("interrupted"));
+      source.freeze = async (on) => {
+        if (changes && !on) await stage.client(from.url, alice).call("userGrantRole", grant);
+        await setFreeze(on);
+      };
+      const display: Display = { say() {}, during: (_line, work) => work(() => {}) };
+      using target = await (await chooseTarget(source, store, { display })).open();
+      const migration = new LiveMigration(source, store, target, {
+        display,
+        freezesSource: true,
+        takeSnapshot: (of, progress) => takeSnapshot(of, scratchDir("snapshot"), progress),
+        following() {},
+        isToldToCutOver: () => true,
+      });
+      expect(await migration.run().catch(String)).toContain("interrupted");
+      expect(await source.isFrozen()).toBe(changes);
+    },
+  );
 
   test("the preview says what the freeze opens, and a restart closes it", async () => {
     await using stage = new Stage();

@@ -16,6 +16,7 @@ import { answerOf, Store } from "../../../src/command/migrate/store";
 import type { Display } from "../../../src/command/migrate/target";
 import { decodeCommand } from "../../../src/member/requests/command-codec";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
+import { lastMigrationKind } from "../../../src/state/migration";
 import type { ApplyResult } from "../../../src/state/results";
 import type { StateMachine } from "../../../src/state/state-machine";
 import type { VirtualClock } from "../clock";
@@ -130,6 +131,10 @@ export class SimulatedMigration {
     if (result.kind !== "migration" || (this.resets && state.resetIndex === 0)) return;
     if (isFirst && !this.#isOver) this.#stepped();
     if (result.batch?.isLast !== true || this.counts.released > 0) return;
+    claim(
+      state.namedRecords.list(lastMigrationKind).some(({ value }) => value.source !== "0"),
+      "migration: the target does not remember its source",
+    );
     checkCopy(host.name, state, this.#source);
     this.counts["members compared with the source"]++;
   }
