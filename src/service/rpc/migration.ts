@@ -125,7 +125,8 @@ export class MigrationService {
     } catch (error) {
       const now = member.state.migration.status();
       if (now.source === source && now.step === reset.step + 1 && member.state.revision === 1) return;
-      throw error;
+      // The outcome is unknown, so the command must repeat the step at another member.
+      throw member.stopping ? refuse("timeout") : error;
     }
     this.#audit.record(
       { caller: call.caller, remote: call.remote },
