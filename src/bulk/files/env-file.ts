@@ -10,6 +10,8 @@ const variableWarning =
   "variables and commands after $ are not expanded. If the $ is meant literally, use single quotes";
 const escapeWarning =
   "\\n, \\r and \\t in double quotes are converted to control characters. To keep the backslash, use single quotes";
+const backslashWarning =
+  "escapes such as \\: and \\u00FC are not decoded. Write the character itself, or use single quotes to keep the backslash";
 
 export function readEnv(text: string, found: FoundKeys): void {
   const lineEnd = (from: number): number => {
@@ -59,11 +61,12 @@ function closingQuote(text: string, open: number): number | undefined {
 }
 
 function unquotedValue(rest: string, line: number, found: FoundKeys): string {
-  const comment = /\s#\S?/.exec(rest);
+  const comment = /\s#/.exec(rest);
   const value = rest.slice(0, comment?.index).trim();
-  if (comment?.[0].length === 3) found.warnAt(line, commonWarnings.comment);
+  if (comment !== null) found.warnAt(line, commonWarnings.comment);
   if (/\$[\w{(]/.test(value)) found.warnAt(line, variableWarning);
   if (hasTypographicQuotes(value)) found.warnAt(line, commonWarnings.typographic);
+  if (/\\./.test(value)) found.warnAt(line, backslashWarning);
   if (value.endsWith("\\"))
     found.warnAt(line, "a trailing backslash is imported literally and does not continue the line");
   return value;
@@ -71,9 +74,13 @@ function unquotedValue(rest: string, line: number, found: FoundKeys): string {
 
 function unescaped(inner: string, line: number, found: FoundKeys): string {
   const warnings = new Set<string>();
-  const value = inner.replaceAll(/\\([nrt"\\$`])|\$(?=[\w{(])/g, (match, escaped: string | undefined) => {
+  const value = inner.replaceAll(/\\([^])|\$(?=[\w{(])/g, (match, escaped: string | undefined) => {
     if (escaped === undefined) warnings.add(variableWarning);
     else if (escaped in escapes) warnings.add(escapeWarning);
+    else if (!'"\\$`'.includes(escaped)) {
+      warnings.add(backslashWarning);
+      return match;
+    }
     return escaped === undefined ? match : (escapes[escaped] ?? escaped);
   });
   for (const warning of warnings) found.warnAt(line, warning);

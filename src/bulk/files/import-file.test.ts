@@ -289,11 +289,22 @@ test.each([
   ['A="1\\n2"', { A: "1\n2" }, "converted to control characters"],
   ["/a\n1\r\n/b\n2\n", { "/a": "1", "/b": "2" }, "mixes line endings"],
   ["/a\n1\n\n \n", { "/a": "1" }, "Line 3: trailing blank lines"],
+  ['A={"room": "Hall # 2"}', { A: '{"room": "Hall' }, "treated as a comment"],
+  ["A=Hall # 2", { A: "Hall" }, "treated as a comment"],
+  ['a: echo "Hall # 2"', { a: 'echo "Hall' }, "treated as a comment"],
+  ["a.url=http\\://host", { "a.url": "http\\://host" }, "are not decoded"],
+  ["a=K\\u00F6ln", { a: "K\\u00F6ln" }, "are not decoded"],
+  ['A="K\\u00F6ln"', { A: "K\\u00F6ln" }, "are not decoded"],
   ["A= #f00", { A: "" }, "treated as a comment"],
   ["/a\n1\n/b\n\n", { "/a": "1", "/b": "" }, "Every second line"],
   ['[{"key":"a","value":"1","lease":"00000000000000a1"}]', { a: "1" }, "will not expire"],
 ])("%j is read with a warning", async (file, expected, warning) => {
   expect([await texts(file), await doubt(file)]).toEqual([expected, expect.stringContaining(warning)]);
+});
+
+test.each(['a="b"', "a: b\\:c"])("%j in a Java properties file is read with a warning", async (file) => {
+  const { warnings } = await readImport(Buffer.from(file), { name: "app.properties" });
+  expect(warnings).toEqual([expect.stringContaining("Java properties")]);
 });
 
 const aliasLevels = Array.from(

@@ -40,6 +40,8 @@ export async function readImport(bytes: Uint8Array, options: ReadOptions = {}): 
     const file = readFileText(bytes, options.encoding, found);
     if (!/\S/.test(file.text)) throw new Problem("bad-body", "The file is empty.");
     if (choice === "auto") choice = detectFormat(file.text, name);
+    if (/\.properties$/i.test(name))
+      found.warn("Java properties syntax is not supported. Check values with quotes, backslashes or #.");
     const format = await readKeys(file, choice, found, options);
     return { keys: found.keys, format, encoding: file.encoding, warnings: found.warnings };
   } catch (error) {

@@ -224,7 +224,9 @@ function scalarWarning(text: string, key: Scalar.Parsed, value: Scalar.Parsed): 
   if (/^"[A-Za-z]:\\[^\\]/.test(written))
     return "a backslash in double quotes starts an escape sequence. For a Windows path, use single quotes";
   if (value.type !== "PLAIN") return undefined;
-  if (/^[ \t]*#\S/.test(text.slice(end, end + 200))) return commonWarnings.comment;
+  const hasOpenQuote = written.split('"').length % 2 === 0;
+  if ((hasOpenQuote ? /^[ \t]*#/ : /^[ \t]*#\S/).test(text.slice(end, end + 200)))
+    return commonWarnings.comment;
   if (written === "" && value.anchor !== undefined)
     return "the value is empty because & starts a YAML anchor. If & is part of the value, quote the value";
   if (/^(?:~|null|Null|NULL)$/.test(written)) return commonWarnings.null;
