@@ -1,10 +1,12 @@
 /** The commands under `user` and `auth`. */
 import { wasRefused } from "../../client/grpc-client";
+import { inheritedRulesWarning } from "../../service/auth/reused-names";
 import { askPassword, readLine, readRest } from "../framework/input";
 import { printLines } from "../framework/output";
 import { badArguments, exit, failsWith } from "./failure";
+import { restClientOf } from "./rest";
 import { showRole } from "./roles";
-import type { Session } from "./session";
+import { type Session, warn } from "./session";
 
 function userOf(session: Session): string {
   return session.exactly(1, `${session.line.path.join(" ")} command requires user name as its argument`)[0];
@@ -35,6 +37,15 @@ async function newLogin(session: Session): Promise<{ name: string; password: str
 export async function add(session: Session): Promise<void> {
   const request = { ...(await newLogin(session)), options: { noPassword: session.line.isOn("no-password") } };
   session.confirm(await session.call("userAdd", request, session.noDeadline), `User ${request.name} created`);
+  if (session.isLink) return;
+  // The user exists now, so a server without the REST API must not fail the command.
+  const warning = await restClientOf(session)
+    .then((rest) =>
+      rest.request<{ issuerRules?: string[] }>("GET", `/users/${encodeURIComponent(request.name)}`),
+    )
+    .then(({ body }) => inheritedRulesWarning(body?.issuerRules))
+    .catch(() => undefined);
+  if (warning !== undefined) warn(warning);
 }
 
 export async function remove(session: Session): Promise<void> {

@@ -9,6 +9,7 @@ import { AuthChangeSchema } from "../../proto/gen/keelson/command_pb";
 import { rootName } from "../../state/auth/auth-table";
 import type { Backups } from "../backups/backups";
 import { checkRoot } from "./permissions";
+import { rulesNaming } from "./reused-names";
 
 export const remainingAccessKinds = [
   "authentication-disabled",
@@ -68,6 +69,11 @@ export class RevocationService {
     return Array.from(this.member.state.auth.generations.all, ([user, generation]) => ({ user, generation }));
   }
 
+  /** Show them only to root. */
+  issuerRules(name: string): string[] {
+    return rulesNaming(name, this.member.state.auth.issuers);
+  }
+
   /** Lists what can still authenticate as the user, according to this member's flags. Show it only to root. */
   remainingAccess(name: string): RemainingAccess[] {
     const { auth } = this.member.state;
@@ -77,13 +83,8 @@ export class RevocationService {
     if (!auth.enabled) add("authentication-disabled", "Any client, because authentication is disabled.");
     if ((auth.user(name)?.password.length ?? 0) > 0)
       add("password", "The password. Change it if it has leaked.");
-    for (const issuer of auth.issuers)
-      for (const { claim, value, user } of issuer.rules)
-        if (user === name)
-          add(
-            "rule",
-            `Tokens of issuer ${issuer.name} with ${claim} ${JSON.stringify(value)}, including existing ones. Remove the rule to reject them.`,
-          );
+    for (const rule of this.issuerRules(name))
+      add("rule", `Tokens of ${rule}, including existing ones. Remove the rule to reject them.`);
     if (namesUsers && clientTls?.trustedCaFile !== undefined)
       add(
         "other-ca",

@@ -1,6 +1,7 @@
 /** A setup: the users, roles and other settings that a cluster should have. Lists its sections. */
 import { type Static, type TOptional, type TSchema, Type } from "@sinclair/typebox";
 import { wildcardWarning } from "../../base/text/wildcard";
+import { rulesNaming } from "../auth/reused-names";
 import { rootName } from "../../state/auth/auth-table";
 import type { Field } from "./field";
 import { closedObject, type PasswordSources, type Plan, type Section } from "./section";
@@ -61,4 +62,12 @@ export function applyFileWarnings(setup: Setup): string[] {
 
 export async function planSetup(setup: Setup, plan: Plan): Promise<void> {
   for (const [name, one] of rows) if (setup[name] !== undefined) await one.plan(setup[name], plan);
+  // A rule from before a user's creation shows no difference of its own, although it starts to grant access.
+  const { issuers: stored } = plan.member.state.auth;
+  for (const { action, kind, name, details } of plan.changes) {
+    if (action !== "create" || kind !== "user") continue;
+    const kept = rulesNaming(name!, plan.command.issuers?.list ?? stored);
+    for (const rule of rulesNaming(name!, stored))
+      if (kept.includes(rule)) details.push({ field: "access by existing single sign-on rule", after: rule });
+  }
 }

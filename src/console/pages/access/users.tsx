@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The list of users, and the pages of one user. */
 import { create } from "@bufbuild/protobuf";
+import { inheritedRulesWarning } from "../../../service/auth/reused-names";
 import { afterEffect } from "../../../base/errors";
 import { withSubject } from "../../../base/text/subject";
 import {
@@ -444,7 +445,12 @@ export const userActions: readonly Action[] = [
       }
       const granted =
         roles.length === 0 ? "" : ` with ${roles.length === 1 ? "role" : "roles"} ${roles.join(", ")}`;
-      return done(userHref(name), `User ${name} added${granted}`, ...commands);
+      const text = `User ${name} added${granted}`;
+      const outcome = done(userHref(name), text, ...commands);
+      const warning = inheritedRulesWarning(services.revocation.issuerRules(name));
+      return warning === undefined
+        ? outcome
+        : { ...outcome, notice: { ...outcome.notice, tone: "warn", text: plainText(`${text}. ${warning}`) } };
     },
   },
   {

@@ -16,6 +16,7 @@ import {
 } from "../../../proto/gen/etcd/rpc_pb";
 import { faultOfNewName, faultOfNewPassword } from "../../../service/auth/credential-rules";
 import { passwordBytesMax } from "../../../service/auth/passwords";
+import { inheritedRulesWarning } from "../../../service/auth/reused-names";
 import type { UserView } from "../../../service/auth/rights";
 import type { ApiServices } from "../../../service/services";
 import { json } from "../../../api/http/answer";
@@ -57,7 +58,17 @@ const userProperties = {
     }),
   ),
 };
-const User = named("User", userProperties);
+const User = named("User", {
+  ...userProperties,
+  warning: Type.Optional(Type.String({ description: "On creation, if single sign-on rules name the user." })),
+});
+const UserDetails = named("UserDetails", {
+  ...userProperties,
+  permissions: Type.Array(GrantShape),
+  issuerRules: Type.Optional(
+    Type.Array(Type.String(), { description: "The single sign-on rules for the user. Shown only to root." }),
+  ),
+});
 const UserList = named("UserList", {
   users: Type.Array(User),
   revocations: Type.Optional(
@@ -131,7 +142,7 @@ const addUser = operation({
       status: 201,
     },
   ],
-  async handle(request, { auth }) {
+  async handle(request, { auth, revocation }) {
     const { name, password, noPassword = false } = request.body;
     if ((password === undefined) !== noPassword)
       throw new Problem("bad-body", 'Specify exactly one of "password" or "noPassword": true.');
@@ -156,7 +167,8 @@ const addUser = operation({
       }
     }
     const location = `${basePath}/users/${encodeURIComponent(name)}`;
-    return json(201, { name, roles, hasPassword: !noPassword }, { location });
+    const warning = inheritedRulesWarning(revocation.issuerRules(name));
+    return json(201, { name, roles, hasPassword: !noPassword, warning }, { location });
   },
 });
 
@@ -265,12 +277,7 @@ export const userOperations: readonly Operation[] = [
         description:
           "The user and the permissions of their roles. The root role allows everything, so no permissions " +
           "are listed for it.",
-        content: [
-          {
-            kind: "json",
-            schema: named("UserDetails", { ...userProperties, permissions: Type.Array(GrantShape) }),
-          },
-        ],
+        content: [{ kind: "json", schema: UserDetails }],
       },
     },
     problems: ["bad-parameter", "not-found"],
@@ -278,7 +285,9 @@ export const userOperations: readonly Operation[] = [
     async handle(request, services) {
       const call = request.call();
       const found = await userOf(services, request.path.user, call);
-      return json(200, { ...found, permissions: services.rights.grants(found.name, call).map(grantJson) });
+      const permissions = services.rights.grants(found.name, call).map(grantJson);
+      const issuerRules = services.rights.of(call).root ? services.revocation.issuerRules(found.name) : [];
+      return json(200, { ...found, permissions, ...(issuerRules.length > 0 && { issuerRules }) });
     },
   }),
   operation({
