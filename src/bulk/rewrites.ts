@@ -84,7 +84,7 @@ export async function planUndo(
       else yield revert;
     }
   }
-  const plan = await planWrites(access, wanted(), true);
+  const plan = await planWrites(access, wanted(), true, { isUndo: true });
   return { ...plan, modifiedSince, withoutLease };
 }
 
@@ -103,5 +103,5 @@ export const sizeOfAll = (writes: readonly Write[]): number =>
 
 export function fitsOneTransaction({ services }: ServiceAccess, writes: readonly Write[]): boolean {
   const operations = writes.length * (writes[0]?.source === undefined ? 1 : 2);
-  return services.browser.fitsOneStep(operations, sizeOfAll(writes));
+  return writes.length === 1 || services.browser.fitsOneStep(operations, sizeOfAll(writes));
 }

@@ -50,17 +50,19 @@ interface PlanOptions {
   readonly shownMax?: number;
   /** The revision of an earlier preview. Keys that were added, changed or deleted after it are not written. */
   readonly unchangedSince?: bigint | undefined;
+  /** The keys have had these values before, so --max-request-bytes does not apply. */
+  readonly isUndo?: boolean;
 }
 
 /**
  * Plans the requested writes by comparing them with the store. Writes that would change nothing are left out. Throws a
- * Problem if a write is too large for a request, so that a job does not fail halfway.
+ * Problem if a new value is too large for a request. The size is not checked again when the plan is applied.
  */
 export async function planWrites(
   access: ServiceAccess,
   keys: AsyncIterable<Wanted> | Iterable<Wanted>,
   overwrite: boolean,
-  { shownMax = 10, unchangedSince }: PlanOptions = {},
+  { shownMax = 10, unchangedSince, isUndo = false }: PlanOptions = {},
 ): Promise<WritePlan> {
   const { revision } = access.services.store;
   if (unchangedSince !== undefined && unchangedSince < access.services.store.compactedRevision) {
@@ -112,7 +114,7 @@ export async function planWrites(
       });
     }
     const write = { base: kv?.modRevision ?? 0n, ...wanted };
-    if (!access.services.browser.fitsOneStep(2, sizeOf(write))) {
+    if (!isUndo && !access.services.browser.fitsOneStep(2, sizeOf(write))) {
       throw new Problem(
         "too-large",
         `The value of ${plainLine(key, 80)} (${written(bytesOf(value?.length ?? 0))}) is too large for one request.`,

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isatty } from "node:tty";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import { txnOf, type Write } from "../../service/kv/batches";
+import { isTooLarge, txnOf, type Write } from "../../service/kv/batches";
 import { type Revert, revertOf, withoutLeaseWarning } from "../../service/restore/revert";
 import { brokenSyntax, describeFault } from "../../values/broken-syntax";
 import { bytesOf } from "../framework/byte-text";
@@ -19,13 +19,12 @@ import { badArguments, errorText } from "./failure";
 import { pointAt } from "./history-point";
 import { type Session, warn } from "./session";
 import { showDryRun } from "./steps";
-import { hasLease, undo } from "./undo";
+import { hasLease, undo, undoOnMember } from "./undo";
 
 const newline = 0x0a;
 
-async function read(session: Session, key: Uint8Array): Promise<KeyValue | undefined> {
-  return (await session.call("range", { key })).kvs[0];
-}
+const conflict = (key: Uint8Array): Error =>
+  new Error(`${quote(key)} was changed by another client; nothing was written`);
 
 /** The write that sets a key's value and keeps its lease. Undefined if the key already has this value. */
 function replacing(key: Uint8Array, current: KeyValue | undefined, value: Uint8Array): Write | undefined {
@@ -37,7 +36,7 @@ function replacing(key: Uint8Array, current: KeyValue | undefined, value: Uint8A
 async function commit(session: Session, write: Write | undefined): Promise<bigint | undefined> {
   if (write === undefined) return undefined;
   const { succeeded, header } = await session.call("txn", txnOf([write]));
-  if (!succeeded) throw new Error(`${quote(write.key)} was changed by another client; nothing was written`);
+  if (!succeeded) throw conflict(write.key);
   return header!.revision;
 }
 
@@ -67,7 +66,8 @@ export async function restore(session: Session): Promise<void> {
   }
   const key = bytesOf(name);
   const point = await pointAt(session, line.text("rev"), "--rev");
-  const current = await read(session, key);
+  const { kvs, header } = await session.call("range", { key });
+  const [current] = kvs;
   if (expected !== undefined && expected !== (current?.modRevision ?? 0n))
     throw new Error(`${quote(key)} is not at revision ${expected}; nothing was written`);
   const { value: past } = await keysAt(session, scope, point).next();
@@ -80,8 +80,15 @@ export async function restore(session: Session): Promise<void> {
       ? ((await revertOf({ key, old: past, base: 0n }, (id) => hasLease(session, id), true)) as Revert)
       : undefined;
   const write = recreation ?? replacing(key, current, past.value);
+  async function retryOnMember(error: unknown): Promise<bigint> {
+    if (!isTooLarge(error)) throw error;
+    // The member would also restore the lease, which this form of the command must not do.
+    if (write!.lease !== past!.lease)
+      throw new Error(`${quote(key)} is too large to send; use "keelson restore --only-key"`);
+    return (await undoOnMember(session, key, [point, header!])) ?? Promise.reject(conflict(key));
+  }
   if (line.isOn("dry-run")) showDryRun(session, write ? [write] : []);
-  else showWrite(session, key, "Restored", await commit(session, write));
+  else showWrite(session, key, "Restored", await commit(session, write).catch(retryOnMember));
   if (recreation?.dropsLease) warn(withoutLeaseWarning);
   else if (current !== undefined && current.lease !== past.lease)
     warn(
@@ -120,7 +127,7 @@ export async function edit(session: Session): Promise<void> {
   const [name] = session.exactly(1, "edit requires exactly one key");
   session.requireFormat("simple", "json");
   const key = bytesOf(name);
-  const current = await read(session, key);
+  const [current] = (await session.call("range", { key })).kvs;
   const before = current?.value ?? Buffer.alloc(0);
   const folder = mkdtempSync(join(tmpdir(), "keelson-edit-"));
   // Use the key's last segment, such as "app.yaml", as the file name. Editors choose syntax highlighting by file name.

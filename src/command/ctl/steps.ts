@@ -43,7 +43,8 @@ export function applyAll(
     verb,
     skipsModified = false,
     advice = "",
-  }: { total: number; verb: string; skipsModified?: boolean; advice?: string },
+    oversized,
+  }: { total: number; verb: string; skipsModified?: boolean; advice?: string; oversized?: Write[] },
 ): Promise<bigint> {
   let revision = 0n;
   const commit = async (txn: TxnRequest): Promise<boolean> => {
@@ -52,7 +53,9 @@ export function applyAll(
     else if (!skipsModified) throw new Error("another client changed one of the keys");
     return succeeded;
   };
-  return withProgress((report) => writeAll(writes, commit, tally, () => report(tally.written, total))).then(
+  return withProgress((report) =>
+    writeAll(writes, commit, tally, () => report(tally.written, total), oversized),
+  ).then(
     () => revision,
     (cause: unknown) => {
       if (tally.written === 0) throw cause;

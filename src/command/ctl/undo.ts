@@ -4,10 +4,13 @@ import { wasRefused } from "../../client/grpc-client";
 import { inBatches, Tally, withinRate, type Write } from "../../service/kv/batches";
 import { revertOf } from "../../service/restore/revert";
 import { Failure } from "../framework/failure";
+import { quote } from "../framework/go-text";
 import { complain } from "../framework/output";
 import { withProgress } from "../framework/progress";
 import { changesBetween, pointsOf, rangeOf, type Scope } from "./comparison";
 import { badArguments } from "./failure";
+import type { Point } from "./history-point";
+import { requestJson, restClientOf } from "./rest";
 import type { Session } from "./session";
 import { applyAll, checkProtection, confirmWrites, readAll, showDryRun } from "./steps";
 
@@ -22,6 +25,27 @@ export async function hasLease(session: Session, ID: bigint): Promise<boolean> {
     if (wasRefused(error, "permissionDenied")) return false;
     throw error;
   }
+}
+
+/**
+ * Has the member revert a key whose old value is too large to send. Returns the new revision, or undefined if the key
+ * was skipped. `done` tells what has been written so far, for the error message.
+ */
+export async function undoOnMember(
+  session: Session,
+  key: Uint8Array,
+  points: readonly [Point, Point],
+  done = "",
+): Promise<bigint | undefined> {
+  const key64 = Buffer.from(key).toString("base64");
+  const [from, to] = points.map(({ moment, revision }) => moment ?? String(revision));
+  const { written, revision } = await requestJson<{ written: string; revision: string }>(
+    await restClientOf(session),
+    { method: "POST", path: "/keys/undo", body: { prefix64: key64, keys: [{ key64 }], from, to } },
+    `${done}restoring the large value of ${quote(key)}`,
+    "it exceeds the request limit; increase --max-request-bytes",
+  );
+  return written === "1" ? BigInt(revision) : undefined;
 }
 
 export async function undo(session: Session, scope: Scope): Promise<void> {
@@ -59,8 +83,14 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
     return showDryRun(session, writes, { skipped: tally.modified + tally.expired });
   if (scope.isPrefix && writes.length > 0)
     await confirmWrites(session, writes, `Revert ${plural(writes.length, "key")} to revision ${from}?`);
-  const options = { total: writes.length, verb: "reverted", skipsModified: true };
-  const revision = (await applyAll(session, writes, tally, options)) || undefined;
+  const options = { total: writes.length, verb: "reverted", skipsModified: true, oversized: [] as Write[] };
+  let revision = (await applyAll(session, writes, tally, options)) || undefined;
+  for (const { key } of options.oversized) {
+    const done = `${plural(tally.written, "key")} of ${writes.length} reverted; `;
+    const revertedAt = await undoOnMember(session, key, points, done);
+    tally[revertedAt === undefined ? "modified" : "puts"]++;
+    revision = revertedAt ?? revision;
+  }
   const skipped = tally.modified + tally.expired;
   if (tally.written < writes.length)
     complain(

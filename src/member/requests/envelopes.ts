@@ -17,6 +17,8 @@ export interface Author {
   readonly idempotency?: Idempotency | undefined;
   readonly canceled?: boolean;
   readonly isRestore?: boolean;
+  /** The member has built the write and bounded its size, so the limit on clients' requests does not apply. */
+  readonly isBounded?: boolean;
 }
 
 /** Creates commands, each with a unique request id. There is one instance per incarnation of a member. */

@@ -19,6 +19,7 @@ import type { Command, RequestId } from "../../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../state/results";
 import type { Trace } from "../../base/trace";
 import { encodeCommand } from "./command-codec";
+import type { Author } from "./envelopes";
 
 /** A proposal that has no result yet. `submittedAtMs` is from the monotonic clock. */
 export interface Proposal {
@@ -104,10 +105,12 @@ export class Proposals {
    * Throws `requestTooLarge` if the command is too large, and `requestTooManyRequests` if the queue is full.
    * If `onlyInTerm` is given and this member is not the leader of that term, rejects with `leaderChanged`.
    */
-  submit(command: Command, nowMs: number, onlyInTerm?: Term, trace?: Trace): Promise<ApplyResult> {
+  submit(command: Command, nowMs: number, onlyInTerm?: Term, author?: Author): Promise<ApplyResult> {
     const payload = encodeCommand(command);
-    if (payload.length > this.#requestBytesMax && bytesWithoutOrigin(command) > this.#requestBytesMax)
-      throw refuse("requestTooLarge");
+    const trace = author?.trace;
+    // Stored values may have been written under a higher limit, and must remain restorable.
+    const bytesMax = command.isRestore || author?.isBounded ? Infinity : this.#requestBytesMax;
+    if (payload.length > bytesMax && bytesWithoutOrigin(command) > bytesMax) throw refuse("requestTooLarge");
     if (this.#queuedBytes > uncommittedBytesMax) throw refuse("requestTooManyRequests");
     this.#anyBound ||= onlyInTerm !== undefined;
     trace?.proposed(nowMs);

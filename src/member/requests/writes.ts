@@ -17,7 +17,6 @@ import type { Author, Envelopes } from "./envelopes";
 import type { LogClock } from "../log-clock";
 import { PeerCallError, type PeerCalls } from "./peer-calls";
 import { peerMethod, rawBytes } from "./peer-method";
-import type { Trace } from "../../base/trace";
 import type { Clock } from "../../base/ports";
 import type { Proposals } from "./proposals";
 import type { SpaceGuard } from "../space/space-guard";
@@ -83,16 +82,16 @@ export class Writes {
       command.measuredAtRevision = BigInt(member.state.revision);
     return viaLeader
       ? this.#writeViaLeader(member.view.leader, command)
-      : this.#submit(command, term, author?.trace);
+      : this.#submit(command, term, author);
   }
 
   #refuseBacklog(): void {
     if (this.#parts.backlog() > committedUnappliedMax) throw refuse("requestTooManyRequests");
   }
 
-  #submit(command: Command, term: Term | undefined, trace?: Trace): Promise<ApplyResult> {
+  #submit(command: Command, term: Term | undefined, author?: Author): Promise<ApplyResult> {
     const { proposals, clock, wake } = this.#parts;
-    const result = proposals.submit(command, clock.monotonicMs(), term, trace);
+    const result = proposals.submit(command, clock.monotonicMs(), term, author);
     wake();
     return result;
   }

@@ -59,21 +59,24 @@ export class KeyBrowser {
     this.locks = new LockBrowser(member, this.scans, this.leases);
   }
 
-  /** Whether a transaction of this size is within the limits of {@link writeInOneStep}. */
+  /** Whether a transaction of this size is within `stepOperationsMax` and --max-request-bytes. */
   fitsOneStep(operations: number, bytes: number): boolean {
     return operations <= stepOperationsMax && bytes <= this.member.options.requestBytesMax;
   }
 
   /**
-   * Runs a transaction that the console has built. It may have up to `stepOperationsMax` operations, regardless of
-   * --max-txn-ops.
+   * Runs a transaction that this member has built, regardless of --max-txn-ops and --max-request-bytes. The caller must
+   * check values that come from a client with {@link fitsOneStep}.
    */
   async writeInOneStep(
     request: TxnRequest,
     call: Call,
   ): Promise<{ readonly response: TxnResponse; readonly revision: Revision }> {
     checkTxn(request, stepOperationsMax);
-    return this.member.write({ case: "txn", value: request }, "txn", call);
+    const { caller, remote, confirm, trace, idempotency } = call;
+    const author = { caller, remote, confirm, trace, idempotency, isBounded: true };
+    Object.defineProperty(author, "canceled", { get: () => call.canceled });
+    return this.member.write({ case: "txn", value: request }, "txn", author);
   }
 
   /** Counts a scan of a prefix against the rate quotas. */

@@ -81,6 +81,11 @@ function isRefused(error: unknown, name: RefusalName): boolean {
   return messageOf(error).startsWith(refusals[name].text);
 }
 
+/** Far above the request limit, gRPC rejects the message before the store sees it. */
+export function isTooLarge(error: unknown): boolean {
+  return isRefused(error, "requestTooLarge") || messageOf(error).includes("message larger than max");
+}
+
 /** Repeats a request that a rate limit rejects, so that the limit slows the work down instead of failing it halfway. */
 export async function withinRate<Result>(request: () => Promise<Result>): Promise<Result> {
   for (;;) {
@@ -117,7 +122,7 @@ export async function inBatches<Item extends Omit<Write, "base">>(
       await send(batch);
     } catch (error) {
       if (batch.length > 1 && isRefused(error, "tooManyOps")) keysMax = Math.ceil(batch.length / 2);
-      else if (batch.length > 1 && isRefused(error, "requestTooLarge")) bytesMax = bytes / 2;
+      else if (batch.length > 1 && isTooLarge(error)) bytesMax = bytes / 2;
       else throw error;
       await sendAll(batch);
     }
@@ -127,20 +132,25 @@ export async function inBatches<Item extends Omit<Write, "base">>(
 
 /**
  * Applies the writes, and counts them in `tally`. `commit` runs a transaction and returns whether its conditions held.
- * If they did not, or if a lease is gone, the keys of that batch are written one by one.
+ * If they did not, or if a lease is gone, the keys of that batch are written one by one. If `oversized` is given, it
+ * collects the writes that are too large for a request of their own.
  */
 export function writeAll(
   writes: Many<Write>,
   commit: (txn: TxnRequest) => Promise<boolean>,
   tally: Tally,
   onProgress?: () => void,
+  oversized?: Write[],
 ): Promise<void> {
   async function send(batch: readonly Write[]): Promise<void> {
     const outcome = await withinRate(() => commit(txnOf(batch))).catch((error: unknown) => {
       if (isRefused(error, "leaseNotFound")) return "expired" as const;
+      if (oversized !== undefined && batch.length === 1 && isTooLarge(error)) return "oversized" as const;
       throw error;
     });
-    if (outcome === true) for (const { value } of batch) tally[value === undefined ? "deletes" : "puts"]++;
+    if (outcome === "oversized") oversized!.push(...batch);
+    else if (outcome === true)
+      for (const { value } of batch) tally[value === undefined ? "deletes" : "puts"]++;
     else if (batch.length === 1) tally.skip(batch[0]!.key, outcome || "modified");
     else for (const write of batch) await send([write]);
     onProgress?.();

@@ -37,7 +37,7 @@ import {
 import { getKey, guarded, kubernetesPart, putOp, unchanged } from "../../../bulk/store";
 import { create } from "@bufbuild/protobuf";
 import { isRefusal } from "../../../base/errors";
-import { PutRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { PutRequestSchema, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { Watchers } from "../../components/watchers";
 import { changesKey, writesSome } from "./rights";
 import { scriptOf, wayBackScript } from "./write";
@@ -277,25 +277,25 @@ function newContent(
   };
 }
 
-/** Reads the draft from a form. Throws Problems. */
-function draftOf({ form }: PostRequest): Draft {
+/** Reads the draft from a form. To restore a value, the form names its revision, because it may be too large to send. */
+async function draftOf(request: PostRequest): Promise<Draft> {
+  const { form } = request;
   const key = formBytes(form, "k") ?? form.bytes("key");
   if (key === undefined || key.length === 0)
     throw new Problem("empty-key", "The form does not specify a key.");
   if (key.length > linkedBytesMax) throw keyTooLong();
-  const base = form.text("base") ?? "0";
-  if (!/^\d{1,18}$/.test(base)) throw new Problem("bad-body", "The form does not specify a valid revision.");
+  const [base = "0", rev] = [form.text("base"), form.text("rev")];
+  if (![base, rev ?? "0"].every((text) => /^\d{1,18}$/.test(text)))
+    throw new Problem("bad-body", "The form does not specify a valid revision.");
   const coded = form.text("value64");
   const file = form.file("file");
   const text = form.bytes("value");
   const value =
-    coded !== undefined
-      ? base64UrlDecode(coded)
-      : file !== undefined
-        ? file.bytes
-        : text === undefined
-          ? undefined
-          : valueOfText(text, lineEndsOf(form.text("line-ends")));
+    rev !== undefined
+      ? (await getKey(request, key, Number(rev))).kv?.value
+      : coded !== undefined
+        ? base64UrlDecode(coded)
+        : (file?.bytes ?? (text && valueOfText(text, lineEndsOf(form.text("line-ends")))));
   if (value === undefined) throw new Problem("bad-body", "The form does not contain a value.");
   return { key, value, base: BigInt(base), keepLease: form.text("keep-lease") !== undefined };
 }
@@ -323,7 +323,7 @@ export const previewValue: Action = {
       };
       return { kind: "page", content: newContent(request, new Uint8Array(0), wrong) };
     }
-    const draft = draftOf(request);
+    const draft = await draftOf(request);
     await services.browser.confirm();
     const { kv } = await getKey(request, draft.key);
     if ((kv?.modRevision ?? 0n) !== draft.base) {
@@ -455,7 +455,7 @@ export const reviseValue: Action = {
   permission: "write",
   bodyBytesMax: formBytesMax,
   async run(request): Promise<Outcome> {
-    const draft = draftOf(request);
+    const draft = await draftOf(request);
     const fresh = await request.services.browser.confirm();
     const { kv } = await getKey(request, draft.key);
     const broken = kv && (await checkSyntax(kv.value, draft.value));
@@ -469,8 +469,14 @@ async function save(
   { key, value, base }: Draft,
   ignoreLease: boolean,
 ): Promise<bigint | undefined> {
+  const [compare, success] = [[unchanged(key, base)], [putOp(key, value, ignoreLease)]];
+  if (request.form.text("rev") !== undefined) {
+    const txn = create(TxnRequestSchema, { compare, success });
+    const { response, revision } = await request.services.browser.writeInOneStep(txn, request.call);
+    return response.succeeded ? BigInt(revision) : undefined;
+  }
   if (request.form.text("way-back") === undefined) {
-    const answer = await guarded(request, [unchanged(key, base)], [putOp(key, value, ignoreLease)]);
+    const answer = await guarded(request, compare, success);
     return answer.succeeded ? answer.header!.revision : undefined;
   }
   try {
@@ -491,9 +497,8 @@ export const saveValue: Action = {
   permission: "write",
   bodyBytesMax: formBytesMax,
   async run(request): Promise<Outcome> {
-    const draft = draftOf(request);
-    const { services } = request;
-    await services.browser.confirm();
+    await request.services.browser.confirm();
+    const draft = await draftOf(request);
     const before = await getKey(request, draft.key);
     if ((before.kv?.modRevision ?? 0n) === draft.base && isSame(draft, before.kv)) {
       return { kind: "page", content: await previewContent(request, draft, before.kv) };

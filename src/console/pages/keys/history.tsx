@@ -378,7 +378,7 @@ export const restoreKey: Page = {
             <Form request={request} action="/key/save" class="decide">
               <KeyField keyBytes={key} />
               <input type="hidden" name="base" value={now.kv?.modRevision ?? 0n} />
-              <input type="hidden" name="value64" value={base64Url(then.kv.value)} />
+              <input type="hidden" name="rev" value={rev} />
               <input type="hidden" name="keep-lease" value="on" />
               <div class="actions">
                 <Button kind="primary">Restore this value</Button>
