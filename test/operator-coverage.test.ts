@@ -47,6 +47,7 @@ const equivalents: Readonly<Record<string, string>> = {
   "keelson ctl auth enable": "enableAuth",
   "keelson ctl auth disable": "disableAuth",
   "keelson ctl user delete": "deleteUser",
+  "keelson ctl user grant-role": "grantRole",
   "keelson ctl user passwd": "changePassword",
   "keelson label remove": "removeLabel",
   "keelson managed pause": "pauseManaged",
@@ -64,12 +65,12 @@ const equivalents: Readonly<Record<string, string>> = {
 /** Why no action makes these changes. */
 const reasons: Readonly<Record<string, readonly string[]>> = {
   "Installing is not covered: the operator starts the processes itself.": ["keelson init"],
-  "Migrating is not covered: the runs have no etcd.": ["keelson migrate", "etcdutl migrate"],
+  "Not covered: the operator migrates only between running clusters.": ["etcdutl migrate"],
   "Downgrades are not covered: all members run one release.": under(
     "keelson ctl downgrade",
     "enable, cancel",
   ),
-  "The runs have no second cluster.": ["keelson ctl make-mirror"],
+  "Not covered: no action mirrors keys.": ["keelson ctl make-mirror"],
   "It runs its own temporary cluster.": ["keelson demo"],
   "It only writes local files. The runs create their own keys and certificates.": under(
     "keelson",
@@ -88,17 +89,15 @@ const reasons: Readonly<Record<string, readonly string[]>> = {
   "Each run does this once over REST, before the first action.": ["setLabel", "keelson label set"],
   "The operator creates users and roles only by applying a setup.": [
     "addUser",
-    "grantRole",
     "addRole",
     "grantPermission",
-    ...under("keelson ctl", "user add, user grant-role, role add, role grant-permission"),
+    ...under("keelson ctl", "user add, role add, role grant-permission"),
   ],
-  "Not covered: access is withdrawn only by deleting a user or changing a password.": [
+  "Not covered: access is withdrawn only by deleting a user, changing a password or revoking credentials.": [
     "revokeRole",
-    "revokeCredentials",
     "deleteRole",
     "revokePermission",
-    ...under("keelson ctl", "user revoke-role, user revoke-credentials, role delete, role revoke-permission"),
+    ...under("keelson ctl", "user revoke-role, role delete, role revoke-permission"),
   ],
   "Not covered: no action rewrites keys in bulk, except from a backup.": [
     "importKeys",

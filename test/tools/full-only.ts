@@ -60,6 +60,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/compat/three",
   "test/console/member-choice",
   "test/faults/bad-link-minio",
+  "test/faults/everything/migration",
   "test/faults/overload",
   "test/faults/restore.",
   "test/faults/slow-archive",

@@ -50,7 +50,7 @@ function sourceOf(action: Action): string {
 const requestCall =
   /operator\s*\.(send|call|remove|runJob)(?:<[^(]*>)?\(\s*(?:"([A-Z]+)",\s*)?["`](\/[^"`?]*)/g;
 const impliedMethods: Readonly<Record<string, string>> = { remove: "DELETE", runJob: "POST" };
-const commandCall = /operator\s*\.(?:keelson|command|repeatCommand)\(\s*\[?((?:\s*"[^"]*",?)+)/g;
+const commandCall = /operator\s*\.(?:keelson|run|command|repeatCommand)\(\s*\[?((?:\s*"[^"]*",?)+)/g;
 
 export function callsOf(action: Action): Calls {
   const source = sourceOf(action);

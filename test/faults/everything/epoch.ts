@@ -18,7 +18,7 @@ export const tenantPrefix = "tenant/";
 export const podPrefix = "pod/";
 export const operatorPrefix = "operator/";
 /** Each of these keys is written once, and never deleted. */
-const keptPrefix = "kept/";
+export const keptPrefix = "kept/";
 
 export const allKeys = { key: utf8("\0"), rangeEnd: utf8("\0") };
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();

@@ -7,6 +7,8 @@ export const checkNames = [
   "acknowledged writes kept",
   "members agree",
   "state after a recovery",
+  "state after a migration",
+  "removed access stays removed",
   "no access without credentials",
   "provider tokens",
   "no plain data on members",

@@ -1,4 +1,5 @@
 /** The operator's access to the cluster: REST calls with root's certificate, and `keelson` commands. */
+import { resolve } from "node:path";
 import type { SeededRng } from "../../../src/base/rng";
 import type { JobJson } from "../../../src/rest/operations/maintenance";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
@@ -22,6 +23,13 @@ export interface CommandResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
+}
+
+/** A signal that a command receives `delayMs` after its standard error matches `after`. */
+export interface Interruption {
+  readonly after: RegExp;
+  readonly delayMs: number;
+  readonly signal: NodeJS.Signals;
 }
 
 /** Everything that a command has printed, on one line. */
@@ -50,6 +58,7 @@ type Job = Pick<JobJson, "state" | "error" | "result">;
 
 export class Operator {
   constructor(
+    private readonly directory: string,
     private readonly journal: Journal,
     private readonly members: Members,
     private readonly secrets: Secrets,
@@ -57,21 +66,31 @@ export class Operator {
     private readonly rng: SeededRng,
   ) {}
 
-  /** Runs a `keelson` command. The variables that configure the tests are not passed to it. */
-  async keelson(...args: string[]): Promise<CommandResult> {
+  keelson(...args: string[]): Promise<CommandResult> {
+    return this.run(args);
+  }
+
+  /** Runs a `keelson` command in the seed's directory. The variables that configure the tests are not passed to it. */
+  async run(args: readonly string[], interruption?: Interruption): Promise<CommandResult> {
     const env = { PATH: process.env["PATH"], TMPDIR: process.env["TMPDIR"], ...this.calendar.env };
-    const child = Bun.spawn([...keelsonCommand(), ...args], {
+    const [executable, ...words] = keelsonCommand();
+    const child = Bun.spawn([resolve(executable!), ...words, ...args], {
       env,
+      cwd: this.directory,
       stdin: "ignore",
       stderr: "pipe",
       timeout: 120_000,
     });
-    const [code, stdout, stderr] = await Promise.all([
-      child.exited,
-      child.stdout.text(),
-      child.stderr.text(),
-    ]);
-    return { code, stdout, stderr };
+    const stdout = child.stdout.text();
+    let stderr = "";
+    let timer: Timer | undefined;
+    for await (const text of child.stderr.pipeThrough(new TextDecoderStream())) {
+      stderr += text;
+      if (interruption?.after.test(stderr))
+        timer ??= setTimeout(() => child.kill(interruption.signal), interruption.delayMs);
+    }
+    clearTimeout(timer);
+    return { code: await child.exited, stdout: await stdout, stderr };
   }
 
   /** Runs a command as root against a member. One attempt. */

@@ -1,5 +1,6 @@
 /** Runs seeds side by side, and prints how often each action ran and each check was evaluated. */
 import { join } from "node:path";
+import { ensureEtcd } from "../../tools/etcd";
 import { kmsPluginTool } from "../../tools/kms";
 import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
@@ -18,6 +19,7 @@ export async function runSeeds(
   options: SeedOptions,
 ): Promise<boolean> {
   kmsPluginTool.ensure();
+  await ensureEtcd();
   const names = [
     ...actionNames.map((name) => `action: ${name}`),
     ...faultNames.map((name) => `fault: ${name}`),

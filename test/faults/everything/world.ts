@@ -57,6 +57,10 @@ export class World {
   readonly backupAge: BackupAge;
   readonly outsideText: OutsideText;
   readonly epochs: Epoch[] = [];
+  /** What actions have started, and need until the seed ends. */
+  readonly resources = new AsyncDisposableStack();
+  /** What actions do once more after all others, in calm weather. */
+  readonly lastSteps: (() => Promise<void>)[] = [];
 
   constructor(
     readonly directory: string,
@@ -70,7 +74,14 @@ export class World {
     const secrets = (this.secrets = new Secrets(join(directory, "secrets"), calendar, outside));
     const destinations = (this.destinations = new Destinations(directory, secrets, outside));
     const members = (this.members = new Members(directory, journal, secrets, destinations, calendar));
-    const operator = (this.operator = new Operator(journal, members, secrets, calendar, rngFor(2)));
+    const operator = (this.operator = new Operator(
+      directory,
+      journal,
+      members,
+      secrets,
+      calendar,
+      rngFor(2),
+    ));
     // A frequent backup would soon hide a broken chain, so only some seeds have one.
     const schedule = (this.schedule = new Schedule(
       journal,
@@ -179,6 +190,7 @@ export class World {
 
   /** Runs the checks of the end of a seed. */
   async finish(): Promise<void> {
+    for (const step of this.lastSteps) await step();
     await this.restorable.check(pick(this.rng, this.destinations.all), true);
     await this.pod.checkAccepted();
     await this.closeEpoch();
@@ -206,6 +218,7 @@ export class World {
     await this.weather.calm();
     for (const trouble of Object.values(this.outside)) trouble.end();
     await this.members.close();
+    await this.resources.disposeAsync();
     this.alarms.checkLogs();
     await Promise.all([this.journal.end(), ...this.epochs.map(({ auditor }) => auditor.stop())]);
     await this.secrets.close();

@@ -5,9 +5,11 @@ import * as backups from "./backups";
 import * as features from "./features";
 import * as keys from "./keys";
 import * as membership from "./membership";
+import { migrate } from "./migration";
 import * as outside from "./outside";
 import * as recoveries from "./recoveries";
 import * as restarts from "./restarts";
+import { revokeCredentials } from "./revocation";
 import * as slowReaders from "./slow-readers";
 import * as stalls from "./stalls";
 import * as volumes from "./volumes";
@@ -71,6 +73,8 @@ export const actions: Readonly<Record<string, Action>> = {
   "stale-size": volumes.staleSize,
   "stop-majority": restarts.stopMajority,
   "kill-all": restarts.killAll,
+  migrate,
+  "revoke-credentials": revokeCredentials,
   age,
 };
 

@@ -50,7 +50,7 @@ export class Pod {
   async useNewKey(): Promise<void> {
     this.#provider.rotateKey();
     const token = this.#provider.token({ exp: this.calendar.nowMs() / 1_000 + 10 });
-    await Promise.all(this.members.serving.map((member) => put(member, token)));
+    await Promise.all(this.members.serving.map((member) => putWithToken(member, token)));
   }
 
   async run(epoch: Epoch): Promise<void> {
@@ -63,7 +63,7 @@ export class Pod {
       provider.mock.state = pick(rng, ["up", "up", "up", "down", "hanging"] as const);
       const exp = this.calendar.nowMs() / 1_000 + 10;
       const valid = provider.token({ exp });
-      if (await put(member, valid)) journal.count("writes with a provider's token");
+      if (await putWithToken(member, valid)) journal.count("writes with a provider's token");
       const [name, token, key] = pick(rng, [
         ["an expired token", provider.token({ exp: this.calendar.earliestMs() / 1_000 - 1 }), podKey],
         ["a forged token", this.forgedToken(), podKey],
@@ -74,7 +74,7 @@ export class Pod {
       await this.anonymous.whileEnabled(async () =>
         journal.check(
           "provider tokens",
-          (await put(member, token, key)) ? [`${member.name} accepted ${name}`] : [],
+          (await putWithToken(member, token, key)) ? [`${member.name} accepted ${name}`] : [],
         ),
       );
     }
@@ -86,7 +86,7 @@ export class Pod {
     this.#provider.mock.resume();
     for (const member of this.members.serving)
       await this.journal.until(`${member.name} accepts a provider's token`, () =>
-        put(member, this.#provider.token({ exp: this.calendar.nowMs() / 1_000 + 60 })),
+        putWithToken(member, this.#provider.token({ exp: this.calendar.nowMs() / 1_000 + 60 })),
       );
   }
 
@@ -95,7 +95,7 @@ export class Pod {
   }
 }
 
-async function put(member: ClusterMember, token: string, key = podKey): Promise<boolean> {
+export async function putWithToken(member: ClusterMember, token: string, key = podKey): Promise<boolean> {
   const client = new GrpcClient(member.clientUrl);
   const request = { key: utf8(key), value: utf8(markedValue(key, 100)) };
   const reply = await client
