@@ -13,7 +13,7 @@ const tls = (folder: string) =>
   `--listen-client-urls http://127.0.0.1:2379,https://0.0.0.0:2479 --advertise-client-urls https://db-1:2479 --cert-file ${folder}/server.crt --key-file ${folder}/server.key`;
 const setupWith = (roles: string) =>
   `echo 'users: [{name: web, passwordFile: web.password, roles: [${roles}]}]'`;
-const outdated = "(keelson doctor || true) | grep 'outdated copy'";
+const outdated = "(keelson status || true) | grep 'outdated copy'";
 
 function variation(name: string, body: (machine: SystemdMachine) => Promise<void>): void {
   const run = async () => {
@@ -80,8 +80,9 @@ variation(
       `cp web.password new.password; sed -i s/web.password/new.password/ apply.yaml; systemctl restart keelson`,
     );
     await machine.untilSucceeds(outdated);
-    await succeeds(machine, forced);
-    await machine.untilSucceeds(`test -z "$(${outdated})"; cmp apply.yaml /etc/keelson/apply.yaml`);
+    expect(await succeeds(machine, forced)).toContain("passwordFile: no such file in /etc/keelson");
+    await succeeds(machine, `${forced} -- --apply-file apply.yaml`);
+    await machine.untilSucceeds(`test -z "$( ${outdated})"; cmp apply.yaml /etc/keelson/apply.yaml`);
 
     await machine.run(`echo 'max-txn-ops: 300' > k.yaml; ${refresh}`);
     await machine.untilSucceeds(outdated);
@@ -277,5 +278,79 @@ variation(
     expect(await machine.run("systemctl show -p Before keelson")).not.toContain("multi-user.target");
     await machine.run(`printf '%s\\n' '# as in C:\\' KEELSON_MAX_TXN_OPS=200 >> /etc/keelson/keelson.env`);
     await succeeds(machine, `${forced}; grep -q OPS=200 /proc/$(cat /var/lib/keelson/data/LOCK)/environ`);
+  },
+);
+
+variation(
+  "a copied directory takes neither invalid nor unrelated certificates, and a new peer CA is reported",
+  async (machine) => {
+    const expectKept = async (change: string, reason: string) => {
+      await machine.run(
+        `${change}; ${refresh}; diff -r kept /etc/keelson/certs; grep /c /run/keelson-install/outdated-copies`,
+      );
+      expect(await succeeds(machine, `${forced} --dry-run`)).toContain(reason);
+      await machine.run(`rm -r c; cp -r kept c; ${refresh}; test ! -s /run/keelson-install/outdated-copies`);
+    };
+    await machine.run(
+      "keelson certs db-1; keelson certs --dir other db-1; cp -r certs/db-1 c; mv c/peer-ca.crt c/ca.crt; cp -r c kept",
+    );
+    await start(
+      machine,
+      "keelson --certs-dir c --client-cert-auth=false --listen-client-urls http://127.0.0.1:2379",
+    );
+    await succeeds(machine, forced);
+    await expectKept("cp other/db-1/peer.crt c", "certs/peer.key");
+    await expectKept("cp other/peer-ca.crt c", "peer-ca.crt is new");
+    await expectKept(
+      `rm -r c; ${refresh}; cp -r other/db-1 c; mv c/peer-ca.crt c/ca.crt`,
+      "deleted and created again",
+    );
+    await succeeds(machine, `cp -r c /srv; chown -R keelson /srv/c; ${forced} -- --certs-dir /srv/c`);
+    expect(await succeeds(machine, `mv /srv/{c,d}; ${forced} -- --certs-dir /srv/d`)).toContain(
+      "no longer uses /etc/keelson/certs",
+    );
+  },
+);
+
+variation("a run applies an edited setup file whose password file was deleted", async (machine) => {
+  await machine.run(`echo secret > web.password; ${setupWith("root")} > apply.yaml`);
+  await start(machine, "keelson --apply-file apply.yaml");
+  await succeeds(machine, `${forced}; rm web.password; ${setupWith("")} > apply.yaml; ${forced}`);
+  expect(await machine.run("keelson ctl user get web")).not.toContain("root");
+});
+
+variation(
+  "a socket in /run and the variables of a drop-in work after a reboot and a further run",
+  async (machine) => {
+    await machine.run("install -d -o admin /run/keelson; keelson keygen '/srv/a b.key'");
+    await start(machine, `${asAdmin} keelson --listen-metrics-urls unix:///run/keelson/k.sock`);
+    await succeeds(machine, forced);
+    await machine.run(`chown keelson /srv/*.key
+    printf '[Service]\\nEnvironment="KEELSON_ENCRYPTION_KEY_FILE=/srv/a b.key"\\n' > /etc/systemd/system/keelson.service.d/key.conf`);
+    await machine.powerOff();
+    await machine.boot();
+    await machine.untilSucceeds(
+      "curl -fsS --unix-socket /run/keelson/k.sock http://localhost/health; ls /var/lib/keelson/data/keyring.json",
+    );
+    expect((await machine.attempt(forced)).out).toStartWith("keelson.service is up to date");
+  },
+);
+
+variation(
+  "a change of the data directory moves the data or is refused, also while the member is stopped",
+  async (machine) => {
+    const reason = "belongs to a member";
+    await start(machine, "keelson --data-dir data");
+    await machine.run("kill $!; wait $! || true");
+    await expectRefusal(machine, `${forced} -- --data-dir /srv/a`, reason);
+    await start(machine, "keelson --data-dir data");
+    await succeeds(machine, `${forced} -- --data-dir /srv/a`);
+    await expectRefusal(machine, `${forced} -- --wal-dir /srv/wal`, reason);
+    await machine.run("systemctl stop keelson; sed -i /DATA_DIR/d /etc/keelson/keelson.env");
+    await expectRefusal(machine, forced, reason);
+    await succeeds(machine, `mv /srv/a /var/lib/keelson/data; ${forced}; systemctl stop keelson`);
+    await machine.run("sed -i s,/var/lib/keelson/data,/srv/b, /etc/keelson/keelson.env");
+    await expectRefusal(machine, forced, reason);
+    await succeeds(machine, `mv /var/lib/keelson/data /srv/b; ${forced} -- --data-dir /srv/b`);
   },
 );

@@ -1,6 +1,7 @@
 /** Checks that the service would be the same member, with the same data. */
 import { constants, Database } from "bun:sqlite";
 import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { MasterKeySource } from "../../../base/crypto/master-key-source";
 import { messageOf } from "../../../base/errors";
@@ -20,20 +21,60 @@ import { commandMasterKey } from "../../../storage/encryption/command-key";
 import { KeyRing } from "../../../storage/encryption/key-ring";
 import type { MasterKey } from "../../../storage/encryption/master-key";
 import { openMasterKeys } from "../../../storage/encryption/open-ring";
+import { logExists } from "../../../storage/wal/open-log";
 import { readSecretFile } from "../../../transport/peer/cluster-secret";
 import { databasesIn } from "../../inspect/stored-state";
-import { hasData, located } from "./directories";
+import { type Directories, hasData, type Layout, listOf, located } from "./directories";
 import type { Variables } from "./environment-file";
 import { filesOfIssuers, type Warn } from "./settings";
-import { asService, requireAccess, serviceVariables } from "./system";
+import { asService, paths, realPathOf, requireAccess, serviceVariables, textIn } from "./system";
 
-/** The default data directories here that contain data. */
-export function dataInWorkingDirectory(): string[] {
-  return readdirSync(".", { withFileTypes: true })
-    .filter((entry) => entry.name.endsWith(".keelson") && !entry.isFile())
-    .map(({ name }) => located({ dataDirectory: name, walDirectory: undefined }))
-    .filter(hasData)
-    .map(({ dataDirectory }) => dataDirectory);
+function isDataDirectory(dataDirectory: string): boolean {
+  try {
+    return hasData({ dataDirectory, walDirectory: undefined });
+  } catch {
+    // It is a file, or root cannot read it.
+    return false;
+  }
+}
+
+export const dataInWorkingDirectory = (): string[] => [
+  ...new Set(readdirSync(".").filter(isDataDirectory).map(realPathOf)),
+];
+
+const installedDirectories = (): string[] =>
+  textIn(paths.dropIn)
+    ?.match(/(?<=^RequiresMountsFor=)"[^"]*"$/gm)
+    ?.map((word) => (JSON.parse(word) as string).replaceAll("%%", "%")) ?? [];
+
+/** The service must never start empty while the member's data is elsewhere. */
+export function requireNoAbandonedData(
+  { present, targets }: Layout,
+  earlier: Directories | undefined,
+  nearby: readonly string[],
+  warn: Warn,
+): void {
+  const kept = new Set([...listOf(located(targets)), ...listOf(present)]);
+  // The environment file may have been edited, but the drop-in still names the directories of the last run.
+  const installed = [join(paths.state, "data"), ...installedDirectories()]
+    .filter(isDataDirectory)
+    .map(realPathOf);
+  const defaultLog = realPathOf(join(present.dataDirectory, "log"));
+  const losesLog =
+    present.walDirectory !== undefined &&
+    !logExists(present.walDirectory, systemDisk()) &&
+    logExists(defaultLog, systemDisk());
+  const used = [
+    ...(earlier ? listOf(earlier) : []),
+    ...(hasData(present) ? [] : [...installed, ...nearby]),
+    ...(losesLog ? [defaultLog] : []),
+  ];
+  const abandoned = used.find((path) => !kept.has(path));
+  if (abandoned !== undefined)
+    throw new Error(
+      `${abandoned} belongs to a member, but the service would use ${listOf(targets).join(" and ")}; pass that member's --data-dir and --wal-dir, or stop it and move its files there. To start without that data, move it into another directory`,
+    );
+  for (const path of nearby) if (!kept.has(path)) warn(`${path} contains data that the service does not use`);
 }
 
 async function masterKeyOf(
@@ -98,7 +139,7 @@ export function requireSameMember(running: ServerOptions, next: ServerOptions): 
   if (running.name !== next.name)
     throw new Error(`the running member is named ${running.name}, not ${next.name}; correct --name`);
   const [before, after] = [running.managed.secretFile, next.managed?.secretFile];
-  if (before === undefined || after === undefined) return;
+  if (before === undefined || after === undefined || !existsSync(before)) return;
   const { ids } = readSecretFile(before, false);
   if (!readSecretFile(after, false).ids.some((id) => ids.includes(id)))
     throw new Error(`${after} does not contain the running member's secret, which is in ${before}`);

@@ -6,17 +6,20 @@ import {
   existsSync,
   fstatSync,
   lstatSync,
+  mkdtempDisposableSync,
   openSync,
   readFileSync,
   readlinkSync,
   realpathSync,
   statSync,
 } from "node:fs";
-import { dirname, resolve } from "node:path";
-import { parseSetupFile } from "../../../service/setup/setup-file";
+import { dirname, join, resolve } from "node:path";
+import { messageOf } from "../../../base/errors";
+import { startProblemsOf } from "../../check";
+import { writeWholeFile } from "../directory";
 import { readVariablesFile, type Variables } from "./environment-file";
-import { filesIn } from "./settings";
-import { installFile, lockInstallation, paths, textIn } from "./system";
+import { filesIn, mapFiles, optionsOf } from "./settings";
+import { installFile, lockInstallation, paths, run, textIn, unitVariables } from "./system";
 
 const originalBytesMax = 64 * 1024 ** 2;
 
@@ -27,6 +30,8 @@ export interface CopiedFile {
   readonly checksum: string;
   /** The owner of the original. */
   readonly uid: number;
+  /** A later file of the same name may have nothing to do with it. */
+  readonly wasDeleted?: boolean;
 }
 
 /** The file or directory that a setting names. */
@@ -36,6 +41,8 @@ export interface Copy {
   /** Undefined if release 0.5.0 may have made the copy, which kept no record. */
   readonly original?: string;
   readonly files: readonly CopiedFile[];
+  /** Optional files that the original directory did not have. */
+  readonly absent?: readonly string[];
   /** For a configuration file, whose copy is part of the environment file: the variables that it has set. */
   readonly settings?: readonly string[];
 }
@@ -68,86 +75,106 @@ function isControlledByRoot(path: string): boolean {
 }
 
 /**
- * Undefined if the original is unchanged or deleted. Root reads it unattended, so this throws if another user has reused
- * its name, or has replaced it with a link to a file that only root can read.
+ * Undefined if the original is unchanged or deleted. Throws if only an operator can decide to take it. Root reads it
+ * unattended, so that includes a file of another user, and a user's link to a file that only root can read.
  */
-function newContentOf({ original, checksum, uid }: CopiedFile): Buffer | undefined {
+function newContentOf(file: CopiedFile, { variable, settings }: Copy): Buffer | undefined {
+  const { original, checksum, uid } = file;
   if (statSync(original, { throwIfNoEntry: false }) === undefined) return undefined;
   const descriptor = openSync(original, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     const stats = fstatSync(descriptor);
-    if (!stats.isFile() || stats.size > originalBytesMax) throw new Error(`${original} is not a small file`);
+    if (!stats.isFile() || stats.size > originalBytesMax)
+      throw new Error("the original is not a regular file, or too large");
     const content = readFileSync(descriptor);
     if (checksumOf(content) === checksum) return undefined;
+    if (content.equals(readFileSync(file.path))) return content;
+    if (isNeverReplaced(variable) || settings) throw new Error("it is never updated automatically");
+    if (!isUnedited(file)) throw new Error("both were edited");
+    if (file.wasDeleted) throw new Error("the original was deleted and created again");
     const isOwners =
       stats.uid === 0 ? readlinkSync(`/proc/self/fd/${descriptor}`) === original : stats.uid === uid;
     if (isOwners || isControlledByRoot(original)) return content;
-    throw new Error(`${original} has another owner`);
+    throw new Error("the original has another owner, or is behind another user's link");
   } finally {
     closeSync(descriptor);
   }
 }
 
-interface Change {
-  readonly file: CopiedFile;
-  readonly content: Buffer;
+export interface Update {
+  readonly group: readonly Copy[];
+  /** The new content of the files whose original has changed. */
+  readonly contents: ReadonlyMap<CopiedFile, Buffer>;
+  /** Why the group stays as it is. */
+  readonly problem?: string;
 }
 
-/** The files whose original has changed. Undefined if only an operator can decide to take them. */
-export function changesOf({ variable, files }: Copy): Change[] | undefined {
-  try {
-    const changes = files.flatMap((file) => {
-      const content = newContentOf(file);
-      return content === undefined ? [] : [{ file, content }];
-    });
-    const isAllowed = (change: Change): boolean =>
-      isApplied(change) || (!isNeverReplaced(variable) && isUnedited(change.file));
-    return changes.every(isAllowed) ? changes : undefined;
-  } catch {
-    return undefined;
-  }
+/** Throws if the member could not start with the new contents, such as a certificate whose key is still the old one. */
+function requireValid({ group, contents }: Update, variables: Variables): void {
+  using staging = mkdtempDisposableSync(join(dirname(paths.outdatedCopies), "check-"));
+  const stagedAt = (path: string): string => staging.path + path.slice(paths.configuration.length);
+  // Links to all files, because those that the operator has added may be needed too.
+  run("cp", "-rsL", `${paths.configuration}/.`, staging.path);
+  const staged = mapFiles(variables, (path) =>
+    group.some((copy) => copy.path === path) ? stagedAt(path) : path,
+  );
+  const problemOf = (all: Variables): string | undefined =>
+    startProblemsOf(optionsOf(all), all).problem?.replaceAll(staging.path, paths.configuration);
+  for (const [{ path }, content] of contents) writeWholeFile(stagedAt(path), content, 0o600);
+  const problem = problemOf(staged);
+  if (problem !== undefined && problem !== problemOf(variables)) throw new Error(problem);
 }
 
-const isApplied = ({ file, content }: Change): boolean => content.equals(readFileSync(file.path));
+/** Compares each group of copies that the variables use with its originals. */
+export function updatesOf(copies: readonly Copy[], variables: Variables): Update[] {
+  const used = copies.filter((copy) => isInUse(copy, variables));
+  return Array.from(Map.groupBy(used, ({ variable }) => groupOf(variable)).values(), (group) => {
+    const contents = new Map<CopiedFile, Buffer>();
+    try {
+      for (const copy of group) {
+        const added = copy.absent?.find((path) => existsSync(path));
+        if (added !== undefined) throw new Error(`${added} is new`);
+        for (const file of copy.files) {
+          const content = newContentOf(file, copy);
+          if (content !== undefined) contents.set(file, content);
+        }
+      }
+      if (contents.size > 0) requireValid({ group, contents }, { ...unitVariables(), ...variables });
+      return { group, contents };
+    } catch (error) {
+      return { group, contents: new Map(), problem: messageOf(error) };
+    }
+  });
+}
 
 /**
  * `keelson-copies.service` runs this as root, before each start of the member and once a minute. The member's status
- * shows the originals that it lists as outdated.
+ * shows the originals that it lists as outdated. During an installation, it only reports.
  */
 export function refreshCopies(lock = lockInstallation()): void {
-  const environment = readVariablesFile(textIn(paths.environment) ?? "", paths.environment);
-  const checksums = new Map<CopiedFile, string>();
-  function refresh(group: readonly Copy[]): void {
-    const found = group.map(changesOf);
-    const changes = found.flatMap((some) => some ?? []);
-    const pending = changes.filter((change) => !isApplied(change));
-    if (found.includes(undefined) || (pending.length > 0 && lock === undefined))
-      throw new Error("not updated");
-    // It may name a new password file, which has no copy.
-    const setup = pending.find(({ file }) => file.path === environment["KEELSON_APPLY_FILE"]);
-    if (setup) parseSetupFile(setup.content, { name: "", directory: dirname(setup.file.path), environment });
-    for (const { file, content } of pending) installFile(file.path, content);
-    for (const { file, content } of changes) checksums.set(file, checksumOf(content));
-  }
   const copies = readCopies();
-  const used = copies.filter((copy) => isInUse(copy, environment));
-  const outdated: string[] = [];
-  for (const group of Map.groupBy(used, ({ variable }) => groupOf(variable)).values()) {
-    try {
-      refresh(group);
-    } catch {
-      outdated.push(...group.flatMap(({ original }) => original ?? []));
-    }
+  const updates = updatesOf(copies, readVariablesFile(textIn(paths.environment) ?? "", paths.environment));
+  const outdated = updates.filter(
+    ({ problem, contents }) => problem !== undefined || (lock === undefined && contents.size > 0),
+  );
+  if (lock !== undefined) {
+    const contents = new Map(updates.flatMap((update) => [...update.contents]));
+    for (const [{ path }, content] of contents)
+      if (!content.equals(readFileSync(path))) installFile(path, content);
+    const refreshed = (file: CopiedFile, copy: Copy): CopiedFile => {
+      const { wasDeleted, ...rest } = {
+        ...file,
+        checksum: contents.has(file) ? checksumOf(contents.get(file)!) : file.checksum,
+      };
+      // A file that returns unchanged was only unavailable.
+      const isFollowed = updates.some(({ group, problem }) => group.includes(copy) && problem === undefined);
+      return !existsSync(file.original) || (wasDeleted && !isFollowed) ? { ...rest, wasDeleted: true } : rest;
+    };
+    const next = copies.map((copy) => ({ ...copy, files: copy.files.map((file) => refreshed(file, copy)) }));
+    if (!Bun.deepEquals(next, copies)) installFile(paths.copies, JSON.stringify(next), 0o600);
   }
-  installFile(paths.outdatedCopies, outdated.join(", "));
-  if (lock === undefined || checksums.size === 0) return;
-  const updated = (file: CopiedFile): CopiedFile => ({
-    ...file,
-    checksum: checksums.get(file) ?? file.checksum,
-  });
   installFile(
-    paths.copies,
-    JSON.stringify(copies.map((copy) => ({ ...copy, files: copy.files.map(updated) }))),
-    0o600,
+    paths.outdatedCopies,
+    outdated.flatMap(({ group }) => group.flatMap(({ original }) => original ?? [])).join(", "),
   );
 }

@@ -3,7 +3,6 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import type { ServerOptions } from "../../../config/server-options";
 import {
-  changesOf,
   checksumOf,
   type CopiedFile,
   type Copy,
@@ -12,6 +11,7 @@ import {
   isNeverReplaced,
   isUnedited,
   readCopies,
+  updatesOf,
 } from "./copies";
 import type { Variables } from "./environment-file";
 import { treeOf } from "./ownership";
@@ -66,38 +66,31 @@ export function knownCopies(installed: Variables, given: Variables): Copy[] {
     .filter((copy) => isInstalled(copy) && !isNeverReplaced(copy.variable) && !isInUse(copy, given));
 }
 
-/** Names the originals that have changed, so that they are validated and copied again. Warns of the other outdated copies. */
-export function withChangedOriginals(
+/** Warns of the outdated copies that this run does not replace. Returns the files that it can update. */
+export function changedFiles(
   installed: Variables,
   copies: readonly Copy[],
   given: Given,
   warn: Warn,
-): Variables {
-  const changed = copies.filter((copy) => {
-    const { variable, path, original } = copy;
-    if (!isInUse(copy, installed) || (copy.settings ? given.configFile : variable in given.variables))
-      return false;
-    const changes = changesOf(copy);
-    const flag = flagOf(variable) ? `--${flagOf(variable)}` : variable;
-    if (original === undefined)
-      warn(
-        `${path} may be an outdated copy, because its original was not recorded; set ${flag} to the original, or to this path if you maintain it there`,
-      );
-    else if (changes === undefined)
-      warn(
-        `${original} has changed, but the service uses the outdated copy in ${path}; set ${flag} to the one that you need, or delete the original`,
-      );
-    return (
-      Boolean(changes?.length) &&
-      !isNeverReplaced(variable) &&
-      copy.files.every((file) => existsSync(file.original))
+): CopiedFile[] {
+  return updatesOf(copies, installed).flatMap(({ group, contents, problem }) => {
+    const kept = group.filter(
+      ({ variable, settings }) => !(settings ? given.configFile : variable in given.variables),
     );
+    for (const { variable, path, original } of kept) {
+      const flag = flagOf(variable) ? `--${flagOf(variable)}` : variable;
+      const fix = variable === secretVariable ? "rotate the secret in the copy" : `pass ${flag} again`;
+      if (original === undefined)
+        warn(
+          `${path} may be an outdated copy, because its original was not recorded; set ${flag} to the original, or to this path if you maintain it there`,
+        );
+      else if (problem !== undefined)
+        warn(
+          `${original} has changed, but its copy in ${path} has not: ${problem}. To apply the change, ${fix}; to keep the copy, move the original away`,
+        );
+    }
+    return kept.length < group.length ? [] : [...contents.keys()];
   });
-  return mapFiles(
-    installed,
-    (path, variable) =>
-      changed.find((one) => one.variable === variable && one.path === path)?.original ?? path,
-  );
 }
 
 function membersOf({ variable, path }: NamedFile, options: ServerOptions, setup: SetupInputs): string[] {
@@ -131,7 +124,9 @@ function copyAt(path: string, { variable, path: original, members }: Input): Cop
     checksum: checksumOf(readFileSync(file)),
     uid: statSync(file).uid,
   }));
-  return { variable, path, original, files };
+  if (variable !== "KEELSON_CERTS_DIR") return { variable, path, original, files };
+  const optional = [join(dirname(members[0] ?? original), "peer-ca.crt"), join(original, "peer")];
+  return { variable, path, original, files, absent: optional.filter((one) => !existsSync(one)) };
 }
 
 /** `installed` has the variables of the environment file. Throws if the service could not read a file. */
@@ -139,6 +134,7 @@ export function planInputs(
   { variables, configFile }: Given,
   installed: Variables,
   known: readonly Copy[],
+  changed: readonly CopiedFile[],
   options: ServerOptions,
   setup: SetupInputs,
 ): Inputs {
@@ -213,7 +209,10 @@ export function planInputs(
     ),
     copies: [...byPlace.values()],
     missing: new Map(
-      copied.filter((file) => !isUnedited(file)).map(({ path, original }) => [path, original]),
+      [...changed, ...copied.filter((file) => !isUnedited(file))].map(({ path, original }) => [
+        path,
+        original,
+      ]),
     ),
     leftover: made.find(({ variable }) => variable === secretVariable)?.files.find(differs)?.path,
     files: [...files, ...copied.map(({ path }) => path)],

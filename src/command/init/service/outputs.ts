@@ -1,17 +1,20 @@
 /** Checks the backup destinations, log files and sockets as the service's user. */
 import { lstatSync, readdirSync } from "node:fs";
 import { basename, dirname, join, parse } from "node:path";
+import { messageOf } from "../../../base/errors";
 import { socketPathOf } from "../../../base/net/socket-url";
 import { shellQuoted } from "../../../base/text/shell-words";
 import { logStreams } from "../../../config/flags";
 import { auditFileOf, type ServerOptions } from "../../../config/server-options";
 import { BucketStore } from "../../../destination/bucket-store";
 import { probe } from "../../../destination/checked";
-import { parseDestination, parseFileName } from "../../../destination/destination";
+import { isUrl, parseDestination, parseFileName } from "../../../destination/destination";
 import { s3AccessProvider } from "../../../destination/s3-access";
+import type { StoredNeeds } from "./continuity";
 import type { Variables } from "./environment-file";
 import { treeOf } from "./ownership";
 import { listenersOf } from "./running-member";
+import type { Warn } from "./settings";
 import {
   hasAccess,
   isVisibleToService,
@@ -27,6 +30,7 @@ const bucketSilenceMs = 10_000;
 /** A directory besides the data that the member writes to. */
 export interface Output {
   readonly directory: string;
+  readonly isBackup?: boolean;
   /** Lists Keelson's files there. Undefined unless the former user has some. */
   readonly list?: (() => string[]) | undefined;
 }
@@ -43,7 +47,7 @@ function namesIn(directory: string): string[] | undefined {
   }
 }
 
-/** The directory itself counts as Keelson's if it contains nothing else. */
+/** The directory itself counts as Keelson's if it contains nothing else. An empty one of root may be the system's. */
 function outputAt(
   source: string,
   given: string,
@@ -52,11 +56,12 @@ function outputAt(
   dataDirectories: readonly string[],
 ): Output {
   const directory = realPathOf(given);
-  const list = (): string[] => {
-    const names = namesIn(directory) ?? [];
-    const files = names.filter(isOwn).flatMap((name) => treeOf(join(directory, name)));
-    return names.length > 0 && names.every(isOwn) ? [directory, ...files] : files;
-  };
+  const names = namesIn(directory);
+  const isExclusive = names?.every(isOwn) === true && (names.length > 0 || former?.uid !== 0);
+  const list = (): string[] => [
+    ...(isExclusive ? [directory] : []),
+    ...(namesIn(directory) ?? []).filter(isOwn).flatMap((name) => treeOf(join(directory, name))),
+  ];
   const handed = former
     ? list().filter((path) => lstatSync(path, { throwIfNoEntry: false })?.uid === former.uid)
     : [];
@@ -79,7 +84,7 @@ function requireUsableBackups(directory: string, writes: boolean, former: Owner 
   );
 }
 
-export interface OutputContext {
+interface OutputContext {
   readonly options: ServerOptions;
   /** The service's variables. */
   readonly environment: Variables;
@@ -89,7 +94,7 @@ export interface OutputContext {
 }
 
 /** Throws if the service could not read the backups, or write them if `writes` is set. */
-export async function checkDestination(
+async function checkDestination(
   destination: string,
   writes: boolean,
   { options, environment, former, dataDirectories }: OutputContext,
@@ -133,4 +138,40 @@ export function checkLogsAndSockets({ options, former, dataDirectories }: Output
     }
     return output;
   });
+}
+
+interface Dependencies {
+  readonly needs: StoredNeeds | undefined;
+  /** The backup destinations that the settings name, which may replace the stored ones. */
+  readonly declared: readonly string[] | undefined;
+  /** Where a member without data looks for backups. */
+  readonly sources: readonly string[];
+  /** Whether the run could be the cause of a problem. One that the service has already must not prevent an upgrade or a repair. */
+  readonly isStrict: boolean;
+}
+
+export async function checkDependencies(
+  { needs, declared, sources, isStrict }: Dependencies,
+  context: OutputContext,
+  warn: Warn,
+): Promise<Output[]> {
+  const check = <Result>(attempt: () => Result | Promise<Result>, refuses: boolean): Promise<Result | void> =>
+    Promise.try(attempt).catch((error: unknown) =>
+      refuses ? Promise.reject(error) : warn(messageOf(error)),
+    );
+  const hasSetup = context.options.applyFile !== undefined;
+  for (const path of needs?.issuerFiles ?? [])
+    await check(() => requireAccess("single sign-on", "read", path), isStrict && !hasSetup);
+  const outputs: Output[] = [];
+  const written = new Set([...(declared ?? []), ...(needs?.destinations ?? [])]);
+  for (const to of written) {
+    const output = await check(
+      () => checkDestination(to, true, context),
+      isStrict && (declared?.includes(to) ?? true),
+    );
+    if (!isUrl(to)) outputs.push({ ...(output ?? { directory: to }), isBackup: true });
+  }
+  for (const from of sources)
+    if (!written.has(from)) await check(() => checkDestination(from, false, context), isStrict);
+  return outputs;
 }

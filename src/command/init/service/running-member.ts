@@ -5,6 +5,7 @@ import { readRandomSecrets } from "../../../base/crypto/random-secrets";
 import { connectionProblem } from "../../../client/connection-problem";
 import { fetchMember } from "../../../client/direct-fetch";
 import type { ClientOptions } from "../../../client/grpc-client";
+import { parseCommandLine } from "../../../config/parse";
 import type { Endpoint, ServerOptions } from "../../../config/server-options";
 import { readSecretFile } from "../../../transport/peer/cluster-secret";
 import { askCause } from "../../../transport/peer/sealed-cause";
@@ -14,7 +15,7 @@ import { askSafeToStop } from "../../inspect/safe-to-stop";
 import { readServerProcess } from "../../running-server";
 import { readTokenFile } from "../../token-file";
 import type { Variables } from "./environment-file";
-import { givenBy, optionsOf } from "./settings";
+import { givenBy, optionsOf, without } from "./settings";
 import { unitProperty } from "./system";
 
 const timeoutMs = 10_000;
@@ -28,25 +29,38 @@ export interface RunningMember extends ReturnType<typeof givenBy> {
   readonly options: ServerOptions;
 }
 
-export function readMember(pid: number): RunningMember {
+/** `next` stands in for settings that are no longer valid, as after a directory of certificates was moved. */
+export function readMember(pid: number, next?: Variables): RunningMember {
   const { argv, environment } = readServerProcess(`/proc/${pid}`);
   const [own, workingDirectory] = [process.cwd(), readlinkSync(`/proc/${pid}/cwd`)];
   // Its configuration file may have a relative path.
   process.chdir(workingDirectory);
   try {
     const given = givenBy(argv, environment);
-    return { ...given, pid, workingDirectory, environment, options: optionsOf(given.variables) };
+    const isValid = parseCommandLine([], given.variables).kind === "server";
+    const replaced = isValid
+      ? {}
+      : without(next ?? {}, (name) => /_(?:NAME|(?:DATA|WAL)_DIR|URLS|SECRET_FILE)$/.test(name));
+    return {
+      ...given,
+      pid,
+      workingDirectory,
+      environment,
+      options: optionsOf({ ...given.variables, ...replaced }),
+    };
   } finally {
     process.chdir(own);
   }
 }
 
 /** Undefined unless the service runs. */
-export function readService(): RunningMember | undefined {
+export function readService(next: Variables): RunningMember | undefined {
   const pid = Number(unitProperty("MainPID"));
   try {
     // systemd sets the id before the process has become Keelson.
-    return pid > 0 && !readlinkSync(`/proc/${pid}/exe`).includes("/systemd/") ? readMember(pid) : undefined;
+    return pid > 0 && !readlinkSync(`/proc/${pid}/exe`).includes("/systemd/")
+      ? readMember(pid, next)
+      : undefined;
   } catch (error) {
     if (unitProperty("SubState") === "running") throw error;
     // It is failing to start.

@@ -1,13 +1,13 @@
 /** Turns server flags, and the settings of a running member, into variables for the service. */
 import { readFileSync, statSync } from "node:fs";
-import { resolve } from "node:path";
+import { dirname, resolve } from "node:path";
 import { BadUsage } from "../../../config/bad-usage";
 import { openConfigFile } from "../../../config/config-file";
 import { flagNames, logStreams } from "../../../config/flags";
 import { parseCommandLine, settingsOf } from "../../../config/parse";
 import type { ServerOptions } from "../../../config/server-options";
 import { isUrl } from "../../../destination/destination";
-import { openApplyFile } from "../../../service/setup/setup-file";
+import { parseSetupFile } from "../../../service/setup/setup-file";
 import type { Variables } from "./environment-file";
 
 export const variableOf = (flag: string): string => `KEELSON_${flag.toUpperCase().replaceAll("-", "_")}`;
@@ -135,15 +135,24 @@ export const filesOfIssuers = (
 ): string[] =>
   issuers.flatMap((one) => [one.clientSecretFile ?? [], one.caFile ?? [], one.bearerTokenFile ?? []].flat());
 
-/** What the file of `--apply-file` refers to. */
-export function setupInputsOf(options: ServerOptions, environment: Variables): SetupInputs {
+/** What the file of `--apply-file` refers to. `update` is the file that is about to replace it. */
+export function setupInputsOf(
+  options: ServerOptions,
+  environment: Variables,
+  update: string | undefined,
+): SetupInputs {
   const passwordFiles: string[] = [];
   const passwordVariables: Record<string, string> = {};
   const recording = new Proxy(environment, {
     get: (all, name: string) => (passwordVariables[name] = all[name]!),
   });
-  const setup = openApplyFile(options, recording, { beforeRead: (path) => passwordFiles.push(path) });
-  const text = setup === undefined ? "" : readFileSync(options.applyFile!, "utf8");
+  const { applyFile: name } = options;
+  const text = name === undefined ? Buffer.alloc(0) : readFileSync(update ?? name);
+  const beforeRead = (path: string): void => void passwordFiles.push(path);
+  const setup =
+    name === undefined
+      ? undefined
+      : parseSetupFile(text, { name, directory: dirname(name), environment: recording, beforeRead });
   return {
     relativeFiles: passwordFiles.filter((path) => !text.includes(path)),
     absoluteFiles: [

@@ -5,6 +5,7 @@ import { dirname, isAbsolute } from "node:path";
 import { systemDisk } from "../../../storage/disk";
 import { type DirectoryLock, DirectoryLockedError, lockDirectory } from "../../../storage/lock";
 import { makeReadableDirectory, writeWholeFile } from "../directory";
+import { readVariablesFile, type Variables } from "./environment-file";
 
 export const paths = {
   executable: "/usr/local/bin/keelson",
@@ -56,6 +57,20 @@ export const unitProperty = (name: string, unit = "keelson"): string =>
 
 export const textIn = (path: string): string | undefined =>
   existsSync(path) ? readFileSync(path, "utf8") : undefined;
+
+/** What the operator has set in the unit or its drop-ins, besides the environment file. */
+export function unitVariables(): Variables {
+  const words = unitProperty("Environment").match(/"(?:[^"\\]|\\.)*"|\S+/g) ?? [];
+  const lines = words.map((word) => word.replace(/^"(\w+=)/, '$1"')).filter((word) => /^\w+=/.test(word));
+  const files =
+    unitProperty("EnvironmentFiles")
+      .match(/^\/.*(?= \()/gm)
+      ?.filter((path) => path !== paths.environment) ?? [];
+  return Object.assign(
+    readVariablesFile(lines.join("\n"), paths.unit),
+    ...files.map((path) => readVariablesFile(textIn(path) ?? "", path)),
+  ) as Variables;
+}
 
 /** A private file is readable by the service's group. */
 export function installFile(path: string, content: string | Uint8Array, mode = 0o640): void {

@@ -1,11 +1,11 @@
 /** The units and drop-ins of an installed service. */
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { deploymentFiles } from "../../../deploy/files";
 import { checksumOf } from "./copies";
 import { listOf } from "./directories";
 import type { Warn } from "./settings";
 import type { Survey } from "./survey";
-import { isVisibleToService, isWithin, paths, realPathOf, textIn, unitProperty } from "./system";
+import { isVisibleToService, isWithin, paths, realPathOf, serviceIds, textIn, unitProperty } from "./system";
 
 /** Checksums of the units of 0.3.0, and of 0.4.0 and 0.5.0. */
 const releasedUnits = /^(?:3ddb2630473d5064|9ddb38175bacafeb)/;
@@ -37,15 +37,30 @@ OnUnitInactiveSec=1min
 AccuracySec=1s
 `;
 
+const quoted = (path: string): string => JSON.stringify(path.replaceAll("%", "%%"));
+
 /** The text of each file by its path. */
 export function unitFilesOf(survey: Survey, warn: Warn): Map<string, string> {
   return new Map([
     [paths.unit, unitOf(warn)],
     [paths.dropIn, dropInOf(survey)],
     [`${paths.unit}.d/copies.conf`, copiesDropIn],
-    ["/etc/systemd/system/keelson-copies.service", copiesService],
+    ["/etc/systemd/system/keelson-copies.service", copiesService + runtimeLinesOf(survey).join("")],
     ["/etc/systemd/system/keelson-copies.timer", copiesTimer],
   ]);
+}
+
+/** /run is empty after a boot. `RuntimeDirectory=` would also take over the files of other programs in the directory. */
+function runtimeLinesOf({ outputs, former }: Survey): string[] {
+  return outputs.flatMap(({ directory, list, isBackup }) => {
+    const path = realPathOf(directory);
+    // A missing backup directory, as in /run/media, means that its disk is not mounted.
+    if (isBackup || !path.startsWith("/run/") || !existsSync(path)) return [];
+    const stats = statSync(path);
+    const { uid, gid } = stats.uid === former?.uid && list?.().includes(path) ? serviceIds() : stats;
+    const owner = `-o ${uid === serviceIds().uid ? "keelson" : uid} -g ${gid === serviceIds().gid ? "keelson" : gid}`;
+    return `ExecStartPre=-/bin/sh -c 'test -e "$$0" || install -d -m ${(stats.mode & 0o7777).toString(8)} ${owner} "$$0"' ${quoted(path)}\n`;
+  });
 }
 
 /** An edited unit is never replaced. */
@@ -78,7 +93,6 @@ function dropInOf({ layout, outputs }: Survey): string {
       .filter(
         (path) => !isWithin(paths.state, path) && !isWithin(paths.backups, path) && isVisibleToService(path),
       );
-  const quoted = (path: string): string => JSON.stringify(path.replaceAll("%", "%%"));
   const earlier = textIn(paths.dropIn)?.match(/^ReadWritePaths=.*/gm) ?? [];
   const linked = layout.contents.flatMap(({ directory, link }) => (link === undefined ? [] : directory));
   const data = outside([...listOf(layout.targets), ...linked.sort()]);
