@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, isAbsolute } from "node:path";
+import { shellQuoted } from "../../../base/text/shell-words";
 import { systemDisk } from "../../../storage/disk";
 import { type DirectoryLock, DirectoryLockedError, lockDirectory } from "../../../storage/lock";
 import { makeReadableDirectory, writeWholeFile } from "../directory";
@@ -23,8 +24,8 @@ export const paths = {
   dropIn: "/etc/systemd/system/keelson.service.d/writable-paths.conf",
 } as const;
 
-/** With the full path, because RHEL's sudo does not search /usr/local/bin. */
-export const installCommand = `sudo ${paths.executable} init systemd --install`;
+/** With the full path: RHEL's sudo does not search /usr/local/bin, and an undo puts the previous release there. */
+export const installCommand = `sudo ${shellQuoted(process.execPath)} init systemd --install`;
 /** What systemd sets for the service. */
 export const serviceVariables = {
   PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
