@@ -95,7 +95,9 @@ export const resetIndexKind = declareValue({
  */
 export const lastMigrationKind = declareRecords({
   id: "migration",
-  codec: jsonCodec(Type.Object({ source: Type.String(), authRevision: Type.Integer() })),
+  codec: jsonCodec(
+    Type.Object({ source: Type.String(), authRevision: Type.Integer(), hasSourceUsers: Type.Boolean() }),
+  ),
   restore: "from-cluster",
   rebase: "keep",
   export: "keep",

@@ -54,6 +54,7 @@ export const fullOnlyPaths: readonly string[] = [
   // Longer tests of features that also have shorter ones
   "test/bench/profiles",
   "test/compat/join",
+  "test/compat/migration/overlapping",
   "test/compat/migration/preparation",
   "test/compat/migration/runbooks",
   "test/compat/secure-clocks",

@@ -5,8 +5,8 @@ import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { type AuthContents, rootName } from "../../state/auth/auth-table";
 import { droppedRevocationsWarning } from "../../state/auth/restored-access";
 import type { TargetChoice } from "./choose-target";
-import { noPasswordImport } from "./etcd-users";
-import { accessChanges, frozenAccessLoss } from "./kept-auth";
+import { nameOf, noPasswordImport } from "./etcd-users";
+import { accessChanges, frozenAccessLoss, withAuthOf } from "./kept-auth";
 import { keyText, type Loss, lossOf, refusalOf } from "./losses";
 import { missingLogin, type Report, reportOn } from "./report";
 import { hasSameAuth } from "./source";
@@ -26,9 +26,10 @@ export async function checkMigration(
   choice: TargetChoice,
   options: CheckOptions,
 ): Promise<{ readonly report: Report; readonly refusal: string | undefined }> {
-  const report = await reportOn(source, store, choice);
-  if (choice.refusal !== undefined) return { report, refusal: choice.refusal };
-  const hasAccounts = !(await hasSameAuth(source, undefined));
+  const sizes = choice.refusal === undefined ? await sizesOf(source) : undefined;
+  const report = await reportOn(source, store, choice, sizes?.totalBytes ?? 0);
+  if (sizes === undefined) return { report, refusal: choice.refusal };
+  const hasAccounts = choice.earlier?.hasSourceUsers || !(await hasSameAuth(source, undefined));
   // Only a download shows whether --work-dir is large enough, because Keelson's snapshot is larger than its database.
   const snapshot = hasAccounts || choice.takesRecords ? await options.sourceSnapshot() : undefined;
   const auth = hasAccounts ? snapshot?.auth() : undefined;
@@ -38,16 +39,26 @@ export async function checkMigration(
     await lossOnTarget(store, choice, own && !isUnguarded ? accessChanges(own, auth) : []),
     own && isUnguarded ? frozenAccessLoss(own, auth) : undefined,
   ].filter((loss) => loss !== undefined);
-  const requestLimit = await exceededRequestLimit(source, store);
+  const requestLimit = await exceededRequestLimit(store, sizes);
+  const existing = auth && !choice.takesRecords ? (own ?? (await options.targetAuth())) : undefined;
+  const withPassword = new Set(
+    auth &&
+      withAuthOf(existing, auth)
+        .users.filter((user) => user.password.length > 0)
+        .map(nameOf),
+  );
+  const locked = existing?.users.find((user) => user.options?.noPassword && withPassword.has(nameOf(user)));
   const generations = snapshot?.generations();
   const dropsRevocations =
     generations?.size && !(choice.takesRecords && (await store.call("moveIn", {})).keepsGenerations);
   const refusals = [
     (await store.call("alarm", {})).alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE) &&
       "--to: the target has a NOSPACE alarm; free space or raise --quota-backend-bytes, then disarm the alarm",
-    auth &&
+    locked &&
+      `--to: user ${keyText(locked.name)} was created with --no-password, so it cannot get the source's password; delete it on the target`,
+    existing &&
       (await store.callIfKnown("authStatus", {})) === undefined &&
-      accessChanges(own ?? (await options.targetAuth()), auth).length > 0 &&
+      accessChanges(existing, auth!).length > 0 &&
       noPasswordImport,
     auth?.enabled && !(await canLogIn(store, auth)) && missingLogin,
     isUnguarded &&
@@ -59,6 +70,10 @@ export async function checkMigration(
   return {
     report: {
       ...report,
+      ...(isUnguarded && {
+        logins: "not copied from a frozen source of this version",
+        rootPassword: undefined,
+      }),
       requestLimit,
       revocations: dropsRevocations
         ? droppedRevocationsWarning(generations).replace("were not", "are not")
@@ -97,11 +112,21 @@ async function canLogIn(store: Store, { users }: AuthContents): Promise<boolean>
   return false;
 }
 
-/** etcd does not report its request limit. So this sends a put of the largest key's size, which cannot take effect. */
-async function exceededRequestLimit(source: Store, store: Store): Promise<string | undefined> {
-  let [name, bytes] = ["", 0];
-  for await (const { key, value } of source.keys(0))
+/** The name and size of the largest key, and the uncompressed size of all. */
+async function sizesOf(source: Store): Promise<{ name: string; bytes: number; totalBytes: number }> {
+  let [name, bytes, totalBytes] = ["", 0, 0];
+  for await (const { key, value } of source.keys(0)) {
+    totalBytes += key.length + value.length;
     if (key.length + value.length > bytes) [name, bytes] = [keyText(key), key.length + value.length];
+  }
+  return { name, bytes, totalBytes };
+}
+
+/** etcd does not report its request limit. So this sends a put of the largest key's size, which cannot take effect. */
+async function exceededRequestLimit(
+  store: Store,
+  { name, bytes }: { name: string; bytes: number },
+): Promise<string | undefined> {
   // `ignoreLease` requires that the key exists, and takes two bytes.
   const key = randomBytes(16);
   const value = new Uint8Array(Math.max(0, bytes - key.length - 2));

@@ -3,6 +3,7 @@ import { randomInt } from "node:crypto";
 import { wasRefused } from "../../client/grpc-client";
 import { plural } from "../../base/text/format";
 import { hexId, type Revision } from "../../base/ids";
+import { rootName } from "../../state/auth/auth-table";
 import { resetSourceId } from "../../state/migration";
 import { EtcdTarget } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
@@ -20,6 +21,9 @@ interface EarlierMigration {
   readonly position: string;
   /** If the target has one of these auth revisions, only the migration has changed its users and roles. */
   readonly authRevisions: readonly number[];
+  readonly isResumed: boolean;
+  /** The interrupted migration has replaced the users and roles. */
+  readonly hasSourceUsers: boolean;
   /** Describes the keys and leases that the new run would discard. */
   lostData(): Promise<string[]>;
 }
@@ -66,7 +70,8 @@ export async function chooseTarget(
   const [mark, marks] = [unfinishedMarkOf(clusterId), await store.marks()];
   const isSaving = found?.source === resetSourceId;
   const isImporting = Boolean(found?.source) && !isSaving;
-  const isResumed = isImporting || (await store.leaseIds()).has(mark);
+  const leases = isImporting ? new Set() : await store.leaseIds();
+  const isResumed = isImporting || leases.has(mark);
   // Releases up to 0.5.0 keep no record of a migration, but they count its steps.
   const hasImported = found?.last ? found.last.source !== 0n : (found?.step ?? 0n) > (isSaving ? 1n : 0n);
   const isRepeated = isResumed || hasImported || markedValues(marks, "source").length > 0;
@@ -80,6 +85,10 @@ export async function chooseTarget(
           text: past,
           position: `${clusterId} ${revision} ${found?.step}`,
           authRevisions: [...markedValues(marks, "auth"), Number(found?.last?.authRevision ?? -1)],
+          isResumed,
+          hasSourceUsers: isImporting
+            ? found?.last?.hasSourceUsers === true
+            : isResumed && marks.has(markId("users", 0)),
           lostData: async () => [
             ...(await keys()),
             ...(isImporting ? [] : await leasesOnlyOn(store, source, mark)),
@@ -106,7 +115,7 @@ export async function chooseTarget(
   if (found !== undefined && isImporting) {
     if (found.source !== clusterId || !(await isCopyOf(source, store, revision))) {
       throw new Error(
-        `--to: a migration from another cluster (${hexId(found.source)}) is in progress; finish it, or use a new target`,
+        `--to: a migration from another cluster (${hexId(found.source)}) is in progress; finish it, end it with --release, or use a new target`,
       );
     }
     return keelson(`resuming the migration from revision ${revision}`);
@@ -117,7 +126,10 @@ export async function chooseTarget(
     const refusal = `--to: ${isRepeated ? `${past}, and ` : ""}${contents}; ${reason}`;
     return { summary: contents, resets: false, refusal, open: () => Promise.reject(new Error(refusal)) };
   };
-  if (save !== undefined && (revision > 1 || isSaving)) {
+  // Neither leases nor users raise the revision. A new cluster with --secure already has root.
+  const isUsed = async () =>
+    leases.size > 0 || (await store.call("userList", {})).users.some((name) => name !== rootName);
+  if (save !== undefined && (revision > 1 || isSaving || (found?.canReset && (await isUsed())))) {
     if (!found?.canReset) return refused("--reset-target requires Keelson 0.5.0 or later on all its members");
     if (await source.isFrozen())
       return refused(
@@ -140,7 +152,10 @@ export async function chooseTarget(
     return refused(
       "its reset was interrupted. Pass --reset-target to continue, or --release to keep the data",
     );
-  if (found !== undefined && revision === 1) return keelson("empty; revisions and history are preserved");
+  if (found !== undefined && revision === 1)
+    return keelson(
+      `empty${leases.size > 0 ? `, but its ${plural(leases.size, "lease")} will be revoked` : ""}; revisions and history are preserved`,
+    );
   if (revision > 1 && (await hadSameKeys(source, store, revision))) {
     const summary = `the target matches the source at revision ${revision}; continuing from there`;
     return found === undefined ? etcd(summary, revision) : keelson(summary);

@@ -3,6 +3,7 @@
  * the source's only if the target was restored from a snapshot of the source, and each later revision is replayed
  * as one request.
  */
+import { randomInt } from "node:crypto";
 import { compareBytes, toBinaryString } from "../../base/bytes";
 import { wasRefused } from "../../client/grpc-client";
 import type { ClusterId, LeaseId, Revision } from "../../base/ids";
@@ -14,8 +15,8 @@ import { type Changes, readHistory } from "./follower";
 import { LeaseKeeper } from "./lease-keeper";
 import { markedValues, markId, type MarkKind, unfinishedMarkOf } from "./marks";
 import { type LeaseTtls, ttlsOf } from "./source";
-import { answerOf, inParallel, type Store } from "./store";
-import { changedAfterChecks, type Display, type Target } from "./target";
+import { answerOf, inParallel, isTooLarge, type Store } from "./store";
+import { changedAfterChecks, type Display, superseded, type Target } from "./target";
 
 /** Limits for one transaction, chosen to fit etcd's default --max-txn-ops and --max-request-bytes. */
 const txnOpsMax = 128;
@@ -34,6 +35,9 @@ export class EtcdTarget implements Target {
   #replaysEach: boolean;
   readonly #leases: LeaseKeeper;
   #marks = new Set<LeaseId>();
+  readonly #run = randomInt(2 ** 40);
+  /** The target's revision at the last check plus this run's writes since, and the failed calls until that check. */
+  #expected = { revision: Infinity, failedCalls: 0 };
 
   /**
    * If the target began as a copy of the source (as after a restore), `commonRevision` is a revision at which both had
@@ -62,9 +66,11 @@ export class EtcdTarget implements Target {
     this.#checkedRevision = checked;
     await this.#requireUnchanged();
     this.#marks = await store.marks();
+    await this.#mark("run", this.#run);
     await this.#mark("copying", ...(this.isExact ? [] : [checked]));
     await this.#mark("copied", ...(this.isExact ? [this.revision] : []));
-    await this.#mark("auth", await store.authRevision());
+    if (markedValues(this.#marks, "source").length === 0)
+      await this.#mark("auth", await store.authRevision());
     await this.grant(new Map([[unfinishedMarkOf(this.sourceId), BigInt(leaseTtlSecondsMax)]]));
     await this.#mark("source", this.sourceId);
     return this;
@@ -77,6 +83,23 @@ export class EtcdTarget implements Target {
     const visit = ({ version }: KeyValue) => (hasPut ||= version > 0n);
     if (!(await readHistory(store, this.#checkedRevision, await store.revision(), visit)) || hasPut)
       throw new Error(changedAfterChecks);
+  }
+
+  async isSuperseded(): Promise<boolean> {
+    return (await this.store.call("leaseTimeToLive", { ID: markId("run", this.#run) })).TTL < 0n;
+  }
+
+  async requireCurrent(): Promise<void> {
+    if (await this.isSuperseded()) throw new Error(superseded);
+  }
+
+  /** etcd cannot reject its other clients, so each batch first counts the revisions. A failed call may have added one. */
+  async #requireOnlyWriter(): Promise<void> {
+    const [revision] = await Promise.all([this.store.revision(), this.requireCurrent()]);
+    const { failedCalls } = this.store;
+    if (revision > this.#expected.revision + failedCalls - this.#expected.failedCalls)
+      throw new Error(changedAfterChecks);
+    this.#expected = { revision, failedCalls };
   }
 
   /** Replaces the marks of one kind. */
@@ -99,6 +122,7 @@ export class EtcdTarget implements Target {
   async copy(): Promise<void> {
     const isFirst = !this.#hasCopied;
     this.#hasCopied = true;
+    await this.#requireOnlyWriter();
     if (isFirst) await this.#requireUnchanged();
     if (this.isExact && isFirst) {
       // `begin` has stopped leases from expiring. Keys that were lost before that are written again.
@@ -124,6 +148,7 @@ export class EtcdTarget implements Target {
             changes.map(({ lease }) => lease).filter((id) => id !== 0n && !this.#leases.has(id)),
           );
           await this.grant(await ttlsOf(this.source, unknown));
+          await this.#requireOnlyWriter();
           await this.#write(changes.splice(0));
           bytes = 0;
           progress(Math.min(done, total), total);
@@ -148,6 +173,7 @@ export class EtcdTarget implements Target {
 
   async apply(revisions: readonly Changes[]): Promise<void> {
     const last = Number(revisions.at(-1)![0]!.modRevision);
+    await this.#requireOnlyWriter();
     await this.#mark("copied", this.revision, last);
     let at = 0;
     while (this.#replaysEach && at < revisions.length) {
@@ -184,6 +210,8 @@ export class EtcdTarget implements Target {
   }
 
   async replaceAuth(auth: AuthContents): Promise<void> {
+    await this.requireCurrent();
+    await this.#mark("users", 0);
     await replaceUsers(this.store, auth);
     await this.#mark("auth", await this.store.authRevision());
   }
@@ -196,9 +224,10 @@ export class EtcdTarget implements Target {
   }
 
   async finish(): Promise<void> {
+    await this.#requireOnlyWriter();
     await this.#leases.renewAll();
     await this.#leases.revoke(unfinishedMarkOf(this.sourceId));
-    await Promise.all([this.#mark("copied"), this.#mark("auth")]);
+    await Promise.all((["copied", "auth", "users", "run"] as const).map((kind) => this.#mark(kind)));
   }
 
   #loseRevisions(reason: string): void {
@@ -219,7 +248,7 @@ export class EtcdTarget implements Target {
     if (changes.length > txnOpsMax && changes.every(({ version }) => version === 0n))
       return this.#deleteAsOne(changes);
     return this.#txn(changes).catch((error: unknown) => {
-      if (wasRefused(answerOf(error), "tooManyOps", "duplicateKey", "requestTooLarge")) return undefined;
+      if (isTooLarge(error) || wasRefused(answerOf(error), "tooManyOps", "duplicateKey")) return undefined;
       throw error;
     });
   }
@@ -232,6 +261,7 @@ export class EtcdTarget implements Target {
     const { store } = this;
     if (changes.some(({ key }, at) => at > 0 && compareBytes(changes[at - 1]!.key, key) >= 0))
       return undefined;
+    this.#expected.revision++;
     const range = { key: changes[0]!.key, rangeEnd: Buffer.concat([changes.at(-1)!.key, Uint8Array.of(0)]) };
     const { count, kvs } = await store.call("range", { ...range, limit: 1n });
     if (count === BigInt(changes.length)) return (await store.call("deleteRange", range)).header!.revision;
@@ -258,7 +288,15 @@ export class EtcdTarget implements Target {
       txns.at(-1)!.push(change);
       bytes += changeBytes;
     }
-    return inParallel(txns, txnsAtOnce, (txn) => this.#txn(txn));
+    // The target may have lower limits than the default ones.
+    const send = (txn: Changes): Promise<unknown> =>
+      this.#txn(txn).catch(async (error: unknown) => {
+        if (txn.length === 1 || !(isTooLarge(error) || wasRefused(answerOf(error), "tooManyOps")))
+          throw error;
+        await send(txn.slice(0, txn.length >> 1));
+        await send(txn.slice(txn.length >> 1));
+      });
+    return inParallel(txns, txnsAtOnce, send);
   }
 
   async #txn(changes: Changes): Promise<bigint> {
@@ -268,6 +306,7 @@ export class EtcdTarget implements Target {
           ? ({ case: "requestDeleteRange", value: { key } } as const)
           : ({ case: "requestPut", value: { key, value, lease } } as const),
     }));
+    this.#expected.revision++;
     const { request } = success[0]!;
     // Do not wrap a single put in a transaction: the extra bytes could push it over the request size limit.
     const isOnePut = success.length === 1 && request.case === "requestPut";

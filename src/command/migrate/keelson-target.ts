@@ -160,6 +160,12 @@ export class KeelsonTarget implements Target {
     return this.#send({ isLast: true });
   }
 
+  async isSuperseded(): Promise<boolean> {
+    const { source, step } = await this.store.call("moveIn", {});
+    // The outcome of this run's last step may be unknown.
+    return step > this.#step + (source === this.source ? 1n : 0n);
+  }
+
   async #sendRows(rows: Iterable<Row>, compactedRevision: Revision, sent: () => void): Promise<void> {
     for (const batch of batchesOf(rows, this.limits.batchBytes)) {
       const revision = batch.at(-1)!.main;
@@ -209,7 +215,8 @@ export async function releaseTarget(
   display: Display,
 ): Promise<{ readonly revision: Revision; readonly keys: number }> {
   const found = await store.callIfKnown("moveIn", {});
-  if (!found?.source) throw new Error("--to: the target has no migration in progress");
+  if (found === undefined) throw new Error("--to: an etcd target accepts writes without --release");
+  if (!found.source) throw new Error("--to: the target has no migration in progress");
   const keys = await store.count();
   await new KeelsonTarget(store, found.source, found, display).finish();
   return { revision: Number(found.revision), keys };

@@ -47,7 +47,7 @@ export function frozenAccessLoss(copied: AuthContents, source: AuthContents): Lo
   if (changes.length === 0) return undefined;
   const entries = entriesOf(source);
   return lossOf(
-    `the frozen source differs from the target in ${shortened(changes.join(", "), 400)}. That is not copied, because this etcd version lets any client change users and roles while it is frozen`,
+    `the frozen source differs from the target in ${shortened(changes.join(", "), 400)}. The source's changes are not copied, because this etcd version lets any client change users and roles while it is frozen`,
     changes.map((name) => entries.get(name)),
   );
 }

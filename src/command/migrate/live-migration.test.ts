@@ -33,6 +33,7 @@ test("a user added to a frozen source during hash comparison is migrated", async
     keepLeases: nothing,
     compact: nothing,
     finish: nothing,
+    isSuperseded: async () => false,
     replaceAuth: async (auth) => void copied.push(...auth.users),
     [Symbol.dispose]() {},
   };

@@ -15,7 +15,7 @@ import { timeout } from "./ports";
 import { missingLogin } from "./report";
 import { compactionAfter, hasSameAuth } from "./source";
 import { answerOf, callTimeoutMs, type Store } from "./store";
-import { changedAfterChecks, type Display, type SourceSnapshot, type Target } from "./target";
+import { changedAfterChecks, type Display, type SourceSnapshot, superseded, type Target } from "./target";
 
 export interface LiveMigrationOptions {
   readonly freezesSource: boolean;
@@ -23,6 +23,8 @@ export interface LiveMigrationOptions {
   readonly discards?: readonly string[] | undefined;
   /** The target's auth revision before the checks. */
   readonly checkedAuthRevision?: number | undefined;
+  /** An interrupted run has copied users, which the source may have deleted since. */
+  readonly hasSourceUsers?: boolean | undefined;
   readonly display: Display;
   takeSnapshot(of: Store, progress: Progress): Promise<SourceSnapshot>;
   /** Called once, when the target has caught up. */
@@ -96,6 +98,14 @@ export class LiveMigration {
       const counts = { keys, leases: this.#leases.size, users: users.length, roles: roles.length };
       return { revision: target.revision, ...counts, ...comparison, sourceFrozen: this.#isFrozen };
     } catch (error) {
+      // The other run may have cut over, so the source must stay frozen. If the target is down, it cannot have clients.
+      if (messageOf(error) === superseded) throw error;
+      if (this.#isFrozen && !isFinishing) {
+        using deadline = timeout(store.clock, quietMs);
+        store.signal = deadline.signal;
+        if (await target.isSuperseded().catch(() => false))
+          throw new Error(`${superseded}. The source remains frozen`, { cause: error });
+      }
       const advice =
         error instanceof HashesDiffer
           ? ""
@@ -109,7 +119,7 @@ export class LiveMigration {
       }
       const review = this.#hasWeakFreeze && this.#auth?.enabled ? ", and review its users and roles" : "";
       const frozen = this.#isFrozen
-        ? `. The source is frozen; unfreeze it with keelson ctl alarm disarm${review}`
+        ? `. The source is frozen; unfreeze it with keelson ctl alarm disarm --endpoints ${source.options.endpoints.join()}${review}`
         : "";
       throw new Error(messageOf(error) + advice + frozen, { cause: error });
     }
@@ -184,7 +194,8 @@ export class LiveMigration {
   /** Copies users and roles if they have changed. If the source has none, the target keeps its own. */
   async #copyAuth(read: () => Promise<SourceSnapshot>): Promise<void> {
     const { source, store } = this;
-    if (await hasSameAuth(source, this.#auth)) return;
+    const mayBeOutdated = this.#auth === undefined && this.options.hasSourceUsers;
+    if (!mayBeOutdated && (await hasSameAuth(source, this.#auth))) return;
     const snapshot = await read();
     const [auth, generations] = [snapshot.auth(), snapshot.generations()];
     if (this.#hasWeakFreeze && (await source.isFrozen())) {
@@ -234,6 +245,7 @@ export class LiveMigration {
     for (let hasWarned = false; ;) {
       const askedAtMs = this.#nowMs();
       const before = target.revision;
+      await target.requireCurrent?.();
       const goal = await source.revision();
       if (goal < before) throw new Error(`--from: the source's revision decreased from ${before} to ${goal}`);
       // The loop runs for at least `pollMs`, even if the target reaches `goal` sooner, unless the source is frozen.
@@ -345,7 +357,10 @@ export class LiveMigration {
     // Users and roles can change even on a frozen source, and the revision check below cannot detect that. So copy them
     // as late as possible.
     await this.#refreshAuth();
-    if (this.#isFrozen && this.#hasWeakFreeze && !(await this.source.rejectsWrites())) {
+    if (
+      this.#isFrozen &&
+      !(await (this.#hasWeakFreeze ? this.source.rejectsWrites() : this.source.isFrozen()))
+    ) {
       this.options.display.say("the source accepts writes despite the freeze; freezing it again");
       for (const on of [false, true]) await this.source.freeze(on);
       return undefined;

@@ -9,8 +9,10 @@ import type { ClusterId, LeaseId } from "../../base/ids";
  * - "copied": a revision of the source whose keys the target has. There are two while a batch is being written.
  * - "copying": the target's own revision at the start of a copy of all keys, until that copy is complete.
  * - "auth": the target's auth revision when the command last wrote users and roles.
+ * - "users": present if the target's users and roles are a copy of the source's.
+ * - "run": a random number of the latest run. An earlier run that is still alive stops when its own is gone.
  */
-const kinds = ["source", "copied", "copying", "auth"] as const;
+const kinds = ["source", "copied", "copying", "auth", "users", "run"] as const;
 export type MarkKind = (typeof kinds)[number];
 
 const prefix = 0x6b656n;

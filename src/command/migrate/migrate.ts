@@ -330,6 +330,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
     freezesSource,
     discards: flags.discard,
     checkedAuthRevision,
+    hasSourceUsers: choice.earlier?.hasSourceUsers,
     takeSnapshot: async (of, progress) =>
       (of === source && unused.pop()) || takeSnapshot(of, workDirectory, progress),
     display,

@@ -8,6 +8,7 @@ import type { Store } from "./store";
 
 const labels = {
   notCopied: "Not copied",
+  source: "Source",
   target: "Target",
   discards: "Discards",
   space: "Space",
@@ -42,13 +43,23 @@ async function inspect(store: Store) {
   };
 }
 
-export async function reportOn(source: Store, store: Store, choice: TargetChoice): Promise<Report> {
+export async function reportOn(
+  source: Store,
+  store: Store,
+  choice: TargetChoice,
+  keyBytes: number,
+): Promise<Report> {
   const [from, to] = [await inspect(source), await inspect(store)];
+  from.hasAccounts ||= choice.earlier?.hasSourceUsers === true;
   const { hasSetupFile, backupDestinations } = to.keelson?.settings ?? {};
   return {
     notCopied: notCopied(from),
     target: choice.summary,
-    space: space(from, to),
+    space: space(from, to, keyBytes),
+    source:
+      !choice.earlier?.isResumed && (await source.isFrozen())
+        ? "frozen by an earlier migration, so it lacks all writes since that cut-over"
+        : undefined,
     freeze: (await source.hasWeakFreeze()) ? weakFreeze(from) : undefined,
     tls: tls(from, to),
     logins: logins(from, to),
@@ -90,10 +101,13 @@ function notCopied({ keelson }: Side): string {
   return [...present, "stored idempotent results", "the times and writers of revisions", always].join(", ");
 }
 
-function space({ status: { dbSizeInUse } }: Side, { status: { dbSizeQuota } }: Side): string | undefined {
-  if (dbSizeQuota <= 0n || dbSizeInUse <= dbSizeQuota) return undefined;
-  const [used, quota] = [dbSizeInUse, dbSizeQuota].map((bytes) => written(bytesOf(Number(bytes))));
-  return `the source uses ${used}, which may not fit into the target's --quota-backend-bytes of ${quota}`;
+/** etcd does not compress its data, and reports its quota only from version 3.6 on. */
+function space(from: Side, { status, keelson }: Side, keyBytes: number): string | undefined {
+  const usedBytes = Math.max(Number(from.status.dbSizeInUse), keelson ? 0 : keyBytes);
+  const quotaBytes = Number(status.dbSizeQuota) || (keelson ? 0 : 2 * 1024 ** 3);
+  if (quotaBytes <= 0 || usedBytes <= quotaBytes) return undefined;
+  const [used, quota] = [usedBytes, quotaBytes].map((bytes) => written(bytesOf(bytes)));
+  return `the source uses ${used}, which may not fit into the target's --quota-backend-bytes of ${quota}${status.dbSizeQuota ? "" : " by default"}`;
 }
 
 function weakFreeze({ status, hasAuth }: Side): string {

@@ -68,7 +68,7 @@ export class Store {
   readonly client: StoreClient;
   readonly clock: Clock;
   #hasAnswered = false;
-  #failedCalls = 0;
+  failedCalls = 0;
   /**
    * The credentials to try, in order. The target has two: its own, and the source's. Its own may stop working when the
    * migration replaces the target's users with those of the source.
@@ -110,7 +110,7 @@ export class Store {
         this.#hasAnswered = true;
         return response;
       } catch (error) {
-        this.#failedCalls++;
+        this.failedCalls++;
         if (wasRefused(error, "authFailed") && this.logins.length > 1) this.logins.shift();
         else if (!this.#hasAnswered || !isTransient(error) || clock.monotonicMs() > untilMs)
           throw this.failure(error);
@@ -232,9 +232,9 @@ export class Store {
   async #allLeaseIds(): Promise<Set<LeaseId>> {
     for (let attempt = 1; ; attempt++) {
       const { memberId } = await this.#currentHeader();
-      const failedCalls = this.#failedCalls;
+      const failedCalls = this.failedCalls;
       const { header, leases } = await this.call("leaseLeases", {});
-      const isCurrent = header?.memberId === memberId && failedCalls === this.#failedCalls;
+      const isCurrent = header?.memberId === memberId && failedCalls === this.failedCalls;
       if (isCurrent || attempt === leaseListsMax) return new Set(leases.map(({ ID }) => ID));
     }
   }

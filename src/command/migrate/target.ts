@@ -7,6 +7,7 @@ import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
 
 export const changedAfterChecks = "--to: the target was changed after it was checked; stop its clients";
+export const superseded = "another run has continued or ended this migration";
 
 /** What a migration reads from a snapshot of the source. */
 export interface SourceSnapshot
@@ -46,4 +47,8 @@ export interface Target extends Disposable {
   /** Compacts the target after the source was compacted to `revision`. */
   compact(revision: Revision): Promise<void>;
   finish(): Promise<void>;
+  /** Whether another run has taken over the target. */
+  isSuperseded(): Promise<boolean>;
+  /** Rejects if that is so. Only for a target that would accept the writes of both runs. */
+  requireCurrent?(): Promise<void>;
 }

@@ -54,7 +54,7 @@ export class MigrationService {
     const keepsGenerations = member.state.featureLevel >= digestLevel;
     if (request.resetFromRevision > 0n && request.source !== 0n) {
       await this.#reset(request, call);
-      await this.#remember(request, true);
+      await this.#remember(request, true, false);
     } else if (request.source !== 0n) await this.#step(request, call);
     const last = member.state.namedRecords.get(lastMigrationKind, recordName)?.value;
     const { source, step } = member.state.migration.status();
@@ -65,19 +65,29 @@ export class MigrationService {
       revision,
       keepsGenerations,
       canReset: keepsGenerations,
-      ...(last && { last: { source: BigInt(`0x${last.source}`), authRevision: BigInt(last.authRevision) } }),
+      ...(last && {
+        last: { ...last, source: BigInt(`0x${last.source}`), authRevision: BigInt(last.authRevision) },
+      }),
       ...(request.source === 0n && { settings: this.#settings() }),
     });
   }
 
   /** Updates the record of the latest migration after a step. If that fails, the caller repeats the step. */
-  async #remember(request: MoveInRequest, ownsAuth: boolean): Promise<void> {
+  async #remember(request: MoveInRequest, begins: boolean, hasSourceUsers: boolean): Promise<void> {
     const { namedRecords, auth } = this.#member.state;
     const last = namedRecords.get(lastMigrationKind, recordName)?.value;
     const isSaving = request.source === resetSourceId;
     const source = hexId(isSaving ? 0n : request.source);
-    if (isSaving ? last !== undefined || request.step > 0n : last?.source === source && !ownsAuth) return;
-    const value = { source, authRevision: ownsAuth ? Number(auth.revision) : 0 };
+    if (
+      isSaving
+        ? last !== undefined || request.step > 0n
+        : last?.source === source && !begins && !hasSourceUsers
+    )
+      return;
+    // A first migration may replace the users that it finds. After that, their changes belong to the target's clients.
+    const isFirst = begins && (last === undefined ? request.step === 0n : last.source === hexId(0n));
+    const authRevision = hasSourceUsers || isFirst ? Number(auth.revision) : (last?.authRevision ?? 0);
+    const value = { source, authRevision, hasSourceUsers };
     // The step may have replaced the caller's user.
     await new RecordService(this.#member).put(lastMigrationKind, recordName, value, ownCall);
   }
@@ -157,6 +167,6 @@ export class MigrationService {
         action: "Move/MoveIn",
         detail: `source=${hexId(request.source)} revision=${revision} ${what}`,
       });
-    await this.#remember(request, batch !== undefined && (begins || batch.auth !== undefined));
+    await this.#remember(request, batch !== undefined && begins, batch?.auth !== undefined);
   }
 }
