@@ -28,7 +28,7 @@ const problems: Readonly<Record<string, string>> = {
   ENOSPC: "no space left on device",
   EDQUOT: "disk quota exceeded",
   EACCES: "permission denied",
-  EROFS: "the file system is read-only",
+  EROFS: 'the file system is read-only; for an installed service, run "keelson init systemd --install" again',
   ENOTDIR: notDirectory,
   EEXIST: notDirectory,
 };

@@ -25,6 +25,7 @@ function variation(name: string, body: (machine: SystemdMachine) => Promise<void
   };
   isolatedTest(import.meta.path, name, run, () => {
     ensureSiteTools();
+    ensureReleased("0.4.0");
     ensureReleased("0.5.0");
   });
 }
@@ -352,5 +353,42 @@ variation(
     await machine.run("sed -i s,/var/lib/keelson/data,/srv/b, /etc/keelson/keelson.env");
     await expectRefusal(machine, forced, reason);
     await succeeds(machine, `mv /var/lib/keelson/data /srv/b; ${forced} -- --data-dir /srv/b`);
+  },
+);
+
+variation("a restore keeps the rotated secret, and can back up to its source", async (machine) => {
+  const flags = "--peers db-1 --cluster-size 1 --cluster-secret-file cluster.secret";
+  await machine.run("keelson keygen cluster.secret; keelson keygen new.secret; install -d -o 2379 /srv/b");
+  await start(machine, `keelson ${flags}`);
+  await machine.run("echo 'backup: {schedule: 1h, to: [/srv/b]}' | keelson apply -f -; keelson backup now");
+  await expectRefusal(machine, `${install} -y -- --secure`, "with and without TLS");
+  await succeeds(machine, forced);
+  await machine.run(`systemctl stop keelson; cat new.secret > /etc/keelson/secrets/cluster-secret
+    rm -r /var/lib/keelson/data /etc/systemd/system/keelson.service.d`);
+  await expectRefusal(machine, `${forced} -- ${flags} --restore-from /srv/b`, "which may be newer");
+  await succeeds(machine, `${forced} -- --restore-from /srv/b; keelson backup now`);
+});
+
+variation("a failed upgrade keeps the new release if the data already requires it", async (machine) => {
+  copyFileSync(ensureReleased("0.4.0"), join(machine.home, "released"));
+  await machine.run(
+    `${addFailure}; sed -i 's/"test/"sleep 4; test/' /etc/systemd/system/keelson.service.d/fail.conf`,
+  );
+  await start(machine, "./released");
+  expect((await machine.attempt(`${forced} -- ${failingFlags}`)).error).toContain(
+    "is running with its previous settings",
+  );
+  expect(await machine.run("readlink /proc/$(cat default.keelson/LOCK)/exe")).toBe(
+    "/usr/local/bin/keelson\n",
+  );
+});
+
+variation(
+  "a member that was started by hand again is taken over once the service's data is gone",
+  async (machine) => {
+    await succeeds(machine, `${forced} -- --name default; systemctl stop keelson`);
+    await start(machine, "keelson");
+    await expectRefusal(machine, forced, "both contain data");
+    await succeeds(machine, `rm -r /var/lib/keelson/data; ${forced}`);
   },
 );

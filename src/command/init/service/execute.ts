@@ -1,16 +1,17 @@
 /** Runs the steps of a plan and waits for the member. After a failure, undoes them and starts what ran before. */
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, statSync } from "node:fs";
 import { messageOf } from "../../../base/errors";
 import type { ServerOptions } from "../../../config/server-options";
 import { systemDisk } from "../../../storage/disk";
 import { hasRingFile, readRingFile } from "../../../storage/encryption/ring-file";
 import { whileWaiting } from "../../framework/progress";
+import { isSameFile } from "../../running-server";
 import { readVariablesFile, type Variables, withVariables } from "./environment-file";
 import { type Readiness, readinessOf, type RunningMember } from "./running-member";
 import { flagOf, otherVariables, without } from "./settings";
-import { type Plan, restartService } from "./steps";
+import { isExecutableInstalled, type Plan, restartService } from "./steps";
 import type { Survey } from "./survey";
-import { installCommand, installFile, paths, run, textIn, unitProperty } from "./system";
+import { installCommand, installFile, paths, run, textIn, unitProperty, unitVariables } from "./system";
 import { restarterOf } from "./terminal-member";
 import { forget } from "./unfinished";
 
@@ -18,6 +19,8 @@ const startTimeoutMs = 600_000;
 /** A member that did not serve before may be waiting for machines that are set up after this one. */
 const peersTimeoutMs = 10_000;
 const blockedTimeoutMs = 45_000;
+/** After this time, the installed settings are presumed to have worked, even if no run has seen that. */
+const previousSettingsMsMax = 86_400_000;
 const logHint = 'see "journalctl -u keelson"';
 
 const isKeySetting = (name: string): boolean => name.startsWith("KEELSON_ENCRYPTION_");
@@ -34,8 +37,10 @@ export function returnHint(): string {
 /** The environment file may have been edited since the service started. */
 function settingsOf({ environment }: RunningMember): string {
   const text = textIn(paths.environment) ?? "";
+  const [inFile, inUnit] = [readVariablesFile(text, paths.environment), unitVariables()];
   const isSetting = (name: string): boolean =>
-    text.includes(`\n${name}=`) || /^(?:KEELSON|ETCD)_/.test(name) || otherVariables.test(name);
+    name in inFile ||
+    (environment[name] !== inUnit[name] && (/^(?:KEELSON|ETCD)_/.test(name) || otherVariables.test(name)));
   return withVariables(
     text,
     without(environment, (name) => !isSetting(name)),
@@ -45,8 +50,10 @@ function settingsOf({ environment }: RunningMember): string {
 export async function executePlan(survey: Survey, { steps }: Plan, wasServing: boolean): Promise<Readiness> {
   const { options, running } = survey;
   const resume = steps.length > 0 && running !== undefined ? prepareReturn(survey, running) : undefined;
-  if (running === undefined && existsSync(paths.environment) && !existsSync(paths.previousEnvironment))
+  const savedAtMs = statSync(paths.previousEnvironment, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  if (existsSync(paths.environment) && Date.now() > savedAtMs + previousSettingsMsMax)
     installFile(paths.previousEnvironment, textIn(paths.environment)!);
+  const isUpgrade = running !== undefined && !isSameFile(`/proc/${running.pid}/exe`, "/proc/self/exe");
   const undos: (() => unknown)[] = [];
   let readiness: Readiness;
   try {
@@ -63,7 +70,15 @@ export async function executePlan(survey: Survey, { steps }: Plan, wasServing: b
     const back = async (): Promise<string> => {
       if (resume === undefined) return `${options.name} is not serving. ${advice()}`;
       for (const undo of undos) await whileWaiting("Undoing the changes", Promise.try(undo));
-      return resume();
+      if (!isUpgrade) return resume();
+      return resume().then(
+        (text) => (isExecutableInstalled() ? text : `${text} The previous executable was restored.`),
+        () => {
+          // The upgrade of the last member raises the feature level, and the previous release cannot open such data.
+          installFile(paths.executable, readFileSync("/proc/self/exe"), 0o755);
+          return resume(paths.executable);
+        },
+      );
     };
     const outcome = await back().catch(
       (second: unknown) =>
@@ -81,7 +96,7 @@ export async function executePlan(survey: Survey, { steps }: Plan, wasServing: b
 function prepareReturn(
   { isService, layout, text, unfinished }: Survey,
   running: RunningMember,
-): () => Promise<string> {
+): (executable?: string) => Promise<string> {
   const { dataDirectory } = layout.present;
   const keyId = () =>
     hasRingFile(dataDirectory, systemDisk()) && readRingFile(dataDirectory, systemDisk()).wrapped.keyId;
@@ -89,7 +104,7 @@ function prepareReturn(
   const restart = isService ? undefined : restarterOf(running);
   const previous = settingsOf(running);
   if (isService && unitProperty("SubState") === "running") installFile(paths.previousEnvironment, previous);
-  return async () => {
+  return async (executable) => {
     const notes: string[] = [];
     let { pid } = running;
     const hasNewKey = keyId() !== keyIdBefore;
@@ -111,7 +126,10 @@ function prepareReturn(
       run("systemctl", "daemon-reload");
       const keys = keySettingsIn(unfinished.text);
       const names = hasNewKey ? Object.keys({ ...running.variables, ...keys }).filter(isKeySetting) : [];
-      pid = restart(names.map((name) => `--${flagOf(name)}=${keys[name] ?? ""}`));
+      pid = restart(
+        names.map((name) => `--${flagOf(name)}=${keys[name] ?? ""}`),
+        executable,
+      );
       notes.push(`It is now the background process ${pid}, and logs to the journal.`);
     }
     rmSync(paths.previousEnvironment, { force: true });

@@ -41,7 +41,7 @@ export interface Inputs {
   readonly copies: readonly Copy[];
   /** The original of each file that must be written. */
   readonly missing: ReadonlyMap<string, string>;
-  /** A cluster secret that no member with data uses, in the place of the new one. */
+  /** A cluster secret that an unfinished run has left where the new one belongs. */
   readonly leftover: string | undefined;
   /** All files that the service reads at its start. */
   readonly files: readonly string[];
@@ -156,7 +156,7 @@ export function planInputs(
       );
       if (file !== undefined)
         throw new Error(
-          `${file.original} differs from the installed ${file.path}; omit its flag, or update the installed file first`,
+          `${file.original} differs from the installed ${file.path}, which may be newer; omit its flag, or update the installed file first`,
         );
     }
   }

@@ -74,6 +74,10 @@ export async function installService(
     for (const path of [paths.previousEnvironment, paths.failedEnvironment, paths.unfinished])
       rmSync(path, { force: true });
   else if (survey.hasData && returnHint() !== "") complain(returnHint().trim());
+  else if (!survey.hasData)
+    show(
+      `Set up any remaining machines. If backups go to a directory outside ${paths.backups}, run this command again once ${name} is in sync.`,
+    );
   // A new member learns the backup schedule only from its cluster.
   if (inSync && !survey.hasData) {
     await Bun.sleep(2 * survey.options.backendBatchIntervalMs);
@@ -109,8 +113,16 @@ async function prepare(
   const survey = await surveyMachine(serverFlags, warn);
   const plan = planSteps(survey, warn);
   const wasServing = plan.stopsMember && survey.hasData && force !== true;
-  const problem = wasServing ? await stopProblemOf(survey.running!, credentials) : undefined;
-  if (problem !== undefined)
+  const { running, options } = survey;
+  const changesTls =
+    options.managed !== undefined &&
+    running?.options.listenPeerEndpoints[0]?.scheme !== options.listenPeerEndpoints[0]?.scheme;
+  const problem =
+    wasServing &&
+    (changesTls
+      ? "Members with and without TLS cannot reach each other"
+      : await stopProblemOf(running!, credentials));
+  if (problem)
     throw new Error(
       `${problem.replace(/\.?$/, ".")} Nothing was changed. If downtime is acceptable, pass --force.`,
     );

@@ -171,7 +171,10 @@ export async function checkDependencies(
     );
     if (!isUrl(to)) outputs.push({ ...(output ?? { directory: to }), isBackup: true });
   }
-  for (const from of sources)
-    if (!written.has(from)) await check(() => checkDestination(from, false, context), isStrict);
+  for (const from of new Set(sources).difference(written)) {
+    await check(() => checkDestination(from, false, context), isStrict);
+    // The restored schedule will write there.
+    if (!isUrl(from)) outputs.push({ directory: from, isBackup: true });
+  }
   return outputs;
 }

@@ -33,6 +33,9 @@ export interface Plan {
   readonly stopsMember: boolean;
 }
 
+const sharedBackupsNote =
+  "\nIf other members share this directory, backups may fail until they are all services";
+
 const stepIf = (isNeeded: boolean, text: string, action: Step["run"]): Step[] =>
   isNeeded ? [{ text, run: action }] : [];
 
@@ -115,9 +118,11 @@ function takeOverOf({ running, unfinished, moves, layout, outputs, former, hasDa
       }),
     ),
     // Before the data, whose owner tells a repeated run who the former user was.
-    ...outputs.flatMap(({ directory, list }) =>
-      stepIf(list !== undefined, `Make keelson the owner of the member's files in ${directory}`, (onUndo) =>
-        handOver(list!, former, onUndo, ({ uid }) => uid === former!.uid),
+    ...outputs.flatMap(({ directory, list, isBackup }) =>
+      stepIf(
+        list !== undefined,
+        `Make keelson the owner of the member's files in ${directory}${isBackup ? sharedBackupsNote : ""}`,
+        (onUndo) => handOver(list!, former, onUndo, ({ uid }) => uid === former!.uid),
       ),
     ),
     {
@@ -164,7 +169,7 @@ export function planSteps(survey: Survey, warn: Warn): Plan {
   return { steps, stopsMember: starts && running !== undefined };
 }
 
-function isExecutableInstalled(): boolean {
+export function isExecutableInstalled(): boolean {
   if (process.execPath === paths.executable) return (statSync(paths.executable).mode & 0o005) === 0o005;
   // A link may lead into a home directory.
   const isFile = lstatSync(paths.executable, { throwIfNoEntry: false })?.isFile() === true;

@@ -72,7 +72,12 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
 
   for (const warning of [...flags.warnings, ...(adopted?.warnings ?? [])]) warn(warning);
   const given: Given = {
-    variables: { ...(running ? adopted?.variables : pending), ...flags.variables },
+    variables: {
+      // Its defaults take precedence over the directories of an earlier run.
+      ...(adopted && { KEELSON_DATA_DIR: adopted.options.dataDirectory, KEELSON_WAL_DIR: "" }),
+      ...(running ? adopted?.variables : pending),
+      ...flags.variables,
+    },
     configFile: flags.configFile ?? adopted?.configFile,
   };
   const copies = knownCopies(installed, flags.variables);
@@ -117,9 +122,7 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
     Object.keys(variables).some((name) => /^KEELSON_(?:S3_|RESTORE_FROM_FILE|.*_COMMAND)/.test(name));
   // A shell often has its user's own credentials.
   if (!mayUseS3) variables = without(variables, (name) => name.startsWith("AWS_") && !(name in installed));
-  // A member without data may have been installed with the wrong secret.
-  const inUse = without(installed, (name) => !isUsed && name === "KEELSON_CLUSTER_SECRET_FILE");
-  const inputs = planInputs({ ...given, variables }, inUse, copies, changed, options, setup);
+  const inputs = planInputs({ ...given, variables }, installed, copies, changed, options, setup);
   // An old master key may still be needed for copies of the data.
   for (const { variable, path } of [...filesIn(service?.variables ?? installed), ...copies])
     if (

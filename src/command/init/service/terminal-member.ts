@@ -68,8 +68,8 @@ export function restarterOf({
   pid,
   environment,
   workingDirectory,
-}: RunningMember): (flags: readonly string[]) => number {
-  const executable = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "");
+}: RunningMember): (flags: readonly string[], executable?: string) => number {
+  const own = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "");
   const { argv } = readServerProcess(`/proc/${pid}`);
   const [uid, gid, groups] = [
     statusOf(pid, "Uid")[0],
@@ -85,7 +85,7 @@ export function restarterOf({
   const exports = Object.entries(environment).flatMap(([name, value]) =>
     /^[a-z_]\w*$/i.test(name) ? `command export ${name}=${shellQuoted(value)}\n` : [],
   );
-  return (flags) => {
+  return (flags, executable = own) => {
     const script = `${exports.join("")}exec ${[executable, ...argv, ...flags].map((word) => shellQuoted(word)).join(" ")} </dev/null\n`;
     const child = Bun.spawn(
       ["systemd-cat", "--identifier=keelson", ...user, "env", "-i", "/bin/bash", "--norc"],

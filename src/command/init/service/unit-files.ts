@@ -23,7 +23,7 @@ After=remote-fs.target
 StartLimitIntervalSec=0
 [Service]
 Type=oneshot
-ExecStart=${paths.executable} __refresh-copies
+ExecStart=-${paths.executable} __refresh-copies
 TimeoutStartSec=30s
 SyslogLevel=err
 LogLevelMax=notice
