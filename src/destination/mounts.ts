@@ -1,6 +1,6 @@
 /** Finds out which file system a backup folder is on, and whether one is missing there. Runs in the helper process. */
 import { readdir, readFile, realpath, stat } from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
 
 interface ConfiguredMount {
   readonly path: string;
@@ -9,9 +9,18 @@ interface ConfiguredMount {
   readonly isBind: boolean;
 }
 
-/** Finds the nearest mount point above a path. Device numbers do not show bind mounts, but Linux's table does. */
+/**
+ * Finds the nearest mount point above a path. Device numbers do not show bind mounts, but Linux's table does. A directory
+ * that is bound to itself, as by systemd's ReadWritePaths=, does not count.
+ */
 export async function mountPointOf(path: string): Promise<string> {
-  const mountPoints = new Set((await rowsOf("/proc/self/mounts")).map((fields) => fields[1]));
+  const rows = await rowsOf("/proc/self/mountinfo");
+  const byId = new Map(rows.map((row) => [row[0], row]));
+  const isSelfBind = ([, parent, device, root, point = ""]: readonly string[]): boolean => {
+    const [, , parentDevice, parentRoot = "", parentPoint = ""] = byId.get(parent) ?? [];
+    return device === parentDevice && root === join(parentRoot, relative(parentPoint, point));
+  };
+  const mountPoints = new Set(rows.filter((row) => row.length > 4 && !isSelfBind(row)).map((row) => row[4]));
   const { dev } = await stat(path);
   let folder = path;
   while (folder !== "/" && !mountPoints.has(folder) && (await stat(dirname(folder))).dev === dev)
@@ -32,7 +41,7 @@ export async function unmountedAbove(path: string, etc: string): Promise<Configu
 async function isMounted({ path, isBind }: ConfiguredMount): Promise<boolean> {
   const real = await realpath(path).catch(() => undefined);
   if (real === undefined) return false;
-  if (isBind) return (await mountPointOf(real)) === real;
+  if (isBind) return (await rowsOf("/proc/self/mounts")).some(([, point]) => point === real);
   // Linux's table would mislead: systemd's ReadWritePaths= binds a directory to itself.
   return (await stat(real)).dev !== (await stat(dirname(real))).dev;
 }

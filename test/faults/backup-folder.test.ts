@@ -5,9 +5,11 @@ import { join } from "node:path";
 import { startFolderHelper } from "../../src/destination/folder-helper";
 import type { FolderHelper } from "../../src/destination/folder-port";
 import { FolderStore } from "../../src/destination/folder-store";
+import { mountPointOf } from "../../src/destination/mounts";
 import { systemClock } from "../../src/base/system";
 import { emptyStartCheck } from "../../src/server/restore-from/empty-start";
 import { backupStatus, put, untilArchived, untilBackedUp, untilEachDestination } from "../tools/backups";
+import { asRoot, runToEnd } from "../tools/install";
 import { isFullLevel } from "../tools/level";
 import { keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
@@ -151,6 +153,17 @@ test("a copied member continues its backups in a folder that is no longer a moun
     // Disposing of the disk unmounts it.
     if (!existsSync(join(disk.path, "lost+found"))) disk.mount();
   }
+});
+
+test("a directory that is bound to itself is not a mount point, but a bind of another one is", async () => {
+  const [own, other] = [scratchDir("own"), scratchDir("other")];
+  const before = await mountPointOf(own);
+  using mounts = new DisposableStack();
+  for (const path of [own, other]) {
+    runToEnd([...asRoot(), "mount", "--bind", own, path]);
+    mounts.defer(() => void runToEnd([...asRoot(), "umount", path]));
+  }
+  expect([await mountPointOf(own), await mountPointOf(other)]).toEqual([before, other]);
 });
 
 test("a backup directory that does not exist yet allows an empty start only on a mounted volume", async () => {
