@@ -203,10 +203,10 @@ export class Server {
         throw new ServerEndedEarly(this.kind, this.#exited, this.log());
       }
       try {
-        // etcd 3.4 has no /livez.
-        const page = when === "healthy" ? "/health" : this.kind === "etcd" ? "/version" : "/livez";
+        const page = when === "serving" ? "/livez" : "/health";
         const answer = await fetch(this.url + page, { signal: AbortSignal.timeout(1_000) });
-        if (when === "serving" && answer.ok) return;
+        // etcd 3.4 has no /livez.
+        if (when === "serving" && (answer.ok || (this.kind === "etcd" && answer.status === 404))) return;
         const body = (await answer.json()) as { health?: string; reason?: string };
         // With an alarm, or as the target of a migration, the server is unhealthy, but it serves.
         if (body.health === "true" || /alarm|migration/i.test(body.reason ?? "")) return;
