@@ -95,6 +95,7 @@ export const resetIndexKind = declareValue({
  */
 export const lastMigrationKind = declareRecords({
   id: "migration",
+  isHashedAsUnknown: true,
   codec: jsonCodec(
     Type.Object({ source: Type.String(), authRevision: Type.Integer(), hasSourceUsers: Type.Boolean() }),
   ),

@@ -70,6 +70,8 @@ export interface RecordKind<Value> extends Declaration<Value> {
   readonly prefix: string;
   /** Versions are counted by the running cluster, so records cannot come from a snapshot. */
   readonly restore: "from-cluster" | "drop";
+  /** For a kind that was added without a feature level. Older releases hash it with the records that they do not know. */
+  readonly isHashedAsUnknown?: true;
 }
 
 export type Kind = ValueKind<unknown> | KeyedKind<unknown, unknown> | RecordKind<unknown>;
@@ -160,7 +162,8 @@ function startOf(kind: Kind): string {
 
 /** The name of a kind in hashes and messages, such as "auth user" or "quota record". */
 export function labelOf(kind: Kind): string {
-  return kind.layout === "record" ? `${kind.id} record` : startOf(kind).replaceAll(/^~|[ :]$/g, "");
+  if (kind.layout === "record") return kind.isHashedAsUnknown ? "record" : `${kind.id} record`;
+  return startOf(kind).replaceAll(/^~|[ :]$/g, "");
 }
 
 export function owns(kind: Kind, name: string): boolean {

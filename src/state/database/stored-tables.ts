@@ -37,7 +37,9 @@ const tableScopes: Record<TableName, Scope | "by-kind"> = {
 export function replicatedParts(): string[] {
   return [
     ...Object.entries(tableScopes).flatMap(([table, scope]) => (scope === "replicated" ? [table] : [])),
-    ...storedKinds.where(({ scope }) => scope === "replicated").map(labelOf),
+    ...storedKinds
+      .where((kind) => kind.scope === "replicated" && !("isHashedAsUnknown" in kind))
+      .map(labelOf),
   ];
 }
 

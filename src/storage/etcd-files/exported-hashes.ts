@@ -31,7 +31,7 @@ export function exportedHashes(journal: Journal): StoredHashes {
   // The rows of the plain map of records belong to kinds that only another release knows. An export may add
   // a bump to state its revision.
   const kinds = storedKinds.where(
-    (kind) => kind.export !== "drop" && kind !== recordRowKind && kind !== bumpsKind,
+    (kind) => kind.export !== "drop" && labelOf(kind) !== labelOf(recordRowKind) && kind !== bumpsKind,
   );
   return Object.fromEntries(
     [...exportedTables, ...kinds.map(labelOf)].map((part) => [

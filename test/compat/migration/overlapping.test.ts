@@ -1,5 +1,8 @@
 /** Runs that overlap with each other or with clients of the target, and targets that are not as they seem. */
 import { describe, expect, test } from "bun:test";
+import { untilMembersAgree } from "../../tools/agreement";
+import { startCluster } from "../../tools/cluster";
+import { ensureReleased } from "../../tools/released";
 import { keelsonCommand, startKeelson } from "../../tools/server";
 import {
   atOnce,
@@ -117,4 +120,22 @@ test("a target with only a user is saved, and the next target is told that the s
   expect(await next.migrate("--dry-run").result()).toMatchObject({
     source: expect.stringContaining("frozen"),
   });
+});
+
+test("a member of 0.5.0 agrees with the others on a state that has the record of a migration", async () => {
+  await using stage = new Stage();
+  const [from, cluster] = await Promise.all([stage.own(quickEtcd()), stage.own(startCluster({ size: 3 }))]);
+  await put(stage.client(from.url), "a");
+  await stage.migrate("--from", from.url, "--to", cluster.endpoints, ...atOnce).result();
+  const [older, newer] = cluster.founders;
+  const own = process.env["KEELSON_BINARY"] ?? "";
+  stage.defer(() => void (process.env["KEELSON_BINARY"] = own));
+  await older!.stop();
+  process.env["KEELSON_BINARY"] = ensureReleased("0.5.0");
+  await older!.start({ begin: [] });
+  await untilMembersAgree(
+    () => fetch(`${older!.clientUrl}/api/v1/overview`),
+    () => cluster.founders.map(({ server }) => server!.log()),
+  );
+  expect(await valuesOf(stage.client(newer!.clientUrl))).toEqual({ a: "v" });
 });
