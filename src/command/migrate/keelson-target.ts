@@ -74,7 +74,7 @@ export class KeelsonTarget implements Target {
   async copy(snapshot: () => Promise<SourceSnapshot>): Promise<void> {
     const database = await snapshot();
     const { bolt, compactedRevision } = database;
-    // Marks describe the source itself.
+    // Marker leases record an earlier migration into the source, so they are not copied.
     const leases = database
       .leases()
       .filter(({ id, ttlSeconds }) => !mayBeMark(id) || ttlSeconds < leaseTtlSecondsMax);

@@ -98,7 +98,7 @@ export class LiveMigration {
       const counts = { keys, leases: this.#leases.size, users: users.length, roles: roles.length };
       return { revision: target.revision, ...counts, ...comparison, sourceFrozen: this.#isFrozen };
     } catch (error) {
-      // The other run may have cut over, so the source must stay frozen. If the target is down, it cannot have clients.
+      // The other run may have cut over, so the source must stay frozen. An unreachable target counts as not taken over.
       if (messageOf(error) === superseded) throw error;
       if (this.#isFrozen && !isFinishing) {
         using deadline = timeout(store.clock, quietMs);
@@ -115,6 +115,7 @@ export class LiveMigration {
       if (this.#isFrozen && !wasFrozen && !isFinishing) {
         using deadline = timeout(source.clock, callTimeoutMs);
         source.signal = deadline.signal;
+        // If this fails, the error below reports that the source is still frozen.
         await this.#unfreeze().catch(() => {});
       }
       const review = this.#hasWeakFreeze && this.#auth?.enabled ? ", and review its users and roles" : "";

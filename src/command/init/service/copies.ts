@@ -26,11 +26,11 @@ const originalBytesMax = 64 * 1024 ** 2;
 export interface CopiedFile {
   readonly original: string;
   readonly path: string;
-  /** Of the content that both had last. It shows which of them has changed. */
+  /** The checksum from when the original and the copy were last equal. It shows which of them has changed. */
   readonly checksum: string;
   /** The owner of the original. */
   readonly uid: number;
-  /** A later file of the same name may have nothing to do with it. */
+  /** The original was missing at some time, so a new file at its path may be unrelated. */
   readonly wasDeleted?: boolean;
 }
 
@@ -50,7 +50,7 @@ export interface Copy {
 export const checksumOf = (content: string | Uint8Array): string => hash("sha256", content);
 export const readCopies = (): Copy[] => JSON.parse(textIn(paths.copies) ?? "[]") as Copy[];
 
-/** The copy may be the only one of a key that data or peers still need. */
+/** Keys and secrets are not overwritten, because the data or the peers may still need the old ones. */
 export const isNeverReplaced = (variable: string): boolean =>
   /^KEELSON_(?:ENCRYPTION_|CLUSTER_SECRET_|RESTORE_IDENTITY_)/.test(variable);
 

@@ -86,7 +86,7 @@ export async function executePlan(survey: Survey, { steps }: Plan, wasServing: b
     );
     throw new Error(`${messageOf(error)}. ${outcome}`, { cause: error });
   }
-  // It may only be slow, or its peers may be down, so it is left running.
+  // The member is left running, because it may only be slow, or its peers may be down.
   if (readiness.state === "unreachable" || (wasServing && readiness.state !== "in sync"))
     throw new Error(`${options.name} is not in sync: ${readiness.reason}; ${logHint}.${returnHint()}`);
   return readiness;

@@ -116,7 +116,7 @@ function needsCopy(input: Input): boolean {
   return ![path, ...members].filter((one) => existsSync(one)).every((one) => hasAccess("read", one));
 }
 
-/** The members keep their relative paths. A setup file is not edited, because the cluster's members compare theirs. */
+/** The files keep their relative paths. A setup file is not edited, because the cluster's members compare theirs. */
 function copyAt(path: string, { variable, path: original, members }: Input): Copy {
   const files = members.map((file) => ({
     original: file,

@@ -47,7 +47,7 @@ function namesIn(directory: string): string[] | undefined {
   }
 }
 
-/** The directory itself counts as Keelson's if it contains nothing else. An empty one of root may be the system's. */
+/** The directory itself counts as Keelson's if it contains nothing else. An empty one that root owns may be a system directory. */
 function outputAt(
   source: string,
   given: string,

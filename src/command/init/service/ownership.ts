@@ -62,7 +62,7 @@ export function requireUsable(contents: Contents): void {
   const { directory, foreign } = contents;
   if (!isShared(contents) || hasAccess("write to", directory)) return;
   const { uid, gid, mode } = statSync(directory);
-  // Its group would lose access.
+  // Changing the directory's group would take access away from its current group.
   if (gid !== uid && ((mode >> 3) & ~mode & 0o7) !== 0)
     requireAccess(`${foreign[0]} belongs to another program`, "write to", directory);
 }

@@ -63,7 +63,7 @@ export function readService(next: Variables): RunningMember | undefined {
       : undefined;
   } catch (error) {
     if (unitProperty("SubState") === "running") throw error;
-    // It is failing to start.
+    // The process of a service that fails to start may have exited meanwhile.
     return undefined;
   }
 }

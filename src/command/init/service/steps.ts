@@ -91,7 +91,7 @@ function preparationsOf(survey: Survey, warn: Warn): Step[] {
   ];
 }
 
-/** Gives the files of a member that is not running as the service to the service. */
+/** Stops a member that was started by hand, moves its data, and makes the service's user the owner of its files. */
 function takeOverOf({ running, unfinished, moves, layout, outputs, former, hasData }: Survey): Step[] {
   const directories = listOf(located(layout.targets));
   const shared = layout.contents

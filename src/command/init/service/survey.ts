@@ -73,7 +73,7 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
   for (const warning of [...flags.warnings, ...(adopted?.warnings ?? [])]) warn(warning);
   const given: Given = {
     variables: {
-      // Its defaults take precedence over the directories of an earlier run.
+      // The running member's default directories take precedence over those of an earlier installation.
       ...(adopted && { KEELSON_DATA_DIR: adopted.options.dataDirectory, KEELSON_WAL_DIR: "" }),
       ...(running ? adopted?.variables : pending),
       ...flags.variables,
@@ -120,7 +120,7 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
   const mayUseS3 =
     [needs?.destinations ?? "s3://", declared ?? [], sources].flat().some(isUrl) ||
     Object.keys(variables).some((name) => /^KEELSON_(?:S3_|RESTORE_FROM_FILE|.*_COMMAND)/.test(name));
-  // A shell often has its user's own credentials.
+  // The member's shell may have had its user's personal AWS credentials, which must not be stored.
   if (!mayUseS3) variables = without(variables, (name) => name.startsWith("AWS_") && !(name in installed));
   const inputs = planInputs({ ...given, variables }, installed, copies, changed, options, setup);
   // An old master key may still be needed for copies of the data.
