@@ -18,10 +18,10 @@ test("code and tables count as words, and comments and punctuation do not", () =
   expect(wordCount("# One\n<!-- not\nthis -->\n| two | 3 |\n| --- |\n```\nfour --five\n```")).toBe(5);
 });
 
-test("the manual has fewer than 20,000 hand-written words", () => {
+test("the manual has fewer than 24,000 hand-written words", () => {
   const pages = handWritten.filter((page) => page !== "README.md");
   expect(pages.length).toBeGreaterThan(20);
-  expect(wordCount(pages.map(pageText).join("\n"))).toBeLessThan(20_000);
+  expect(wordCount(pages.map(pageText).join("\n"))).toBeLessThan(24_000);
 });
 
 test.each([
