@@ -1,0 +1,7 @@
+/**
+ * What a restore does with keys that did not exist at the restore point. The default differs between the kinds of restore,
+ * so every preview, in the terminal and in the console, states it with this sentence.
+ */
+export function newerKeysText(areKept: boolean): string {
+  return `Keys created after the restore point will be ${areKept ? "kept" : "deleted"}.`;
+}
