@@ -32,7 +32,21 @@ function replicasLeft(
 const scaler = (deployment: Deployment): string => (deployment === "helm" ? "Helm" : "keelson scale");
 
 /** `survivor` is the member that makes the verdict. */
-export function lostQuorumAdvice(
+export function lostQuorumRemedies(
+  managed: ManagedState | undefined,
+  deployment: Deployment,
+  down: readonly JudgedMember[],
+  survivor: string,
+): Remedies {
+  const recovery: Remedies =
+    managed === undefined
+      ? { safe: [], forced: recoveryAdvice(deployment, survivor) }
+      : managedRecovery(managed, deployment, down, survivor);
+  const start = `${startAdvice(deployment, named(down))}, or fix the network if they are running; writes then resume.`;
+  return { ...recovery, safe: [...(down.length === 0 ? [] : [start]), ...recovery.safe] };
+}
+
+function managedRecovery(
   managed: ManagedState,
   deployment: Deployment,
   down: readonly JudgedMember[],

@@ -7,14 +7,7 @@ import { plural, spanOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import type { ManagedState } from "../managed/state";
 import { fullVisibility, type Visibility } from "./activity/visibility";
-import {
-  type Deployment,
-  growAdvice,
-  recoveryAdvice,
-  replaceAdvice,
-  startAdvice,
-  totalLossAdvice,
-} from "./advice";
+import { type Deployment, growAdvice, replaceAdvice, totalLossAdvice } from "./advice";
 import { blockedWrites, stallOf } from "./blocked-writes";
 import {
   type ClusterCondition,
@@ -25,7 +18,7 @@ import {
   reasonsOf,
 } from "./conditions/list";
 import { failingRequests } from "./failing-requests";
-import { downAdvice, lostQuorumAdvice, managedFindings } from "./managed-verdict";
+import { downAdvice, lostQuorumRemedies, managedFindings } from "./managed-verdict";
 import { isFresh, lagWarningMs } from "./member-state";
 import {
   canWrite,
@@ -285,14 +278,9 @@ function* candidatesOf({
   const reasons = [...absences];
   if (spare < 0) {
     const down = voters.filter((voter) => !isFresh(voter));
-    const recovery: Remedies =
-      enabled === undefined
-        ? { safe: [], forced: recoveryAdvice(deployment, own.name) }
-        : lostQuorumAdvice(enabled, deployment, down, own.name);
-    const start = `${startAdvice(deployment, named(down))}, or fix the network if they are running; writes then resume.`;
     const remedies: Remedies = hasForeignPeers
       ? { safe: [] }
-      : { ...recovery, safe: [...(down.length === 0 ? [] : [start]), ...recovery.safe] };
+      : lostQuorumRemedies(enabled, deployment, down, own.name);
     const lost = verdict(
       "no-quorum",
       `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can ${fenced.length === 0 ? "be reached" : "vote"}; quorum is ${quorum}.`,
