@@ -85,7 +85,7 @@ test("every sentence with the words of a promise names a test", () => {
 
 test("every item that the Guarantees page lists as a guarantee names a test", () => {
   const items = sentencesOf(guarantees).filter(
-    ({ section, startsItem }) => startsItem && !["limitations", "other-guarantees"].includes(section),
+    ({ section, startsItem }) => startsItem && section !== "limitations",
   );
   expect(items.length).toBeGreaterThan(15);
   expect(items.filter(({ namesTest }) => !namesTest).map(({ text }) => text)).toEqual([]);

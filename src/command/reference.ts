@@ -77,7 +77,7 @@ function flagsPage(): string[] {
   return [
     "# Server flags",
     generatedMark,
-    "This page lists the flags for running a member. To read the same list in a terminal, run `keelson server --help`. You can also set each flag with an environment variable or in a [configuration file](configuration.md). For the accepted formats of durations and sizes, see [Command line](console.md#times-durations-and-sizes).",
+    "This page lists the flags for running a member. To read the same list in a terminal, run `keelson server --help`. You can also set each flag with an environment variable or in a [configuration file](configuration.md). For the accepted formats of durations and sizes, see [Command line](command-line.md#times-durations-and-sizes).",
     ...flagTables(serverFlags(), (title) => [`## ${title === "Flags" ? "General" : title}`]),
     "## Ignored flags",
     "These etcd flags are accepted with a warning and have no effect.",

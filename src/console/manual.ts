@@ -4,6 +4,7 @@ import alertsText from "../../web/docs/alerts.md" with { type: "text" };
 import applicationsText from "../../web/docs/applications.md" with { type: "text" };
 import backupsText from "../../web/docs/backups.md" with { type: "text" };
 import clientsText from "../../web/docs/clients.md" with { type: "text" };
+import commandLineText from "../../web/docs/command-line.md" with { type: "text" };
 import commandsText from "../../web/docs/commands.md" with { type: "text" };
 import configurationText from "../../web/docs/configuration.md" with { type: "text" };
 import consoleText from "../../web/docs/console.md" with { type: "text" };
@@ -12,6 +13,7 @@ import errorsText from "../../web/docs/errors.md" with { type: "text" };
 import etcdText from "../../web/docs/etcd.md" with { type: "text" };
 import flagsText from "../../web/docs/flags.md" with { type: "text" };
 import formatsText from "../../web/docs/formats.md" with { type: "text" };
+import glossaryText from "../../web/docs/glossary.md" with { type: "text" };
 import guaranteesText from "../../web/docs/guarantees.md" with { type: "text" };
 import helmText from "../../web/docs/helm.md" with { type: "text" };
 import helmValuesText from "../../web/docs/helm-values.md" with { type: "text" };
@@ -26,6 +28,7 @@ import productionText from "../../web/docs/production.md" with { type: "text" };
 import quickStartText from "../../web/docs/quick-start.md" with { type: "text" };
 import restText from "../../web/docs/rest.md" with { type: "text" };
 import restoreText from "../../web/docs/restore.md" with { type: "text" };
+import safeguardsText from "../../web/docs/safeguards.md" with { type: "text" };
 import spaceText from "../../web/docs/space.md" with { type: "text" };
 import statesText from "../../web/docs/states.md" with { type: "text" };
 import tlsText from "../../web/docs/tls.md" with { type: "text" };
@@ -52,8 +55,16 @@ export const topics: readonly Topic[] = [
     group: "Getting started",
     name: "quick-start",
     text: markdown(quickStartText),
-    summary: "Start a demo cluster, write a key and watch a failover.",
+    summary: "Start a demo cluster, watch a failover, and learn the everyday commands.",
     keywords: "demo, tutorial, getting started, quickstart",
+  },
+  {
+    group: "Getting started",
+    name: "console",
+    text: markdown(consoleText),
+    summary: "Sign in, check the cluster, edit keys and undo a mistake in the web console.",
+    keywords: "console, web UI, shortcuts, cluster name",
+    formerNames: ["keys"],
   },
   {
     group: "Getting started",
@@ -116,12 +127,11 @@ export const topics: readonly Topic[] = [
   },
   {
     group: "Developing",
-    name: "console",
-    text: markdown(consoleText),
-    summary: "Work with keys, import and export files, and guard against mistakes.",
-    keywords:
-      "console, web UI, CLI, etcdctl, shortcuts, cluster name, import, export, moment, protected prefix, automatic rollback, durations",
-    formerNames: ["keys", "terminal", "import-export", "safeguards"],
+    name: "command-line",
+    text: markdown(commandLineText),
+    summary: "Connect to a cluster, work with keys, and import and export files.",
+    keywords: "CLI, etcdctl, import, export, durations",
+    formerNames: ["terminal", "import-export"],
   },
   {
     group: "Operating",
@@ -143,7 +153,7 @@ export const topics: readonly Topic[] = [
     group: "Operating",
     name: "upgrades",
     text: markdown(upgradesText),
-    summary: "Upgrade without downtime, roll back, and review the changes in each release.",
+    summary: "Upgrade without downtime, roll back, and find the steps for your release.",
     keywords: "update, downgrade, version, release notes",
   },
   {
@@ -187,6 +197,13 @@ export const topics: readonly Topic[] = [
   },
   {
     group: "Operating",
+    name: "safeguards",
+    text: markdown(safeguardsText),
+    summary: "Guard against mistakes with protected prefixes, moments and automatic rollbacks.",
+    keywords: "moment, protected prefix, automatic rollback",
+  },
+  {
+    group: "Operating",
     name: "space",
     text: markdown(spaceText),
     summary: "Compact the history, recover from NOSPACE, and limit prefixes and users.",
@@ -208,6 +225,13 @@ export const topics: readonly Topic[] = [
     summary: "Find the cause and the fix for common problems, by symptom.",
     keywords: "troubleshoot, debugging, status, top, doctor, slow, latency, alarm, CORRUPT, corruption",
     formerNames: ["diagnosis", "diagnostics"],
+  },
+  {
+    group: "Concepts",
+    name: "glossary",
+    text: markdown(glossaryText),
+    summary: "The terms that Keelson shares with etcd, and those that it adds.",
+    keywords: "terminology, definitions",
   },
   {
     group: "Concepts",

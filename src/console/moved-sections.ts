@@ -32,6 +32,15 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
       "restore-it restore-it-as-a-new-cluster restore-to-a-new-cluster look-into-it-and-copy-keys-back restore-keys-from-a-snapshot",
     "migration#migrate-back-to-etcd": "restore-it-with-etcd restore-with-etcd",
   },
+  "command-line": {
+    "#scripts-and-jobs": "completion shell-completion output-and-exit-codes",
+    "#work-with-keys": "history-and-changes browse-and-change-keys",
+    "#import-and-export": "import export import-keys export-keys",
+    "formats#import-formats": "import-formats",
+    "etcd#differences-from-etcd": "as-etcdctl-and-etcdutl run-as-etcdctl-or-etcdutl",
+    "commands#keelson-ctl-member": "members-by-name",
+    "commands#keelson-snapshot": "files offline-commands",
+  },
   configuration: {
     "#order-of-precedence": "what-overrules-what",
     "#configuration-file": "the-file",
@@ -40,21 +49,18 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "flags#ignored-flags": "settings-of-etcd-that-are-not-there unsupported-etcd-settings",
   },
   console: {
-    "#web-console":
-      "navigation command-palette keyboard-shortcuts cluster-name-and-color time-zone command-history background-jobs",
-    "#connect-from-the-command-line":
-      "connect-to-a-cluster completion shell-completion output-and-exit-codes",
-    "#work-with-keys": `find find-keys edit-a-value go-back-in-time view-history-and-undo-changes watch watch-keys transactions
-      leases-locks-and-elections history-and-changes browse-and-change-keys who-changed-a-key find-out-who-changed-a-key
-      who-watches-a-key find-out-who-watches-a-key`,
-    "#import-and-export": "import export import-keys export-keys",
-    "#moments": "named-moments",
-    "#automatic-rollback": "save-with-a-way-back",
-    "formats#import-formats": "import-formats",
+    "#other-pages": "web-console navigation watch watch-keys leases-locks-and-elections",
+    "#search-and-shortcuts": "command-palette keyboard-shortcuts time-zone command-history",
+    "#name-the-cluster": "cluster-name-and-color",
+    "#browse-and-edit-keys":
+      "find find-keys edit-a-value go-back-in-time view-history-and-undo-changes transactions",
+    "command-line#connect-to-a-cluster": "connect-from-the-command-line",
+    "command-line#work-with-keys": "work-with-keys",
+    "command-line#import-and-export": "import-and-export",
+    "command-line#scripts-and-jobs": "background-jobs",
+    "command-line#times-durations-and-sizes": "times-durations-and-sizes",
+    safeguards: "guard-against-mistakes protected-prefixes moments automatic-rollback",
     "kubernetes#configure-the-api-server": "kubernetes kubernetes-objects",
-    "etcd#differences-from-etcd": "as-etcdctl-and-etcdutl run-as-etcdctl-or-etcdutl",
-    "commands#keelson-ctl-member": "members-by-name",
-    "commands#keelson-snapshot": "files offline-commands",
   },
   encryption: {
     "#encrypt-the-data-directory": "encrypted-data-directory enabling-encryption checking-the-progress",
@@ -76,6 +82,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   guarantees: {
     "#durability": "what-is-promised what-an-error-means durability-and-consistency failed-requests",
     "#limitations": "what-is-not-promised",
+    "#members-and-upgrades": "other-guarantees",
   },
   helm: { "#certificates": "tls", restore: "disaster-recovery", "helm-values": "values" },
   install: {
@@ -153,6 +160,12 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#add-and-remove-a-member": "the-cluster cluster-administration",
     "access#admin-token": "the-token",
   },
+  safeguards: {
+    "#moments": "named-moments",
+    "#automatic-rollback": "save-with-a-way-back",
+    "command-line#work-with-keys":
+      "who-changed-a-key find-out-who-changed-a-key who-watches-a-key find-out-who-watches-a-key",
+  },
   space: {
     "#check-space-usage": "when-it-will-be-full",
     "#compaction": "compact-and-defragment defragmentation",
@@ -183,7 +196,10 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "restore#restore-to-a-point-in-time": "keys-were-deleted-or-overwritten-by-mistake",
     "backups#monitor-backups": "backups-are-failing-or-overdue",
   },
-  upgrades: { "#upgrading-from-0-2-0-or-0-1-0": "upgrading-to-0-3-0 from-0-1-0" },
+  upgrades: {
+    "#steps-by-release":
+      "upgrading-to-0-5-0 upgrading-to-0-4-0 upgrading-to-0-3-0 upgrading-from-0-2-0-or-0-1-0 from-0-1-0",
+  },
 };
 
 export interface MovedSection {

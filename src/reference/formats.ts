@@ -70,7 +70,7 @@ export function formatsPage(): string[] {
     "For an example, see [Users and roles](access.md#users-and-roles).",
     table(["Field", "Type", "Required", "Description"], setupRows()),
     "## Import formats",
-    "[`keelson import`](console.md#import-and-export) detects the format, unless you pass `--format`.",
+    "[`keelson import`](command-line.md#import-and-export) detects the format, unless you pass `--format`.",
     table(
       ["Format", "File"],
       Object.entries(formatTitles).map(([name, title]) => [code(name), title]),

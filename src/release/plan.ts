@@ -22,18 +22,23 @@ export function checkTag(tag: string, version: string): void {
 }
 
 /**
- * The notes of a release: its section of the manual's page on upgrades. Links to other pages of the manual are
- * resolved against `manualUrl`, because the notes are shown elsewhere.
+ * The notes of a release: the manual's upgrade steps for those who come from the release before it. Links to other pages
+ * of the manual are resolved against `manualUrl`, because the notes are shown elsewhere.
  */
 export function releaseNotes(upgradesPage: string, version: string, manualUrl: string): string {
-  const heading = `Upgrading to ${version}`;
-  const section = upgradesPage.split(/^## /m).find((text) => text.startsWith(`${heading}\n`));
-  if (section === undefined) throw new ReleaseError(`web/docs/upgrades.md needs a section "${heading}"`);
-  const linked = section.replaceAll(
-    /\]\(([^):]+)\)/g,
-    (_, link: string) => `](${new URL(link, `${manualUrl}/upgrades.md`).href})`,
-  );
-  return `Read [how to upgrade and roll back](${manualUrl}/upgrades.md) first.\n\n## ${linked.trimEnd()}\n`;
+  const releases: string[] = upgradesPage.match(/(?<=^\| )[\d.]+(?= +\| \d)/gm) ?? [];
+  const previous = releases[releases.indexOf(version) - 1];
+  if (previous === undefined)
+    throw new ReleaseError(`web/docs/upgrades.md needs the feature level of ${version}`);
+  const steps = upgradesPage
+    .replaceAll(
+      /\]\(([^):]+)\)/g,
+      (_, link: string) => `](${new URL(link, `${manualUrl}/upgrades.md`).href})`,
+    )
+    .split("\n")
+    .filter((row) => row.startsWith(`| ≤ ${previous} `))
+    .map((row) => row.replace(/^.*?\| (\w+) +\| (.*?) +\|$/, "- $1 the upgrade: $2\n"));
+  return `Read [how to upgrade and roll back](${manualUrl}/upgrades.md) first.\n\n${steps.join("")}`;
 }
 
 export interface Image {

@@ -18,14 +18,17 @@ function script(name: string, ...flags: string[]) {
   return { code: child.exitCode, output: child.stdout.toString(), errors: child.stderr.toString() };
 }
 
-test("the notes are the version's section, with links that work outside the manual", () => {
-  const page =
-    "# Upgrades\n\n## Upgrading to 2.0.0\n\nSee [TLS](tls.md#ca) and [above](#back).\n\n## Upgrading to 1.0.0\n\nOld.\n";
-  const notes = releaseNotes(page, "2.0.0", "https://example.com/docs");
-  expect(notes).toEndWith(
-    "See [TLS](https://example.com/docs/tls.md#ca) and [above](https://example.com/docs/upgrades.md#back).\n",
+test("the notes are the steps from the previous release, with links that work outside the manual", () => {
+  const page = [
+    "| ≤ 2.0.0 | After  | Newer. |",
+    "| ≤ 1.1.0 | Before | See [TLS](tls.md#ca) and [above](#back).   |",
+    "| ≤ 1.0.0 | After  | Older. |",
+    "| 1.0.0   | 1 |\n| 1.1.0   | 1 |\n| 2.0.0   | 2 |",
+  ].join("\n");
+  expect(releaseNotes(page, "2.0.0", "https://example.com/docs")).toEndWith(
+    "first.\n\n- Before the upgrade: See [TLS](https://example.com/docs/tls.md#ca) and [above](https://example.com/docs/upgrades.md#back).\n",
   );
-  expect(() => releaseNotes(page, "3.0.0", "https://example.com/docs")).toThrow('"Upgrading to 3.0.0"');
+  expect(() => releaseNotes(page, "3.0.0", "https://example.com/docs")).toThrow("feature level of 3.0.0");
 });
 
 test("a tag of another version, or a missing flag, is refused in one line", () => {

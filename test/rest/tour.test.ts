@@ -11,7 +11,7 @@ const folder = scratchDir("tour");
 const pages = [
   "web/docs/quick-start.md",
   "web/docs/rest.md",
-  "web/docs/console.md",
+  "web/docs/command-line.md",
   "web/docs/backups.md",
   "web/docs/restore.md",
 ];
