@@ -30,7 +30,7 @@ export function errorsPage(): string[] {
     "If a member cannot start, or exits because of a file, its last log line has the fields `file` and `remedy`. For other messages, see [A member does not start](troubleshooting.md#a-member-does-not-start).",
     table(
       ["Error code", "Remedy"],
-      remedyOfCode.map(([codes, remedy]) => [codesOf(codes).map(code).join(", "), prose(sentence(remedy))]),
+      remedyOfCode().map(([codes, remedy]) => [codesOf(codes).map(code).join(", "), prose(sentence(remedy))]),
     ),
     "## REST problem types",
     "The [REST API](rest.md) returns errors as problem documents, whose `type` ends in one of these names.",

@@ -164,23 +164,23 @@ export interface Command {
   readonly text: string;
 }
 
-const equivalent = "CLI equivalent";
-
-/** Commands, ready to copy. Those titled "CLI equivalent…" only repeat the page, so they start collapsed. */
+/** Commands, ready to copy. Without a title they are the page's "CLI equivalent", which starts collapsed. */
 export function Commands({
-  title = equivalent,
+  title,
+  note,
   id,
   of,
 }: {
-  readonly title?: string;
+  readonly title?: string | undefined;
+  /** How the CLI equivalent differs from the page. */
+  readonly note?: string | undefined;
   readonly id?: string;
   readonly of: readonly Command[];
 }): Html {
   if (of.length === 0) return <></>;
-  const isCollapsed = title.startsWith(equivalent);
   const list = (
     <div class="commands" id={id}>
-      {title !== "" && !isCollapsed && <p class="label">{title}</p>}
+      {Boolean(title) && <p class="label">{title}</p>}
       {of.map(({ tool, text }) => (
         <div class="command">
           <span class="tool">{tool}</span>
@@ -192,8 +192,8 @@ export function Commands({
       ))}
     </div>
   );
-  return isCollapsed ? (
-    <Disclosure summary={title} class="equivalent">
+  return title === undefined ? (
+    <Disclosure summary={`CLI equivalent${note === undefined ? "" : `, ${note}`}`} class="equivalent">
       {list}
     </Disclosure>
   ) : (

@@ -19,25 +19,26 @@ export interface ExitReason {
 const orRestore = "or, in a single-member cluster, restore a backup with --restore-from";
 const replaceMember = `remove this member from the cluster and add it again with an empty data directory, ${orRestore}`;
 const repairMember = `start this member with an empty data directory, ${orRestore}`;
-const failedDisk = `check the disk and the kernel log, then restart the member; if it fails again, ${replaceMember}`;
-const damagedFile = `check the disk, then ${replaceMember}`;
+const failedDisk = (replace: string): string =>
+  `check the disk and the kernel log, then restart the member; if it fails again, ${replace}`;
+const damagedFile = (replace: string): string => `check the disk, then ${replace}`;
 const provideKey = "start with the master key and the key ring that belong to this data directory";
-const restoreRing = `restore this file from a recent copy of this data directory; without one, ${replaceMember}`;
+const restoreRing = "restore this file from a recent copy of this data directory; without one, ";
 const fixPermissions = "grant the user that runs Keelson read and write access to this path";
 const fixPath = "check the path and the flag that sets it, and that its file system is mounted";
 const freeSpace = "free up disk space on this file system, then restart the member";
 const raiseFileLimit = "raise the limit on open files (ulimit -n, or LimitNOFILE in systemd)";
 
 /** Remedies by the error codes of the system and of SQLite. */
-export const remedyOfCode: readonly (readonly [RegExp, string])[] = [
+export const remedyOfCode = (replace = replaceMember): (readonly [RegExp, string])[] => [
   [/^(?:EACCES|EPERM|SQLITE_(?:CANTOPEN|PERM|READONLY).*)$/, fixPermissions],
   [/^EROFS$/, "mount the file system read-write; if the kernel made it read-only, check the disk first"],
   [/^(?:ENOENT|ENOTDIR|EISDIR|EEXIST|ELOOP|ENAMETOOLONG)$/, fixPath],
   [/^(?:ENOSPC|EDQUOT|SQLITE_FULL)$/, freeSpace],
   [/^(?:EMFILE|ENFILE)$/, raiseFileLimit],
   [/^SQLITE_(?:BUSY|LOCKED)/, "stop the other program that has this database open"],
-  [/^SQLITE_(?:CORRUPT|NOTADB)/, damagedFile],
-  [/^(?:EIO|ESTALE|SQLITE_.*)$/, failedDisk],
+  [/^SQLITE_(?:CORRUPT|NOTADB)/, damagedFile(replace)],
+  [/^(?:EIO|ESTALE|SQLITE_.*)$/, failedDisk(replace)],
 ];
 
 /**
@@ -58,23 +59,18 @@ export function exitReasonOf(
   error: unknown,
   options: Directories & Partial<Pick<ServerOptions, "managed">>,
 ): ExitReason | undefined {
-  const found = reasonOf(error, options);
+  const { dataDirectory, walDirectory } = options;
   // The leader of a managed cluster replaces an empty member, so nobody has to remove it.
-  return found && options.managed
-    ? { ...found, remedy: found.remedy.replace(replaceMember, repairMember) }
-    : found;
-}
-
-function reasonOf(error: unknown, directories: Directories): ExitReason | undefined {
-  const { dataDirectory, walDirectory } = directories;
+  const replace = options.managed ? repairMember : replaceMember;
   if (!(error instanceof Error)) return undefined;
   if (error instanceof LogDamagedError) return { file: error.file, remedy: error.advice };
   if (error instanceof LogFailedError)
-    return { file: walDirectory ?? join(dataDirectory, "log"), remedy: failedDisk };
-  if (isDamagedState(error)) return { file: databaseIn(dataDirectory), remedy: damagedFile };
-  if (error instanceof DatabaseJobError) return { file: databaseIn(dataDirectory), remedy: failedDisk };
+    return { file: walDirectory ?? join(dataDirectory, "log"), remedy: failedDisk(replace) };
+  if (isDamagedState(error)) return { file: databaseIn(dataDirectory), remedy: damagedFile(replace) };
+  if (error instanceof DatabaseJobError)
+    return { file: databaseIn(dataDirectory), remedy: failedDisk(replace) };
   if (error instanceof EncryptionKeyError) {
-    const remedy = error instanceof UnreadableRingError ? restoreRing : provideKey;
+    const remedy = error instanceof UnreadableRingError ? restoreRing + replace : provideKey;
     return { file: join(dataDirectory, keyRingFileName), remedy };
   }
   if (error instanceof UnknownLevelError)
@@ -82,12 +78,12 @@ function reasonOf(error: unknown, directories: Directories): ExitReason | undefi
   const { code = "", path, syscall = "" } = error as NodeJS.ErrnoException;
   const isMistake = code === "" && (error instanceof TypeError || error instanceof RangeError);
   if (error instanceof InvariantError || isMistake) {
-    const remedy = `this is a bug: report it with this log line, keep a copy of the data directory, and restart the member; if it fails again, ${replaceMember}`;
+    const remedy = `this is a bug: report it with this log line, keep a copy of the data directory, and restart the member; if it fails again, ${replace}`;
     return { file: dataDirectory, remedy };
   }
-  const remedy = remedyOfCode.find(([codes]) => codes.test(code))?.[1];
+  const remedy = remedyOfCode(replace).find(([codes]) => codes.test(code))?.[1];
   if (remedy === undefined || ["listen", "bind", "connect"].includes(syscall))
-    return reasonOf(error.cause, directories);
+    return exitReasonOf(error.cause, options);
   return { file: path ?? (code.startsWith("SQLITE") ? databaseIn(dataDirectory) : dataDirectory), remedy };
 }
 

@@ -213,7 +213,7 @@ function throwWithServerFlags(error: unknown): never {
     error.kind,
     error.message
       .replaceAll(/--(series|backup|to-revision)(?![\w-])/g, "--restore-$1")
-      .replaceAll("with --identity", "with --restore-identity-file"),
+      .replaceAll(/--identity(?![\w-])/g, "--restore-identity-file"),
   );
 }
 

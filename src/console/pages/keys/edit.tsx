@@ -44,7 +44,7 @@ import { scriptOf, wayBackScript } from "./write";
 
 /** Enough for a value of 1 MiB in base64, or as text in which every byte is escaped. */
 const formBytesMax = 8 * 1024 * 1024;
-const valueInFile = "CLI equivalent, with the value in a file named “value”";
+const valueInFile = "with the value in a file named “value”";
 const uploadLabel = "Upload a file instead";
 
 /** The content of the form: a new value for a key. */
@@ -418,7 +418,7 @@ async function previewContent(
           </div>
         </Form>
         <div class="section">
-          <Commands title={valueInFile} of={putCommands(request, draft, kv)} />
+          <Commands note={valueInFile} of={putCommands(request, draft, kv)} />
         </div>
       </>
     ),
@@ -519,7 +519,7 @@ export const saveValue: Action = {
       notice: {
         tone: "ok",
         text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${revision}: ${plainLine(draft.key, 120)}`,
-        body: <Commands title={valueInFile} of={hasWayBack ? [] : putCommands(request, draft, before.kv)} />,
+        body: <Commands note={valueInFile} of={hasWayBack ? [] : putCommands(request, draft, before.kv)} />,
       },
     };
   },

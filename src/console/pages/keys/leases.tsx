@@ -369,10 +369,7 @@ function grantContent(request: PageRequest, ttl = "600", problem?: string): Page
           <Button kind="primary">Grant lease</Button>
         </Form>
         <div class="section">
-          <Commands
-            title="CLI equivalent, with a TTL of 600 seconds"
-            of={commands(ctl(request, "lease grant 600"))}
-          />
+          <Commands note="with a TTL of 600 seconds" of={commands(ctl(request, "lease grant 600"))} />
         </div>
       </>
     ),

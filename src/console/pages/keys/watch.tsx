@@ -164,10 +164,7 @@ export const watchPage: Page = {
             <EventTable request={request} rows={await rowsOf(request, after, found)} />
           </div>
           <div class="section">
-            <Commands
-              title={search === undefined ? "CLI equivalent" : "CLI equivalent, without the text filter"}
-              of={same}
-            />
+            <Commands note={search === undefined ? undefined : "without the text filter"} of={same} />
           </div>
         </>
       ),

@@ -46,7 +46,12 @@ function Usage({ of: { limit, ratio, text } }: { readonly of: LimitUsage }): Htm
     <li>
       <Meter share={ratio} label={`${Math.floor(100 * ratio)} % used`} {...(tone && { tone })} />
       <span>
-        {text} {limit !== "bytes" && <span class="muted">{limitText(limit).replace(" bytes", "")}</span>}
+        {text}{" "}
+        {limit !== "bytes" && (
+          <span class="muted">
+            {limit === "writeBytesPerSecond" ? "written per second" : limitText(limit)}
+          </span>
+        )}
       </span>
     </li>
   );
