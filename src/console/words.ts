@@ -3,7 +3,7 @@ import type { ClusterView, MemberView } from "../service/status/cluster-status";
 import { isFresh, roleLabels, roleOf } from "../service/status/member-state";
 import { shellQuoted } from "./components/values";
 import { isSecure, memberFlags, type Model } from "./member-flags";
-import { plural, shortened, spanOf, written } from "../base/text/format";
+import { millisecondsOf, plural, shortened, spanOf, written } from "../base/text/format";
 import { plainLine } from "../values/visible";
 import { isLoopbackUrl } from "../base/net/loopback";
 import { membersCalled } from "../base/domain/member-names";
@@ -37,12 +37,6 @@ export function nameOfId(view: ClusterView, id: string): string {
   return member === undefined ? id.slice(0, 8) : nameOf(member);
 }
 
-/** A member's version with its newest feature level. The level tells apart releases that report the same version. */
-export function releaseOf({ status, newestLevel }: MemberView): string | undefined {
-  if (status === undefined) return undefined;
-  return `${plainText(status.version)}${newestLevel === undefined ? "" : `, level ${newestLevel}`}`;
-}
-
 /** Whether a member has been started at some time (so it has a name) but does not answer now. */
 export function isSilent(member: MemberView): boolean {
   return member.name !== "" && !isFresh(member) && member.silentMs !== undefined;
@@ -59,6 +53,12 @@ export function roleText(member: MemberView, view: ClusterView): string {
   // On the other side of a partition, it may be the leader.
   if (view.leader === undefined && !member.learner && !isFresh(member)) return "Unknown";
   return roleLabels[roleOf(member, view)];
+}
+
+/** How far a member's clock is from that of the member which serves the page. */
+export function skewText(skewMs: number): string {
+  if (Math.abs(skewMs) < 10) return "in sync";
+  return `${written(millisecondsOf(Math.abs(skewMs)))} ${skewMs > 0 ? "ahead" : "behind"}`;
 }
 
 /** How far a member is behind the leader, in entries and time. */

@@ -44,6 +44,8 @@ test("remote changes appear without a reload, and the page reconnects to a resta
   expect(await page.innerText("main")).not.toContain("--force-new-cluster");
   expect(await page.content()).not.toMatch(/(?:has|there is) no leader/i);
   await says(page, "tbody .tag", "Unknown");
+  for (const row of await page.locator("#live-members tr", { hasText: "Unreachable" }).allInnerTexts())
+    expect(row).toMatch(/Unknown[\s–]+$/);
   await page.click(".last-resort summary");
   // A poll sends every cell again, as does a return from another tab.
   await page.evaluate(`new Promise((resolve) => {
@@ -90,6 +92,7 @@ test("a member is not shown as replicating while it is down, and is once it retu
   await says(page, `#live-m-${id}-feed`, "no response");
   await visit(page, `${leader.clientUrl}/ui/members/${id}`);
   await says(page, "#live-feed", "no response");
+  expect(await page.innerText("#live-figures")).not.toMatch(/Applied index|Uptime|Memory|Clock/);
   await dead.start({ begin: [] });
   await says(page, "#live-feed", "replicating");
   await page.context().close();
@@ -117,7 +120,7 @@ test("ten open pages work: four stream, the others poll", async () => {
   await fetch(`${first!.clientUrl}/api/v1/kv/ten`, { method: "PUT", body: "1" });
   const answer = await fetch(`${first!.clientUrl}/api/v1/status`);
   const { revision } = (await answer.json()) as { readonly revision: string };
-  for (const page of pages) await says(page, "#live-revision", revision);
+  for (const page of pages) await says(page, "#live-strip-revision", revision);
   // The first page was the first to stream. A polling page takes over its slot.
   await pages.shift()!.close();
   await untilFourStream();

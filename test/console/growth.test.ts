@@ -348,8 +348,8 @@ test("one command joins a member automatically and promotes it to voter", async 
     has: page.getByRole("heading", { name: "Join automatically" }),
   });
   runAs(fifth, (await section.locator("pre code").textContent()) ?? "");
-  await visit(page, `${other!.clientUrl}/ui/`);
-  await page.locator("#live-counts").filter({ hasText: "2 voting members" }).waitFor();
+  await visit(page, `${other!.clientUrl}/ui/members`);
+  await page.locator("#live-quorum").filter({ hasText: "2 voting members" }).waitFor();
   await fifth.server!.ready(30_000);
   await untilAnswered("it has published its name", async () => !(await votersOf(other!)).includes(""));
   expect(await votersOf(other!)).toEqual([other!.name, "m5"].sort());

@@ -252,7 +252,7 @@ test("live updates send only what changed", async () => {
   text = "";
   await fetch(`${open.url}/api/v1/kv/a`, { method: "PUT", body: "1" });
   await until(hasRevision);
-  expect(text).not.toContain("#live-counts");
+  expect(text).not.toContain("#live-versions");
   await reader.cancel();
   expect((await visit(`${open.url}/ui/live?page=/ui/help`)).status).toBe(404);
   expect((await visit(`${open.url}/ui/live?page=/ui/&once`)).text).toStartWith("<hx-partial");

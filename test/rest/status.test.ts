@@ -112,7 +112,7 @@ test("a log that does not sync fails /health and /readyz, but not the liveness p
     expect(await get(probe)).toStartWith("200");
 });
 
-test("the status and the members page show each member's feature level and the cluster's", async () => {
+test("the status shows the feature levels, and the console only on the member's page", async () => {
   member = await RestHarness.start();
   await member.server.member.reachesLevel(newestLevel);
   const { overview, text } = await status();
@@ -122,7 +122,8 @@ test("the status and the members page show each member's feature level and the c
   ]);
   expect(text).toMatch(new RegExp(`${overview.members[0]!.figures!.version}\\s+${newestLevel}\\s`));
   expect(text).toContain(`feature level ${newestLevel}`);
-  expect(await get("/ui/members")).toMatch(
-    new RegExp(`Cluster feature level: ${newestLevel}[^]*, level ${newestLevel}`),
+  expect((await get("/ui/")) + (await get("/ui/members"))).not.toMatch(/feature level/i);
+  expect(await get(`/ui/members/${overview.members[0]!.id}`)).toMatch(
+    new RegExp(`Highest feature level.*?>${newestLevel}<`),
   );
 });

@@ -15,14 +15,14 @@ import { Amount, Commands, Fact, Facts, Mono, shellQuoted, Time } from "../compo
 import type { Child, Html } from "../html";
 import { memberFlags, type Model, modelOf } from "../member-flags";
 import type { Page, StoreAccess } from "../page";
-import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../../base/text/format";
+import { bytesOf, countOf, spanOf, written } from "../../base/text/format";
 import { followerOf, isFresh, lagWarningMs } from "../../service/status/member-state";
-import { findMember, isSilent, lagOf, listenUrls, nameOf, plainText, roleText } from "../words";
+import { findMember, isSilent, lagOf, listenUrls, nameOf, plainText, roleText, skewText } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";
 import { formatTime } from "../../base/text/time";
 import { isManaged } from "./managed";
-import { Feed, MemberStateWords, tripTo } from "./members";
+import { Feed, MemberStateWords, milliseconds, tripTo } from "./members";
 import type { LogLine } from "../../service/status/recent-log";
 import { memberPlots } from "../components/member-plots";
 import { slowRequestsOf } from "./activity";
@@ -82,7 +82,7 @@ export const member: Page = {
               <Tag>{roleText(shown, view)}</Tag>
               {shown.id === view.self && <span class="muted">Serving this page</span>}
             </p>
-            {isSilent(shown) && <Silence member={shown} nowMs={nowMs} />}
+            {isSilent(shown) && <Silence member={shown} view={view} nowMs={nowMs} />}
             {shown.name === "" && (
               <p class="muted">
                 {follower?.snapshot === undefined ? (
@@ -124,7 +124,9 @@ export const member: Page = {
             {shown.status !== undefined && (
               <div class="halves">
                 <Replication member={shown} view={view} nowMs={nowMs} />
-                <Machine member={shown} nowMs={request.nowMs} />
+                {isFresh(shown) && (
+                  <Machine member={shown} status={shown.status} isSelf={shown.id === view.self} />
+                )}
               </div>
             )}
           </Live>
@@ -163,7 +165,10 @@ function Actions({ member: shown, view }: { readonly member: MemberView; readonl
   return (
     <>
       {isSilent(shown) ? (
-        <LinkButton href={`${path}/replace`} kind="primary">{`Replace ${nameOf(shown)}`}</LinkButton>
+        <LinkButton
+          href={`${path}/replace`}
+          kind={view.leader === undefined ? "secondary" : "primary"}
+        >{`Replace ${nameOf(shown)}`}</LinkButton>
       ) : shown.learner ? (
         <LinkButton href={`${path}/promote`} kind="primary">
           {`Promote ${nameOf(shown)}`}
@@ -192,16 +197,28 @@ function Actions({ member: shown, view }: { readonly member: MemberView; readonl
   );
 }
 
-function Silence({ member: shown, nowMs }: { readonly member: MemberView; readonly nowMs: number }): Html {
+interface Shown {
+  readonly member: MemberView;
+  readonly view: ClusterView;
+  readonly nowMs: number;
+}
+
+function Silence({ member: shown, view, nowMs }: Shown): Html {
   return (
     <NoticeBox
       tone="bad"
       title={`${nameOf(shown)} has been unreachable since ${formatTime(nowMs - (shown.silentMs ?? 0))}`}
     >
-      <p>
-        Acknowledged writes are safe as long as the other members have a quorum. Check that the process is
-        running and that its peer URL is reachable. If the member is permanently lost, replace it.
-      </p>
+      {view.verdict.kind === "no-quorum" ? (
+        <p>
+          A member cannot be replaced without a quorum. <a href="/ui/">Overview</a> shows what to do.
+        </p>
+      ) : (
+        <p>
+          Acknowledged writes are safe as long as the other members have a quorum. Check that the process is
+          running and that its peer URL is reachable. If the member is permanently lost, replace it.
+        </p>
+      )}
     </NoticeBox>
   );
 }
@@ -257,90 +274,54 @@ function startCommand(
   ].join(" \\\n  ");
 }
 
-const unknown = <span class="unknown">unknown</span>;
-
-/** Greys out `content` if the member has stopped answering, because its values are then out of date. */
-function aged(shown: MemberView, content: Child): Child {
-  return isFresh(shown) ? content : <span class="old">{content}</span>;
+/** A figure without a value is left out. */
+function figure(id: string, label: string, content: Child, still = false): Child {
+  return (
+    content !== undefined && (
+      <Fact label={label}>
+        <Live id={id} still={still}>
+          {content}
+        </Live>
+      </Fact>
+    )
+  );
 }
 
-function Replication({
-  member: shown,
-  view,
-  nowMs,
-}: {
-  readonly member: MemberView;
-  readonly view: ClusterView;
-  readonly nowMs: number;
-}): Html {
-  const { status } = shown;
+/** Of a member that does not respond, only what the leader knows now is shown. */
+function Replication({ member: shown, view, nowMs }: Shown): Html {
+  const status = isFresh(shown) ? shown.status : undefined;
   const follower = followerOf(view, shown.id);
-  const trip = tripTo(view, shown);
-  const receiving = status?.receiving;
-  const figure = (id: string, label: string, content: Child, still = false): Html => (
-    <Fact label={label}>
-      <Live id={id} still={still}>
-        {aged(shown, content)}
-      </Live>
-    </Fact>
-  );
+  if (status === undefined && follower === undefined) return <></>;
+  const { receiving, leaderSinceMs } = status ?? {};
   return (
     <Section title="Raft">
       <Facts class="list">
-        {figure("term", "Term", status?.term ?? unknown)}
+        {figure("term", "Term", status?.term)}
+        {figure("behind", "Lag", status && lagWords(shown))}
+        {figure("feed", "Replication", follower && <Feed member={shown} view={view} />)}
         {figure(
-          "behind",
-          "Lag",
-          shown.lagEntries === undefined || !isFresh(shown) ? unknown : lagWords(shown),
-        )}
-        {figure("feed", "Replication", shown.id === view.leader ? "–" : <Feed member={shown} view={view} />)}
-        {receiving !== undefined &&
-          figure(
-            "receiving",
-            "Snapshot",
+          "receiving",
+          "Snapshot",
+          receiving &&
             `${receiving.stage}, ${written(bytesOf(receiving.doneBytes))} of ${written(bytesOf(receiving.totalBytes))}`,
-          )}
-        {figure(
-          "match",
-          "Match index",
-          (shown.id === view.leader ? status?.lastIndex : follower?.match) ?? unknown,
         )}
-        {figure("applied", "Applied index", status === undefined ? unknown : status.applied)}
-        {figure("commit", "Commit index", status === undefined ? unknown : status.commit)}
+        {figure("match", "Match index", shown.id === view.leader ? status?.lastIndex : follower?.match)}
+        {figure("applied", "Applied index", status?.applied)}
+        {figure("commit", "Commit index", status?.commit)}
         {figure(
           "log",
           "Raft log",
-          status === undefined ? (
-            unknown
-          ) : (
-            <>
-              {`entries ${status.firstIndex} to ${status.lastIndex} (`}
-              <Amount of={bytesOf(status.logBytes)} />)
-            </>
-          ),
+          status &&
+            `entries ${status.firstIndex} to ${status.lastIndex} (${written(bytesOf(status.logBytes))})`,
         )}
-        {figure(
-          "trip",
-          "Round trip",
-          shown.id === view.leader ? (
-            "–"
-          ) : trip === undefined ? (
-            unknown
-          ) : (
-            <Amount of={millisecondsOf(trip)} />
-          ),
-          true,
-        )}
-        {figure(
-          "leader-since",
-          "Leader unchanged for",
-          status?.leaderSinceMs === undefined || !isFresh(shown) ? (
-            unknown
-          ) : (
-            <Time atMs={status.leaderSinceMs} nowMs={nowMs} since />
-          ),
-          true,
-        )}
+        {figure("trip", "Round trip", milliseconds(tripTo(view, shown)), true)}
+        {leaderSinceMs !== undefined &&
+          figure(
+            "leader-since",
+            "Leader unchanged for",
+            <Time atMs={leaderSinceMs} nowMs={nowMs} since />,
+            true,
+          )}
       </Facts>
     </Section>
   );
@@ -352,55 +333,42 @@ function lagWords(shown: MemberView): Child {
   return (shown.lagMs ?? 0) >= lagWarningMs ? <State tone="warn">{text}</State> : text;
 }
 
-function Machine({ member: shown, nowMs }: { readonly member: MemberView; readonly nowMs: number }): Html {
-  const { status, skewMs } = shown;
-  const figure = (id: string, label: string, content: Child, still = false): Html => (
-    <Fact label={label}>
-      <Live id={id} still={still}>
-        {status === undefined ? unknown : aged(shown, content)}
-      </Live>
-    </Fact>
-  );
-  const milliseconds = (ms: number | undefined): Child =>
-    ms === undefined ? <span class="muted">no recent data</span> : <Amount of={millisecondsOf(ms)} />;
+function Machine({
+  member: shown,
+  status,
+  isSelf,
+}: {
+  readonly member: MemberView;
+  readonly status: MemberStatus;
+  readonly isSelf: boolean;
+}): Html {
+  const { skewMs, newestLevel } = shown;
+  const recent = (ms: number | undefined): Html =>
+    milliseconds(ms) ?? <span class="muted">no recent data</span>;
   return (
     <Section title="Host">
       <Facts class="list">
-        {figure("version", "Version", `${status?.version ?? ""}, etcd ${status?.etcdVersion ?? ""}`)}
-        {figure("uptime", "Uptime", <Amount of={spanOf(status?.uptimeMs ?? 0)} />, true)}
-        {figure("fsync", "fsync p99", milliseconds(status?.fsyncP99Ms))}
-        {figure("request", "Request p99", milliseconds(status?.requestP99Ms))}
-        {figure("stall", "Longest stall", milliseconds(status?.longestStallMs))}
-        {figure("memory", "Memory", <Amount of={bytesOf(status?.memoryBytes ?? 0)} />, true)}
+        {figure("version", "Version", `${status.version}, etcd ${status.etcdVersion}`)}
+        {figure("level", "Highest feature level", newestLevel)}
+        {figure("uptime", "Uptime", <Amount of={spanOf(status.uptimeMs)} />, true)}
+        {figure("fsync", "fsync p99", recent(status.fsyncP99Ms))}
+        {figure("request", "Request p99", recent(status.requestP99Ms))}
+        {figure("stall", "Longest stall", recent(status.longestStallMs))}
+        {figure("memory", "Memory", <Amount of={bytesOf(status.memoryBytes)} />, true)}
         {figure(
           "database",
           "Database",
           <>
-            <Amount of={bytesOf(status?.databaseBytesInUse ?? 0)} /> <span class="muted">in use of</span>{" "}
-            <Amount of={bytesOf(status?.databaseBytes ?? 0)} />
+            <Amount of={bytesOf(status.databaseBytesInUse)} /> <span class="muted">in use of</span>{" "}
+            <Amount of={bytesOf(status.databaseBytes)} />
           </>,
         )}
-        {status?.scrub !== undefined &&
-          figure(
-            "scrub",
-            "Data verified",
-            verificationOf(status.scrub, isFresh(shown) ? status.wallMs : nowMs),
-            true,
-          )}
-        {figure(
-          "disk",
-          "Free disk space",
-          status?.diskFreeBytes === undefined ? unknown : <Amount of={bytesOf(status.diskFreeBytes)} />,
-        )}
+        {figure("scrub", "Data verified", status.scrub && verificationOf(status.scrub, status.wallMs), true)}
+        {status.diskFreeBytes !== undefined &&
+          figure("disk", "Free disk space", <Amount of={bytesOf(status.diskFreeBytes)} />)}
         {figure("encryption", "Data directory", <EncryptionState member={shown} />, true)}
-        {figure("watchers", "Watchers", countOf(status?.watchers ?? 0))}
-        {figure(
-          "clock",
-          "Clock",
-          skewMs === undefined || Math.abs(skewMs) < 10
-            ? "in sync"
-            : `${written(millisecondsOf(Math.abs(skewMs)))} ${skewMs > 0 ? "ahead" : "behind"}`,
-        )}
+        {figure("watchers", "Watchers", countOf(status.watchers))}
+        {!isSelf && skewMs !== undefined && figure("clock", "Clock", skewText(skewMs))}
       </Facts>
     </Section>
   );

@@ -2,6 +2,7 @@
 /** The list of all members with their replication state, and a link to add one. */
 import { majorityOf } from "../../base/domain/majority";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
+import type { MemberStatus } from "../../service/status/member-status";
 import { followerOf, isFresh, stateLabels, stateOf, stateTones } from "../../service/status/member-state";
 import { toleranceOf } from "../../service/status/tolerance";
 import { Section } from "../components/boxes";
@@ -15,12 +16,12 @@ import { Amount, Commands, Meter } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page } from "../page";
 import { bytesOf, millisecondsOf, plural } from "../../base/text/format";
-import { freeName, isSilent, lagOf, nameOf, releaseOf, roleText, shortName, silence } from "../words";
+import { freeName, isSilent, lagOf, nameOf, plainText, roleText, shortName, silence } from "../words";
 import { JoinCommands } from "../components/join";
 import { curl, keelson } from "./keys/commands";
 import { isManaged, ManagedSection } from "./managed";
 
-export const unknown = <span class="unknown">–</span>;
+const unknown = <span class="unknown">–</span>;
 
 /**
  * The button to add a member. If a member is unreachable, a button to replace that member is offered, because the
@@ -136,7 +137,7 @@ export const members: Page = {
             <EncryptionSection view={view} nowMs={request.nowMs} />
           </Live>
           <Live id="trips" as="div" still>
-            {view.members.length > 1 && <RoundTrips view={view} />}
+            {view.members.filter(isFresh).length > 1 && <RoundTrips view={view} />}
           </Live>
           {request.may.root && view.managed === undefined && (
             <Section
@@ -164,8 +165,6 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
   const quorum = majorityOf(voters.length);
   const reports = voters.filter(isFresh).map((voter) => ({ ...voter.status, ...voter }));
   const { spare } = toleranceOf(reports, voters.length);
-  const newest = Math.max(...view.members.map(({ newestLevel }) => newestLevel ?? 0));
-  const pending = view.members.filter(({ newestLevel }) => (newestLevel ?? newest) < newest);
   return (
     <>
       <p class="verdict-sentence">
@@ -173,10 +172,7 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
         {learners > 0 && `, ${plural(learners, "learner")}`}
       </p>
       <p class="muted">{`${answering} of ${voters.length} reachable; quorum is ${quorum}.`}</p>
-      <p class="muted">
-        {`Cluster feature level: ${view.featureLevel}.`}
-        {pending.length > 0 && ` Not upgraded yet: ${pending.map(nameOf).join(", ")}.`}
-      </p>
+      <Upgrade view={view} />
       {answering < voters.length && (
         <p>
           <State tone={answering < quorum ? "bad" : "warn"}>
@@ -192,6 +188,19 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
   );
 }
 
+/** Empty unless an upgrade is unfinished. */
+export function Upgrade({ view: { members: all, featureLevel } }: { readonly view: ClusterView }): Html {
+  const newest = Math.max(...all.map(({ newestLevel }) => newestLevel ?? 0));
+  const pending = all.filter(({ newestLevel }) => (newestLevel ?? newest) < newest);
+  if (pending.length === 0 && featureLevel >= newest) return <></>;
+  return (
+    <p class="muted">
+      {`Unfinished upgrade: the cluster is at feature level ${featureLevel} of ${newest}.`}
+      {pending.length > 0 && ` Not upgraded yet: ${pending.map(nameOf).join(", ")}.`}
+    </p>
+  );
+}
+
 /** A table of the round-trip times between all pairs of members. A to B may differ from B to A. */
 function RoundTrips({ view }: { readonly view: ClusterView }): Html {
   const columns: readonly Column<MemberView>[] = [
@@ -201,16 +210,10 @@ function RoundTrips({ view }: { readonly view: ClusterView }): Html {
       numeric: true,
       priority: 1,
       cell: (from) => {
-        const trip = from.status?.roundTripsMs[to.id];
+        const trip = isFresh(from) && isFresh(to) ? from.status?.roundTripsMs[to.id] : undefined;
         return (
           <Live id={`trip-${from.id}-${to.id}`} still>
-            {from.id === to.id ? (
-              ""
-            ) : trip === undefined || !isFresh(from) || !isFresh(to) ? (
-              unknown
-            ) : (
-              <Amount of={millisecondsOf(trip)} />
-            )}
+            {from.id !== to.id && (milliseconds(trip) ?? unknown)}
           </Live>
         );
       },
@@ -228,14 +231,28 @@ function RoundTrips({ view }: { readonly view: ClusterView }): Html {
   );
 }
 
-/** A self-updating table cell with one metric of a member. It is dimmed if the member has not reported recently. */
-export function memberCell(member: MemberView, name: string, content: Child, still = false): Html {
+function memberCell(member: MemberView, name: string, content: Child, still = false): Html {
   return (
     <Live id={`m-${member.id}-${name}`} still={still}>
-      {isFresh(member) ? content : <span class="old">{content}</span>}
+      {content}
     </Live>
   );
 }
+
+/** A column with a figure from the members' reports. An old report says nothing about the present, so it is not shown. */
+export function figureColumn(
+  id: string,
+  head: string,
+  of: (status: MemberStatus, member: MemberView) => Child,
+  { still = true, ...layout }: Partial<Column<MemberView>> & { readonly still?: boolean } = {},
+): Column<MemberView> {
+  const cell = (member: MemberView): Html =>
+    memberCell(member, id, (isFresh(member) ? of(member.status!, member) : undefined) ?? unknown, still);
+  return { head, numeric: true, cell, ...layout };
+}
+
+export const milliseconds = (ms: number | undefined): Html | undefined =>
+  ms === undefined ? undefined : <Amount of={millisecondsOf(ms)} />;
 
 /** A table of all members. It shows name, state and role, followed by `columns`. */
 export function MembersTable({
@@ -285,11 +302,7 @@ export function MembersTable({
   );
 }
 
-export const lagColumn: Column<MemberView> = {
-  head: "Lag",
-  numeric: true,
-  cell: (member) => memberCell(member, "lag", lagOf(member)),
-};
+export const lagColumn = figureColumn("lag", "Lag", (_, member) => lagOf(member), { still: false });
 
 function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
   return [
@@ -304,30 +317,11 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
         ),
     },
     lagColumn,
-    {
-      head: "Round trip",
-      numeric: true,
-      cell: (member) => {
-        const trip = tripTo(view, member);
-        return memberCell(
-          member,
-          "trip",
-          trip === undefined ? unknown : <Amount of={millisecondsOf(trip)} />,
-          true,
-        );
-      },
-    },
-    {
-      head: "Applied index",
-      numeric: true,
-      priority: 3,
-      cell: (member) => memberCell(member, "applied", member.status?.applied ?? unknown),
-    },
-    {
-      head: "Version",
-      cell: (member) =>
-        memberCell(member, "version", <span class="nowrap">{releaseOf(member) ?? unknown}</span>),
-    },
+    figureColumn("trip", "Round trip", (_, member) => milliseconds(tripTo(view, member))),
+    figureColumn("applied", "Applied index", ({ applied }) => applied, { priority: 3, still: false }),
+    figureColumn("version", "Version", ({ version }) => <span class="nowrap">{plainText(version)}</span>, {
+      numeric: false,
+    }),
     {
       head: "Peer URL",
       priority: 3,

@@ -1,11 +1,10 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
-import { majorityOf } from "../../base/domain/majority";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import { replaceAdvice } from "../../service/status/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Posture } from "../../service/status/member-status";
-import { Empty, NoticeBox, Section } from "../components/boxes";
+import { Disclosure, NoticeBox, Section } from "../components/boxes";
 import { Drawing } from "../components/drawing";
 import { Icon } from "../components/icon";
 import { Live } from "../components/live";
@@ -14,21 +13,21 @@ import { Prose } from "../components/prose";
 import { State, verdictTone } from "../components/state";
 import type { Column } from "../components/table";
 import { Amount, Commands, Fact, Facts, Meter, Mono, Time } from "../components/values";
-import type { Child, Html } from "../html";
+import type { Html } from "../html";
 import type { Page, PageRequest } from "../page";
-import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../../base/text/format";
+import { bytesOf, countOf, spanOf } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
-import { clientUrlOf, nameOf, nameOfId, plainText, releaseOf } from "../words";
+import { clientUrlOf, nameOfId, plainText, skewText } from "../words";
 import { Conditions } from "./conditions";
 import { FullIn } from "./space/forecast";
 import { AddTwo, FirstSteps, isLocalMember } from "./first-steps";
 import { curl, keelson } from "./keys/commands";
 import { LostQuorum } from "./lost-quorum";
 import { ctlCommand, memberCommand } from "./member-commands";
-import { GrowButton, lagColumn, memberCell, MembersTable, unknown } from "./members";
+import { figureColumn, GrowButton, lagColumn, MembersTable, milliseconds, Upgrade } from "./members";
 import { LimitSuspect } from "./quotas/links";
 
-/** When clocks differ by more than this, times in logs are hard to compare, so the page warns. */
+/** When clocks differ by more than this, times in logs are hard to compare, so the page shows their offsets. */
 const skewWarningMs = 500;
 const quotaWarningShare = 0.8;
 
@@ -45,7 +44,7 @@ export const overview: Page = {
       title: "Overview",
       actions: <GrowButton view={view} isMain={view.members.length === 1 && !isLocal} />,
       body: (
-        <>
+        <div class="overview">
           <div class="hero">
             <Live id="verdict" as="div" still class="hero-verdict">
               <VerdictWords view={view} nowMs={request.nowMs} />
@@ -68,18 +67,12 @@ export const overview: Page = {
             <Events view={view} nowMs={request.nowMs} />
           </div>
           <AddTwo view={view} request={request} />
-          <Section title="Members">
-            <MembersTable view={view} columns={memberColumns} />
-          </Section>
+          <MembersTable view={view} columns={memberColumns(view)} />
+          <Data view={view} nowMs={request.nowMs} />
+          <Details view={view} needsUser={request.needsUser} />
           <Conditions of={view.conditions} nowMs={request.nowMs} />
-          <div class="halves">
-            <Data view={view} nowMs={request.nowMs} />
-            <ClusterFacts view={view} needsUser={request.needsUser} />
-          </div>
-          <div class="section">
-            <Commands of={[keelson(request, "status --events"), curl(request.origin, "/overview")]} />
-          </div>
-        </>
+          <Commands of={[keelson(request, "status --events"), curl(request.origin, "/overview")]} />
+        </div>
       ),
     };
   },
@@ -142,6 +135,7 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
           </>
         )}
       </p>
+      <Upgrade view={view} />
     </>
   );
 }
@@ -213,250 +207,116 @@ function Alarms({ view, request }: { readonly view: ClusterView; readonly reques
   );
 }
 
-const memberColumns: readonly Column<MemberView>[] = [
-  lagColumn,
-  {
-    head: "fsync p99",
-    numeric: true,
-    cell: (member) => memberCell(member, "fsync", <Milliseconds of={member.status?.fsyncP99Ms} />, true),
-  },
-  {
-    head: "Longest stall",
-    numeric: true,
-    priority: 3,
-    cell: (member) => memberCell(member, "stall", <Milliseconds of={member.status?.longestStallMs} />),
-  },
-  {
-    head: "Memory",
-    numeric: true,
-    cell: (member) => memberCell(member, "memory", <Bytes of={member.status?.memoryBytes} />, true),
-  },
-  {
-    head: "Free space",
-    numeric: true,
-    priority: 3,
-    cell: (member) => memberCell(member, "disk", <Bytes of={member.status?.diskFreeBytes} />, true),
-  },
-  {
-    head: "Watchers",
-    numeric: true,
-    priority: 3,
-    cell: (member) =>
-      memberCell(member, "watchers", member.status === undefined ? unknown : countOf(member.status.watchers)),
-  },
-  {
-    head: "Clock",
-    numeric: true,
-    priority: 3,
-    cell: (member) => memberCell(member, "clock", <Skew of={member.skewMs} />, true),
-  },
-  {
-    head: "Uptime",
-    numeric: true,
-    priority: 3,
-    cell: (member) =>
-      memberCell(
-        member,
-        "up",
-        member.status === undefined ? unknown : <Amount of={spanOf(member.status.uptimeMs)} />,
-      ),
-  },
-];
+const bytes = (count: number | undefined): Html | undefined =>
+  count === undefined ? undefined : <Amount of={bytesOf(count)} />;
 
-function Milliseconds({ of }: { readonly of: number | undefined }): Html {
-  return of === undefined ? unknown : <Amount of={millisecondsOf(of)} />;
+function memberColumns({ members, self }: ClusterView): Column<MemberView>[] {
+  const skews = members.filter(isFresh).map(({ skewMs = 0 }) => skewMs);
+  const clock = figureColumn("clock", "Clock", (_, { id, skewMs }) =>
+    id === self ? "reference" : skewMs === undefined ? undefined : skewText(skewMs),
+  );
+  return [
+    lagColumn,
+    figureColumn("fsync", "fsync p99", (status) => milliseconds(status.fsyncP99Ms)),
+    figureColumn("memory", "Memory", (status) => bytes(status.memoryBytes)),
+    figureColumn("disk", "Free space", (status) => bytes(status.diskFreeBytes), { priority: 3 }),
+    ...(Math.max(...skews) - Math.min(...skews) >= skewWarningMs ? [clock] : []),
+    figureColumn("up", "Uptime", (status) => <Amount of={spanOf(status.uptimeMs)} />, { priority: 3 }),
+  ];
 }
 
-function Bytes({ of }: { readonly of: number | undefined }): Html {
-  return of === undefined ? unknown : <Amount of={bytesOf(of)} />;
-}
-
-function Skew({ of }: { readonly of: number | undefined }): Html {
-  if (of === undefined) return unknown;
-  if (Math.abs(of) < 10) return <span class="muted">in sync</span>;
-  const text = `${of > 0 ? "+" : "−"}${written(millisecondsOf(Math.abs(of)))}`;
-  return Math.abs(of) >= skewWarningMs ? <State tone="warn">{text}</State> : <span>{text}</span>;
-}
+const ownStatus = ({ members, self }: ClusterView) => members.find(({ id }) => id === self)?.status;
 
 function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
-  const status = view.members.find(({ id }) => id === view.self)?.status;
-  if (status === undefined) return <Empty title="This member has not collected its status yet." />;
+  const status = ownStatus(view);
+  if (status === undefined) return <></>;
   const { quotaBytes, databaseBytes } = status;
-  const share = quotaBytes === undefined ? undefined : databaseBytes / quotaBytes;
+  const share = databaseBytes / (quotaBytes ?? Infinity);
+  const tone = share >= 1 ? "bad" : share >= quotaWarningShare ? "warn" : undefined;
   const last = view.lastBackup;
   return (
-    <Section title="Data">
-      <Facts class="list">
-        <Fact label="Revision">
-          <Live id="revision" still>
-            {view.revision}
-          </Live>
-        </Fact>
-        <Fact label="Compacted revision">
-          <Live id="compacted">
-            {status.compactedRevision < 0 ? (
-              <span class="muted">never compacted</span>
-            ) : (
-              status.compactedRevision
-            )}
-          </Live>
-        </Fact>
-        <Fact label="Keys">
-          <Live id="keys" still>
-            {countOf(status.keys)}
-          </Live>
-        </Fact>
-        <Fact label="Database in use">
-          <Live id="size" still>
-            <Amount of={bytesOf(status.databaseBytesInUse)} /> <span class="muted">of</span>{" "}
-            <Amount of={bytesOf(databaseBytes)} />
-          </Live>
-        </Fact>
-        <Fact label="Quota">
-          <Live id="quota" as="div">
-            {share === undefined || quotaBytes === undefined ? (
-              <span class="muted">none</span>
-            ) : (
-              <>
-                {`${share < 0.01 ? "< 1" : Math.floor(share * 100)} %`} <span class="muted">of</span>{" "}
-                <Amount of={bytesOf(quotaBytes)} />
-                <Meter
-                  share={share}
-                  label={`${Math.floor(share * 100)} % of the quota used`}
-                  {...(share >= 1
-                    ? { tone: "bad" as const }
-                    : share >= quotaWarningShare
-                      ? { tone: "warn" as const }
-                      : {})}
-                />
-              </>
-            )}
-          </Live>
-        </Fact>
-        <Fact label="Full in">
-          <Live id="days" still>
-            <FullIn sizes={status} />
-          </Live>
-        </Fact>
-        <Fact label="Last backup">
-          <Live id="snapshot" still>
-            {last === undefined ? (
-              <>
-                <span class="muted">none found, </span>
-                <a href="/ui/backups">schedule backups</a>
-              </>
-            ) : (
-              <>
-                {last.scheduled !== true &&
-                  `${view.backupSchedule === undefined ? "none scheduled; " : ""}snapshot of `}
-                <a
-                  href={last.scheduled === true ? "/ui/backups" : "/ui/snapshots"}
-                >{`revision ${last.revision}`}</a>
-                {`, ${plainText(last.place)}, `}
-                <Time atMs={last.takenAtMs} nowMs={nowMs} />
-              </>
-            )}
-          </Live>
-        </Fact>
-      </Facts>
-    </Section>
+    <Facts class="data">
+      <Fact label="Keys">
+        <Live id="keys" still>
+          {countOf(status.keys)}
+        </Live>
+      </Fact>
+      <Fact label="Database">
+        <Live id="quota" as="div" still>
+          {bytes(databaseBytes)}
+          {quotaBytes !== undefined && (
+            <>
+              {" "}
+              <span class="muted">of</span> {bytes(quotaBytes)}
+              <Meter
+                share={share}
+                label={`${Math.floor(share * 100)} % of the quota used`}
+                {...(tone && { tone })}
+              />
+            </>
+          )}
+        </Live>
+      </Fact>
+      <Fact label="Full in">
+        <Live id="days" still>
+          <FullIn sizes={status} />
+        </Live>
+      </Fact>
+      <Fact label="Last backup">
+        <Live id="snapshot" still>
+          {last === undefined ? (
+            <>
+              <span class="muted">none found, </span>
+              <a href="/ui/backups">schedule backups</a>
+            </>
+          ) : (
+            <>
+              {last.scheduled !== true &&
+                `${view.backupSchedule === undefined ? "none scheduled; " : ""}snapshot of `}
+              <a
+                href={last.scheduled === true ? "/ui/backups" : "/ui/snapshots"}
+              >{`revision ${last.revision}`}</a>
+              {`, ${plainText(last.place)}, `}
+              <Time atMs={last.takenAtMs} nowMs={nowMs} />
+            </>
+          )}
+        </Live>
+      </Fact>
+    </Facts>
   );
 }
 
-/** Shows a value that should be the same on all members. If the members disagree, shows each member's value. */
-function shared(
-  view: ClusterView,
-  of: (member: MemberView) => string | undefined,
-  same: (value: string) => string,
-): Child {
-  const groups = new Map<string, string[]>();
-  for (const member of view.members) {
-    const value = of(member);
-    if (value !== undefined) groups.set(value, [...(groups.get(value) ?? []), nameOf(member)]);
-  }
-  if (groups.size === 0) return <span class="unknown">unknown</span>;
-  const [[first]] = groups as unknown as [[string, string[]]];
-  if (groups.size === 1) return same(first);
+/** Starts collapsed, because the conditions report what is wrong with any of these. */
+function Details({ view, needsUser }: { readonly view: ClusterView; readonly needsUser: boolean }): Html {
+  const status = ownStatus(view);
+  if (status === undefined) return <></>;
+  const versions = new Set(view.members.filter(isFresh).map((member) => member.status!.version));
   return (
-    <State tone="warn">
-      {Array.from(groups, ([value, names]) => `${names.join(", ")}: ${value}`).join("; ")}
-    </State>
-  );
-}
-
-function SettingsWords({ view }: { readonly view: ClusterView }): Html {
-  const known = view.members.filter(isFresh);
-  const link = `/ui/members/${view.self}#settings`;
-  if (known.length < 2) return <a href={link}>Show settings</a>;
-  // Releases differ in the settings that they compare.
-  const differ = Map.groupBy(known, ({ status }) => status?.version)
-    .values()
-    .some((group) => new Set(group.map(({ status }) => status?.settingsHash)).size > 1);
-  const same = known.length === view.members.length ? "same on all members" : "same on reachable members";
-  return (
-    <>
-      {differ ? <State tone="warn">Members differ</State> : same}
-      {", "}
-      <a href={differ ? "/ui/doctor" : link}>{differ ? "compare" : "show"}</a>
-    </>
-  );
-}
-
-function ClusterFacts({
-  view,
-  needsUser,
-}: {
-  readonly view: ClusterView;
-  readonly needsUser: boolean;
-}): Html {
-  const self = view.members.find(({ id }) => id === view.self);
-  const voters = view.members.filter(({ learner }) => !learner).length;
-  const learners = view.members.length - voters;
-  return (
-    <Section title="Cluster">
+    <Disclosure summary="Cluster details" class="cluster-details">
       <Facts class="list">
         <Fact label="Cluster ID">
           <Mono text={view.clusterId} copy />
         </Fact>
-        <Fact label="Members">
-          <Live id="counts">
-            {plural(voters, "voting member")}
-            {learners > 0 && `, ${plural(learners, "learner")}`}
-            <span class="muted">{`, quorum ${majorityOf(voters)}`}</span>
-          </Live>
-        </Fact>
         <Fact label="Version">
-          <Live id="versions">
-            {shared(
-              view,
-              (member) => (isFresh(member) ? releaseOf(member) : undefined),
-              (version) => (view.members.length === 1 ? version : `${version} on all members`),
-            )}
-          </Live>
+          <Live id="versions">{plainText([...versions].sort().join(", "))}</Live>
         </Fact>
-        <Fact label="Feature level">
-          <Live id="level">{view.featureLevel}</Live>
-        </Fact>
-        <Fact label="Settings">
-          <Live id="settings">
-            <SettingsWords view={view} />
+        <Fact label="Compacted revision">
+          <Live id="compacted">
+            {status.compactedRevision < 0 ? "never compacted" : status.compactedRevision}
           </Live>
         </Fact>
         <Fact label="Leader changes">
-          <Live id="changes">
-            {countOf(self?.status?.leaderChanges ?? 0)}
-            <span class="muted">{" since this member started"}</span>
-          </Live>
+          <Live id="changes">{countOf(status.leaderChanges)}</Live>
+          <span class="muted"> since this member started</span>
+        </Fact>
+        <Fact label="Settings">
+          <a href={`/ui/members/${view.self}#settings`}>Show settings</a>
         </Fact>
         <Fact label="Access">
-          {self?.status === undefined ? (
-            unknown
-          ) : (
-            <PostureWords of={self.status.posture} needsUser={needsUser} />
-          )}
+          <PostureWords of={status.posture} needsUser={needsUser} />
         </Fact>
       </Facts>
-    </Section>
+    </Disclosure>
   );
 }
 
