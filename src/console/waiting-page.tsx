@@ -12,6 +12,7 @@ import { Prose } from "./components/prose";
 import { Instructions, LastResort, NextStep } from "./components/recovery";
 import { pageHeaders } from "./headers";
 import type { Html } from "./html";
+import { ForcedRecovery } from "./pages/lost-quorum";
 import { cookiesOf } from "./session";
 import { HeadTags, Strip } from "./shell";
 import { themeCookie, themeOf } from "./theme";
@@ -21,7 +22,7 @@ export interface PublicWait {
   readonly sentence: PublicText;
   /** Where to find the cause. */
   readonly hint: PublicText;
-  readonly isTotalLoss: boolean;
+  readonly cause: string | undefined;
 }
 
 interface WaitingRequest {
@@ -52,9 +53,8 @@ export async function waitingAnswer(
     /\btext\/html\b/i.test(request.header("accept") ?? "") && request.header("hx-request") === undefined;
   if (!wantsPage || !/^\/(?:ui(?:\/|$)|$)/.test(path)) return undefined;
   const theme = themeOf(cookiesOf(request.header("cookie")).get(themeCookie));
-  const { title, known, next, lastResort } = wait.isTotalLoss
-    ? afterTotalLoss(deployment)
-    : whileWaiting(wait, deployment);
+  const { title, known, next, lastResort } =
+    wait.cause === "has-backups" ? afterTotalLoss(deployment) : whileWaiting(wait, deployment);
   const markup = (
     <html lang="en" data-theme={theme}>
       <head>
@@ -119,9 +119,6 @@ function afterTotalLoss(deployment: Deployment): Explanation {
   };
 }
 
-/** Finds where a sentence turns to a remedy that gives up data. */
-const destructiveRemedy = /\. (?=If [^.;,]*\blost\b)/;
-
 const startOthers =
   "Start the members that are down. If they are running, check their logs and the network between the members.";
 const keepRunning = "Leave all members running. The console opens when this member is ready.";
@@ -131,26 +128,30 @@ const explanations: Readonly<Record<string, readonly [title: string, next: strin
   starting: ["Starting", keepRunning],
   forming: ["Forming the cluster", keepRunning],
   "catching-up": ["Catching up", keepRunning],
-  "no-quorum": ["Waiting for a quorum", startOthers],
+  "no-quorum": [
+    "Waiting for a quorum",
+    "Open the console of a member that has its data. It shows what to do.",
+  ],
   unreachable: ["Waiting for other members", startOthers],
   restore: ["Waiting for a restore", fixCause],
   removed: ["Removed from the cluster", "Use the console of another member."],
 };
 
-function whileWaiting({ reason, sentence }: PublicWait, deployment: Deployment): Explanation {
-  const message = inTermsOf(deployment, sentence);
-  const [title, next] = explanations[reason] ?? ["Not ready", fixCause];
-  const turn = destructiveRemedy.exec(message) ?? undefined;
-  const remedy = turn && message.slice(turn.index + turn[0].length);
-  return {
-    title,
-    known: `Status: ${message.slice(0, turn?.index)}.`,
-    next: <p>{next}</p>,
-    lastResort:
-      remedy === undefined ? undefined : (
-        <LastResort title="give up data" risk="Acknowledged writes can be lost.">
-          <Instructions of={[`${remedy}.`]} />
-        </LastResort>
-      ),
-  };
+const quorumLosses: Readonly<Record<string, readonly [known: string, next: string]>> = {
+  "members-down": ["It can rejoin the cluster once the other members have a quorum.", startOthers],
+  "members-idle": [
+    "Too many members are running without usable data, so there is no quorum.",
+    "If their data still exists, for example on disks that are not mounted, restart them with that data.",
+  ],
+};
+
+function whileWaiting({ reason, cause = "", sentence }: PublicWait, deployment: Deployment): Explanation {
+  const [title, usual] = explanations[reason] ?? ["Not ready", fixCause];
+  const loss = quorumLosses[cause];
+  const [known, next] = loss ?? [`Status: ${inTermsOf(deployment, sentence)}.`, usual];
+  // `/readyz` does not tell a StatefulSet from other machines, so this page must not either.
+  const lastResort = loss && (
+    <ForcedRecovery deployment={deployment === "kubernetes" ? "managed" : deployment} />
+  );
+  return { title, known, next: <p>{next}</p>, lastResort };
 }

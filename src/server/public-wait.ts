@@ -1,14 +1,15 @@
 /** The fixed sentences that tell callers without a login why the member is waiting. */
 import { type PublicText, publicText } from "../base/text/public-text";
 import type { PublicWait } from "../console/waiting-page";
-import { lostQuorum } from "../member/managed/managed-cluster";
-import type { WaitReason } from "../member/managed/protocol";
+import { membersDown, membersIdle } from "../member/managed/lost-quorum";
+import type { WaitCause, WaitReason } from "../member/managed/protocol";
 import { containsBackups } from "./restore-from/empty-start";
 
 export interface WaitingState {
   readonly reason: WaitReason | "master-key" | "starting";
   /** For the log and for holders of the cluster secret. It may quote anything. */
   readonly message: string;
+  readonly cause?: WaitCause;
 }
 
 const sentences: Readonly<Record<WaitingState["reason"], PublicText>> = {
@@ -35,14 +36,16 @@ const sentences: Readonly<Record<WaitingState["reason"], PublicText>> = {
   unreachable: publicText`a peer is unreachable, or rejects this member`,
 };
 
-export function publicWaitOf({ reason, message }: WaitingState, hasSecret: boolean): PublicWait {
-  const isTotalLoss = message.endsWith(containsBackups);
-  // These two have fixed remedies, which the waiting page explains.
-  const remedied = isTotalLoss
-    ? publicText`the backup destination${containsBackups}`
-    : [lostQuorum.message].find((known) => message.endsWith(known));
+/** These causes have fixed remedies, which the waiting page explains. */
+const remedied = new Map<WaitCause | undefined, PublicText>([
+  ["has-backups", publicText`the backup destination${containsBackups}`],
+  ["members-down", membersDown.message],
+  ["members-idle", membersIdle.message],
+]);
+
+export function publicWaitOf({ reason, cause }: WaitingState, hasSecret: boolean): PublicWait {
   const hint = hasSecret
     ? publicText`For details, see the member's log, or run keelson status with --cluster-secret-file`
     : publicText`For details, see the member's log`;
-  return { reason, sentence: remedied ?? sentences[reason], hint, isTotalLoss };
+  return { reason, cause, sentence: remedied.get(cause) ?? sentences[reason], hint };
 }

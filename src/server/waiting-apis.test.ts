@@ -5,7 +5,7 @@ import { until } from "../../test/tools/until";
 import { bindMethods } from "../api/methods";
 import { callOnce } from "../client/test-support";
 import type { ServerOptions } from "../config/server-options";
-import { lostQuorum } from "../member/managed/managed-cluster";
+import { lostQuorum } from "../member/managed/lost-quorum";
 import { waitReasons } from "../member/managed/protocol";
 import { RangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { GrpcServer } from "../transport/grpc/server";
@@ -30,6 +30,7 @@ const deployed = {
 };
 const totalLoss: WaitingState = {
   reason: "restore",
+  cause: "has-backups",
   message:
     "/mnt/<b> contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start",
 };
@@ -76,16 +77,29 @@ test.each([
   },
 );
 
-test("an empty member without a quorum sets the forced recovery apart", async () => {
-  const { safe, destructive } = await seenWhile(lostQuorum, deployed.systemd);
-  expect(safe).toContain("this member cannot reach a leader");
-  expect(safe).not.toMatch(/force|empty/i);
-  expect(destructive).toContain("KEELSON_FORCE_NEW_CLUSTER_ON");
-});
+const emptyPeers = ["db-2", "db-3"].map((name) => ({ name, isEmpty: true }));
+
+test.each([
+  [1, "Start the members that are down"],
+  [2, "restart them with that data"],
+])(
+  "with %d of 3 members empty, the page says to %p and sets the forced recovery apart",
+  async (count, next) => {
+    const wait = lostQuorum(3, emptyPeers.slice(0, count));
+    const { safe, destructive, html, readyz } = await seenWhile(wait, deployed.systemd);
+    expect(safe).toContain(next);
+    expect(safe).not.toMatch(/force|empty/i);
+    expect(destructive).toContain("KEELSON_FORCE_NEW_CLUSTER_ON");
+    expect(readyz.includes("that are down")).toBe(count === 1);
+    expect(html + readyz).not.toContain("db-2");
+  },
+);
 
 test("waiting members with the same /readyz show the same page", async () => {
   const other = { peers: "other.svc", name: "other-0", "data-dir": "/other" };
   expect(await seenWhile(totalLoss, other)).toEqual(await seenWhile(totalLoss, deployed.flags));
+  const lost = lostQuorum(3, emptyPeers);
+  expect(await seenWhile(lost, other)).toEqual(await seenWhile(lost, deployed.flags));
   const silent: WaitingState = { reason: "unreachable", message: "no response from db-2" };
   for (const flags of Object.values(deployed))
     expect(await seenWhile(silent, flags)).toEqual(await seenWhile(silent, other));
@@ -93,8 +107,8 @@ test("waiting members with the same /readyz show the same page", async () => {
 
 test("no reason shows its message without the cluster secret", async () => {
   for (const reason of [...waitReasons, "master-key"] as const)
-    for (const ending of ["", totalLoss.message, lostQuorum.message]) {
-      const { html, readyz } = await seenWhile({ reason, message: `MARKER ${ending}` }, deployed.flags);
+    for (const known of [{}, totalLoss, lostQuorum(3, emptyPeers)]) {
+      const { html, readyz } = await seenWhile({ ...known, reason, message: "MARKER" }, deployed.flags);
       expect(readyz).toContain(` failed: ${reason}: `);
       expect(readyz).toEndWith("see the member's log\n");
       expect(html + readyz).not.toContain("MARKER");

@@ -23,8 +23,10 @@ export async function outage(camera: Camera): Promise<void> {
     await first!.kill();
     await cluster.launch(first!);
     await cluster.launch(second!);
-    await waitsWith(second!, "no-quorum");
+    await cluster.launch(third!);
+    await waitsWith(second!, "are running without data");
     await camera.visit(page, second!.clientUrl, { "outage-empty-member": "/" });
+    await camera.visit(page, first!.clientUrl, { "outage-members": "/ui/members" });
     await page.goto(first!.clientUrl);
     await page.click(".last-resort summary");
     await camera.take("outage-restarted", page);

@@ -49,15 +49,6 @@ export function forceRefusal(clusterId: string, end: LogEnd, { answers }: Survey
   );
 }
 
-/** Replaces the usual advice for a lost quorum, which is to set the flag. */
-export const spentFlag = (name: string): Waiting => ({
-  reason: "no-quorum",
-  member: name,
-  message:
-    "this member cannot reach a leader; start the members that are down. --force-new-cluster-on has already taken " +
-    `effect on ${name}; to force another recovery, start ${name} once without the flag, and then with it`,
-});
-
 /** Undefined once no peer is expected to show its log any more. `others` excludes this process. */
 export function forceDelay(found: Survey, others: readonly Hello[], waitedMs: number): Waiting | undefined {
   const starting = others.filter(({ isStarting }) => isStarting === true).map(({ name }) => name);

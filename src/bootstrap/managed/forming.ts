@@ -17,6 +17,12 @@ const listenMs = (size: number): number => (size === 1 ? 3_000 : 1_500);
 
 const wait = (reason: WaitReason, message: string): Waiting => ({ reason, message });
 
+export const restoreFailure = (source: string, error: unknown): Waiting => ({
+  reason: "restore",
+  cause: "restore-failed",
+  message: `cannot restore from ${source}: ${messageOf(error)}`,
+});
+
 export const notListed = ({ peerUrls }: NodeOptions): Waiting =>
   wait(
     "discovery",
@@ -140,10 +146,7 @@ export class Forming {
       return wait("forming", `${all}; listening for an existing cluster`);
     if (restoredData !== undefined)
       return { founders, restore: { source: offlineSource, point: restoredData } };
-    if (restore === undefined) {
-      const refusal = await this.#io.checkEmptyStart?.();
-      return refusal === undefined ? { founders } : wait("restore", refusal);
-    }
+    if (restore === undefined) return (await this.#io.checkEmptyStart?.()) ?? { founders };
     const { source } = restore;
     const first = peers[0]!;
     const proposed = first.promise?.formation;
@@ -155,7 +158,7 @@ export class Forming {
       if (candidate.restore?.source !== source)
         candidate.restore = { source, point: await restore.choose(this.#restoreProgress) };
     } catch (error) {
-      return wait("restore", `cannot restore from ${source}: ${messageOf(error)}`);
+      return restoreFailure(source, error);
     }
     return { founders, restore: candidate.restore };
   }

@@ -54,7 +54,7 @@ export interface NodeIo {
     refound(founding: Founding, sha256: string): Promise<void>;
   };
   /** Resolves with the reason why no cluster may form without a restore, if there is one. */
-  readonly checkEmptyStart?: (() => Promise<string | undefined>) | undefined;
+  readonly checkEmptyStart?: (() => Promise<Waiting | undefined>) | undefined;
   /** The peer URLs that `--peers` stands for now, including this member's. Rejects if any lookup fails. */
   discover(): Promise<readonly string[]>;
   /** Delivers `body` to `ManagedNode.answer` at `url`. The message of a rejection is shown to the operator. */

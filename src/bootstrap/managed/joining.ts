@@ -116,8 +116,10 @@ export class Joining {
     switch (answer.kind) {
       case "failed":
         return { reason: "unreachable", message: `no response from ${url} (${answer.why})` };
-      case "wait":
-        return { reason: answer.waiting.reason, message: answer.waiting.message };
+      case "wait": {
+        const { member: _member, ...waiting } = answer.waiting;
+        return waiting;
+      }
       case "replaces":
         this.#replaces = answer.id;
         return undefined;

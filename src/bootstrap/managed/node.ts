@@ -8,7 +8,7 @@ import { messageOf } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
 import { forcedFileName, RemovedMemberError } from "../../member/data-directory";
 import { idOf } from "../../member/managed/facts";
-import { lostQuorum } from "../../member/managed/managed-cluster";
+import { membersIdle } from "../../member/managed/lost-quorum";
 import {
   clusterSizeMax,
   diverged,
@@ -28,9 +28,9 @@ import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
 import { saysFull } from "../first-state";
 import { lostLogAdvice } from "../other-data";
-import { forceDelay, forceRefusal, spentFlag } from "./forcing";
+import { forceDelay, forceRefusal } from "./forcing";
 import { rivalObstacle } from "./foreign-peers";
-import { Forming } from "./forming";
+import { Forming, restoreFailure } from "./forming";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
@@ -167,7 +167,7 @@ export class ManagedNode {
       if (outcome === undefined) continue;
       this.#report("reason" in outcome ? outcome : undefined);
       if (!("reason" in outcome)) return outcome;
-      const isExpensive = outcome.reason === "disk" || outcome.message.startsWith("cannot restore");
+      const isExpensive = outcome.reason === "disk" || outcome.cause === "restore-failed";
       await new Promise<void>((resolve) => {
         const cancel = clock.after((isExpensive ? slowRetryMs : retryMs) + rng.below(retryMs), resolve);
         this.#wake = () => {
@@ -392,9 +392,9 @@ export class ManagedNode {
       isRestored: founded.restore !== undefined,
       hadData,
     };
-    const noQuorum = forceNewCluster === true ? spentFlag(name) : undefined;
+    const forcedOn = forceNewCluster === true ? name : undefined;
     const { hasPartialList, settleMs } = this.#options;
-    const managed = { size, hasPartialList, usesDns: settleMs > 0, formed, fork, noQuorum };
+    const managed = { size, hasPartialList, usesDns: settleMs > 0, formed, fork, forcedOn };
     const start = { initialClusterState: "existing", managed } as const;
     if (identity === undefined) return start;
     const clusterId = hexId(identity.clusterId);
@@ -501,7 +501,7 @@ export class ManagedNode {
       ? await this.#joining.advance(found, reason, hasDiverged)
       : this.#trouble?.cause === "removed"
         ? leftBehind
-        : (incompleteness(found) ?? lostQuorum);
+        : (incompleteness(found) ?? membersIdle);
     if (waiting?.reason === "removed") return waiting;
     return (
       waiting && { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` }
@@ -537,7 +537,7 @@ export class ManagedNode {
           throw new Error("the initial members agreed to restore from this source; set --restore-from again");
         await hook.build(restore.point, founding, this.#restoreProgress);
       } catch (error) {
-        return { reason: "restore", message: `cannot restore from ${restore.source}: ${messageOf(error)}` };
+        return restoreFailure(restore.source, error);
       }
     }
     const members = formation.founders.map(({ name }) => name).sort();

@@ -189,6 +189,11 @@ export async function supervise(
     for (const hello of answers.values())
       if (hello.removed?.clusterId === own && !isOver)
         member.managed.peerWasRemoved(idOf(hello.removed.memberId));
+    member.managed.idlePeers = member.state.cluster.members().flatMap((voter) => {
+      const hello = voter.isLearner ? undefined : answers.get(voter.peerURLs[0]!);
+      const isIdle = hello !== undefined && hello.cluster === undefined && hello.isStarting !== true;
+      return isIdle ? { name: voter.name || hello.name, isEmpty: hello.volume === "empty" } : [];
+    });
     const other = clusters.find(({ id }) => id !== own);
     const isAlone = clusters.every(({ id, volumeId }) => id !== own || volumeId === volume.note.volumeId);
     member.managed.otherCluster = other && isAlone ? otherCluster(own, other.id) : undefined;
@@ -253,6 +258,7 @@ export async function supervise(
       const isInDoubt = managed.isLeaderless || managed.isReportedRemoved || outsider !== undefined;
       managed.isReportedRemoved = false;
       if (!isInDoubt) managed.otherCluster = undefined;
+      if (!isInDoubt) managed.idlePeers = [];
       if (isInDoubt || peers.isDue) {
         const found = await askPeers();
         if (isInDoubt) await lookForCluster(found);

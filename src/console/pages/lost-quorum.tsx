@@ -1,10 +1,10 @@
 /** @jsxImportSource #console */
 /** What the Overview page advises while this member cannot reach a quorum. */
-import { settingSteps, totalLossAdvice } from "../../service/status/advice";
+import { type Deployment, settingSteps, totalLossAdvice } from "../../service/status/advice";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { Instructions, LastResort, NextStep } from "../components/recovery";
 import { Prose } from "../components/prose";
-import type { Html } from "../html";
+import type { Child, Html } from "../html";
 
 export function LostQuorum({ view: { verdict, deployment } }: { readonly view: ClusterView }): Html {
   const { safe = [], forced } = verdict.remedies ?? {};
@@ -18,27 +18,40 @@ export function LostQuorum({ view: { verdict, deployment } }: { readonly view: C
         </NextStep>
       )}
       {forced !== undefined && (
-        <LastResort
-          title="force a new cluster"
-          risk="Only if most members are permanently lost. Acknowledged writes that the surviving member has not received are lost."
-        >
-          <Instructions
-            of={[
-              "Make sure that the lost members cannot return with their data.",
-              "Choose the intact member with the highest Raft index in `keelson ctl endpoint status`.",
-              ...(deployment === "static"
-                ? ["Restart only that member, with --force-new-cluster."]
-                : settingSteps(deployment, "force-new-cluster-on", "NAME")),
-              "Remove the setting once the cluster accepts writes.",
-            ]}
-          />
-          <p class="muted">
-            {deployment !== "static" && "NAME is the chosen member. "}
-            <Prose text={`If no member has its data, ${totalLossAdvice(deployment)}.`} /> See{" "}
-            <a href="/ui/help/restore#recover-from-quorum-loss">Recover from quorum loss</a>.
-          </p>
-        </LastResort>
+        <ForcedRecovery deployment={deployment}>
+          See <a href="/ui/help/restore#recover-from-quorum-loss">Recover from quorum loss</a>.
+        </ForcedRecovery>
       )}
     </>
+  );
+}
+
+export function ForcedRecovery({
+  deployment,
+  children,
+}: {
+  readonly deployment: Deployment;
+  readonly children?: Child;
+}): Html {
+  return (
+    <LastResort
+      title="force a new cluster"
+      risk="Only if most members, or their data, are permanently lost. Acknowledged writes that the surviving member has not received are lost."
+    >
+      <Instructions
+        of={[
+          "Make sure that the lost members cannot return with their data.",
+          "Choose the intact member with the highest Raft index in `keelson ctl endpoint status`.",
+          ...(deployment === "static"
+            ? ["Restart only that member, with --force-new-cluster."]
+            : settingSteps(deployment, "force-new-cluster-on", "NAME")),
+          "Remove the setting once the cluster accepts writes.",
+        ]}
+      />
+      <p class="muted">
+        {deployment !== "static" && "NAME is the chosen member. "}
+        <Prose text={`If no member has its data, ${totalLossAdvice(deployment)}.`} /> {children}
+      </p>
+    </LastResort>
   );
 }

@@ -7,6 +7,7 @@ import {
   type ManagedState,
   type NamedChange,
   type Step,
+  type Wait,
   waitText,
 } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
@@ -22,6 +23,9 @@ import { address } from "../query";
 import { plainText } from "../words";
 
 const stepsShown = 20;
+
+/** The reason alone may also mean that a change would break the quorum. */
+const isQuorumLoss = ({ reason, cause }: Wait): boolean => reason === "no-quorum" && cause !== undefined;
 
 /** Whether the leader adds, replaces and promotes members automatically. */
 export function isManaged({ managed }: Pick<ClusterView, "managed">): boolean {
@@ -91,6 +95,7 @@ export function ManagedSection({
 function ManagedFacts({ managed, size }: { readonly managed: ManagedState; readonly size: number }): Html {
   const { voters, isPaused, members, expected, excluded } = managed;
   const changing = members.filter(({ state }) => state !== "voter");
+  const halt = isPaused ? "Paused" : managed.waiting.some(isQuorumLoss) ? "No quorum" : undefined;
   return (
     <Facts class="compact">
       <Fact label="Intended size">{plural(size, "voting member")}</Fact>
@@ -101,7 +106,9 @@ function ManagedFacts({ managed, size }: { readonly managed: ManagedState; reado
           <State tone="warn">{plural(voters, "voting member")}</State>
         )}
       </Fact>
-      <Fact label="Repair and scaling">{isPaused ? <State tone="warn">Paused</State> : "Active"}</Fact>
+      <Fact label="Repair and scaling">
+        {halt === undefined ? "Active" : <State tone="warn">{halt}</State>}
+      </Fact>
       {changing.length > 0 && (
         <Fact label="In progress">
           {changing.map(({ name, state }) => `${plainText(name)} (${state})`).join(", ")}
@@ -138,7 +145,13 @@ export function Waiting({ managed }: { readonly managed: ManagedState }): Html {
     <NoticeBox tone={isExpected ? "muted" : "warn"} title="Waiting">
       {waiting.map((wait) => (
         <p>
-          <Prose text={waitText(wait)} />
+          {isQuorumLoss(wait) ? (
+            <>
+              Nothing is repaired or scaled without a quorum. <a href="/ui/">Overview</a> shows what to do.
+            </>
+          ) : (
+            <Prose text={waitText(wait)} />
+          )}
         </p>
       ))}
     </NoticeBox>

@@ -159,8 +159,8 @@ export class HistoryDispute {
     const agreedAtMs = this.#agreedAtMs;
     const ageMs = nowMs - (agreedAtMs ?? this.#dueSinceMs ?? nowMs);
     if (ageMs > overdueTimeouts * electionTimeoutMs) {
-      const remedy = "Check that the member reaches the leader and applies entries.";
-      return overdue(name, "The history has not been compared with a quorum's recently.", remedy);
+      const remedy = "Check that the member can reach a leader and is in sync.";
+      return overdue(name, "The history has not been compared with the other members recently.", remedy);
     }
     return agreedAtMs === undefined
       ? notChecked(name, "The history is being compared with a quorum's.")

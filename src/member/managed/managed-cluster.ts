@@ -1,5 +1,4 @@
 /** Managed mode as one running member sees it: the replicated record, requests to the leader, and its own health. */
-import { publicText } from "../../base/text/public-text";
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
 import { hexId, type MemberId, noMember } from "../../base/ids";
@@ -10,11 +9,13 @@ import { json, noBody, peerMethod } from "../requests/peer-method";
 import type { PeerMessage } from "../requests/peer-message";
 import { printable } from "./admission";
 import { Controller, type ControllerParts } from "./controller";
+import { lostQuorum } from "./lost-quorum";
 import { probeMethod } from "./probes";
 import {
   type Acknowledged,
   clusterSizeMax,
   diverged,
+  type IdlePeer,
   type JoinAnswer,
   JoinAnswerShape,
   type JoinRequest,
@@ -65,16 +66,13 @@ const leaderlessMs = 5_000;
 const damageAskMs = 2_000;
 const replayedMax = 50;
 
-export const lostQuorum = {
-  reason: "no-quorum",
-  message: publicText`this member cannot reach a leader; start the members that are down. If most members have lost their data, the cluster is not repaired automatically: set --force-new-cluster-on to one intact member, or empty all data directories and use --restore-from`,
-} satisfies Waiting;
-
 export class ManagedCluster {
   /** Set by the process while `--peers` leads only to another cluster. It explains why there is no leader. */
   otherCluster: Waiting | undefined;
   /** Set by the process while all peers respond, and some belong to another cluster or history. */
   foreignPeers: readonly Waiting[] = [];
+  /** Set by the process while there is no leader. */
+  idlePeers: readonly IdlePeer[] = [];
   /** Set by the process: what only an operator can fix on this member. The leader reports it too. */
   notices: readonly Waiting[] = [];
   /** Set when a peer other than the leader says that this member was removed. The process verifies and clears it. */
@@ -143,7 +141,8 @@ export class ManagedCluster {
   }
 
   get #noQuorum(): Waiting {
-    return this.#parts.managed?.noQuorum ?? lostQuorum;
+    const { state, managed } = this.#parts;
+    return lostQuorum(state.cluster.configuration().voters.length, this.idlePeers, managed?.forcedOn);
   }
 
   /** True if no leader has been known for several seconds. */
@@ -355,7 +354,7 @@ export class ManagedCluster {
 
   /** Resolves with undefined if the leader agrees. */
   async #verdictOn(request: LeaderRequest): Promise<Waiting | undefined> {
-    if (this.#parts.view.leader === noMember) return lostQuorum;
+    if (this.#parts.view.leader === noMember) return this.#noQuorum;
     try {
       return (await this.#ask(request, VerdictShape)).waiting;
     } catch (error) {

@@ -48,12 +48,22 @@ export const waitReasons = [
 ] as const;
 export type WaitReason = (typeof waitReasons)[number];
 
+/** The cases of a reason that have their own advice or retry interval. */
+export type WaitCause = "members-down" | "members-idle" | "force-spent" | "has-backups" | "restore-failed";
+
+/** The machine of a voter whose process responds, but runs no member. */
+const IdlePeerShape = Type.Object({ name: Type.String(), isEmpty: Type.Boolean() });
+export type IdlePeer = Static<typeof IdlePeerShape>;
+
 export const WaitingShape = Type.Object({
   reason: oneOf(...waitReasons),
   /** Says what is awaited and what an operator can do. It stays the same while the cause does. */
   message: Type.String(),
   /** The name of the member that waits, if the leader reports it. */
   member: Type.Optional(Type.String()),
+  /** These two are absent up to release 0.5.0. Any cause is accepted, because a newer release may have more. */
+  cause: Type.Optional(Type.Unsafe<WaitCause>(Type.String())),
+  idlePeers: Type.Optional(Type.Array(IdlePeerShape)),
 });
 export type Waiting = Readonly<Static<typeof WaitingShape>>;
 
@@ -181,8 +191,8 @@ export interface ManagedOptions {
     { readonly size: number; readonly isRestored: boolean; readonly hadData?: boolean } | undefined;
   /** The latest forced recovery that this member's data descends from. */
   readonly fork?: Fork | undefined;
-  /** What to report without a leader, if the usual advice does not apply. */
-  readonly noQuorum?: Waiting | undefined;
+  /** This member's name, if `--force-new-cluster-on` has it. The flag takes effect only once. */
+  readonly forcedOn?: string | undefined;
   /** What the leader remembered of this member just before the start. */
   readonly acknowledged?: Acknowledged | undefined;
 }

@@ -16,13 +16,18 @@ const obstacleAt = (name: string) =>
 
 test("an empty cluster forms beside an empty backup directory, but not beside backups", async () => {
   expect(await obstacleAt("empty")).toBeUndefined();
-  expect(await obstacleAt("used")).toContain("contains backups, so an empty cluster is not created");
+  expect(await obstacleAt("used")).toMatchObject({
+    cause: "has-backups",
+    message: expect.stringContaining("contains backups, so an empty cluster is not created"),
+  });
 });
 
 test.each(["missing", "missing/below", "empty/below"])(
   "an empty cluster does not form while the backup directory is missing: %s",
   async (name) => {
-    expect(await obstacleAt(name)).toMatch(/does not exist.*mount its file system.*create the directory/);
+    expect((await obstacleAt(name))?.message).toMatch(
+      /does not exist.*mount its file system.*create the directory/,
+    );
     expect(existsSync(join(root, name))).toBe(false);
   },
 );

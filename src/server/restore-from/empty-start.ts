@@ -6,6 +6,7 @@ import { openStore } from "../../destination/open-store";
 import type { Store } from "../../destination/store";
 import { messageOf } from "../../base/errors";
 import type { ServerOptions } from "../../config/server-options";
+import type { Waiting } from "../../member/managed/protocol";
 import type { Clock } from "../../base/ports";
 
 const recheckMs = 5_000;
@@ -14,32 +15,36 @@ const unitDestination = "/var/backups/keelson";
 
 export const containsBackups = publicText` contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start`;
 
+const obstacleOf = (message: string): Waiting => ({ reason: "restore", message });
+
 type Options = Pick<ServerOptions, "preventEmptyStart" | "s3" | "dataDirectory">;
 
 /** Returns the function for `NodeIo.checkEmptyStart`. */
 export function emptyStartCheck(
   options: Options,
   clock: Pick<Clock, "monotonicMs">,
-): () => Promise<string | undefined> {
+): () => Promise<Waiting | undefined> {
   // Stores are reused, so that a hanging mount does not collect helper processes.
   const stores = new Map<string, Store>();
   const storeAt = (path: string) => stores.getOrInsertComputed(path, () => openStore(path, options.s3));
   const dataDirectory = resolve(options.dataDirectory);
 
-  async function obstacleAt(destination: string): Promise<string | undefined> {
+  async function obstacleAt(destination: string): Promise<Waiting | undefined> {
     const store = storeAt(destination);
     try {
       if (store.locate !== undefined && (await store.locate(false)) === undefined) {
         if (destination === unitDestination || (await isOnOwnVolume(destination))) return undefined;
-        return (
+        return obstacleOf(
           `--prevent-empty-start: ${destination} does not exist, so it cannot be checked for backups; mount its ` +
-          "file system or, for a new cluster, create the directory"
+            "file system or, for a new cluster, create the directory",
         );
       }
       if (!(await store.list("")).some((file) => parseFileName(file) !== undefined)) return undefined;
-      return destination + containsBackups;
+      return { ...obstacleOf(destination + containsBackups), cause: "has-backups" };
     } catch (error) {
-      return `--prevent-empty-start: cannot check whether ${destination} contains backups: ${messageOf(error)}`;
+      return obstacleOf(
+        `--prevent-empty-start: cannot check whether ${destination} contains backups: ${messageOf(error)}`,
+      );
     }
   }
 
@@ -54,7 +59,7 @@ export function emptyStartCheck(
     return (parent === mountPoint || names.length > 0) && !names.includes(basename(missing));
   }
 
-  let last: { readonly obstacle: string | undefined; readonly atMs: number } | undefined;
+  let last: { readonly obstacle: Waiting | undefined; readonly atMs: number } | undefined;
   return async () => {
     if (last === undefined || clock.monotonicMs() >= last.atMs + recheckMs) {
       const obstacles = await Promise.all(options.preventEmptyStart.map(obstacleAt));

@@ -10,6 +10,7 @@ import {
   surplusOf,
   votersOf,
 } from "../../member/managed/facts";
+import { WaitingShape } from "../../member/managed/protocol";
 import { resized } from "../../member/managed/resize";
 import type { MemberWith } from "../../member/member";
 import type { ManagedRecord, ManagedStep, StepKind } from "../../state/managed-record";
@@ -26,11 +27,7 @@ export interface ManagedMember {
 }
 
 /** The reason is any text, because another member may run a newer release. */
-export const WaitShape = Type.Object({
-  reason: Type.String(),
-  message: Type.String(),
-  member: Type.Optional(Type.String()),
-});
+export const WaitShape = Type.Object({ ...WaitingShape.properties, reason: Type.String() });
 export type Wait = Readonly<Static<typeof WaitShape>>;
 
 export interface Step {
@@ -174,7 +171,10 @@ export function managedSummaryOf(state: ManagedState) {
     ...(adding > 0 && { adding }),
     paused: state.isPaused,
     shrinking: state.isShrinking,
-    waiting: state.waiting.map((wait) => ({ ...wait, message: waitText(wait) })),
+    waiting: state.waiting.map(({ cause: _cause, idlePeers: _idle, ...wait }) => ({
+      ...wait,
+      message: waitText(wait),
+    })),
   };
 }
 export type ManagedSummary = ReturnType<typeof managedSummaryOf>;

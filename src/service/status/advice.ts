@@ -96,30 +96,17 @@ export function replicasAdvice(deployment: Deployment, size: number): string {
 /** For a cluster with one or two voting members. */
 export function growAdvice(deployment: Deployment, voters: number): string {
   const members = voters === 2 ? "a third member" : "two more members";
-  switch (deployment) {
-    case "static":
-      return `Start ${members} with --join.`;
-    case "helm":
-      return replicasAdvice(deployment, 3);
-    case "kubernetes":
-      return `Run keelson scale 3. ${replicasAdvice(deployment, 3)}`;
-    default:
-      return `Start ${members} with the command that keelson scale 3 prints.`;
-  }
+  if (deployment === "static") return `Start ${members} with --join.`;
+  if (!hasPods(deployment)) return `Start ${members} with the command that keelson scale 3 prints.`;
+  return `${deployment === "helm" ? "" : "Run keelson scale 3. "}${replicasAdvice(deployment, 3)}`;
 }
 
 export function oddSizeAdvice(deployment: Deployment): string {
   if (deployment === "static") return "Add or remove a member.";
+  if (!hasPods(deployment)) return "Run keelson managed add NAME or keelson managed remove NAME.";
   return deployment === "helm"
     ? "Set the Helm value replicas to an odd number."
     : "Run keelson scale with an odd size.";
-}
-
-/** `who` names the members that are down. */
-export function startAdvice(deployment: Deployment, who: string): string {
-  if (deployment === "demo") return `Type "start" in the terminal of the demo to start ${who}`;
-  if (deployment === "systemd") return `Start the keelson service on ${who}`;
-  return hasPods(deployment) ? `Check why the pods are not running (${who})` : `Start ${who}`;
 }
 
 export function replaceAdvice(deployment: Deployment, who: string): string {
@@ -142,10 +129,8 @@ export function totalLossAdvice(deployment: Deployment): string {
 /** For a cluster that has lost its quorum for good. `survivor` is the member that gives the advice. */
 export function recoveryAdvice(deployment: Deployment, survivor: string): string {
   const best = "the most up-to-date surviving member";
-  const setting =
-    deployment === "systemd"
-      ? "KEELSON_FORCE_NEW_CLUSTER_ON=NAME"
-      : `--force-new-cluster-on=NAME${deployment === "helm" ? " in the Helm value extraArgs" : ""}`;
+  const flag = inTermsOf(deployment, "--force-new-cluster-on=NAME");
+  const setting = deployment === "helm" ? `${flag} in the Helm value extraArgs` : flag;
   const restart =
     deployment === "static"
       ? `${best} with --force-new-cluster`

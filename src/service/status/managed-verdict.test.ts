@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import type { ManagedState } from "../managed/state";
+import { lostQuorum } from "../../member/managed/lost-quorum";
+import { type ManagedState, managedSummaryOf } from "../managed/state";
 import type { Deployment } from "./advice";
 import { judge } from "./verdict";
 import type { JudgedMember } from "./verdict-types";
@@ -129,6 +130,38 @@ test("a conversion is only mentioned, unless the sizes disagree", () => {
     verdictOf({ size: undefined, members: [], waiting: [{ reason, message: "why" }] });
   expect(converting("not-managed")).toBe("healthy: Can lose 1 of 3 voting members.\nWhy.");
   expect(converting("size-mismatch")).toStartWith("at-risk: Managed mode cannot start");
+});
+
+const idle = (...peers: string[]) => peers.map((name) => ({ name, isEmpty: true }));
+
+test("without a quorum, members that are running are not among those to start", () => {
+  const textWith = (peers: ReturnType<typeof idle>) =>
+    verdictOf({ waiting: [lostQuorum(3, peers)] }, ["m-1", "m-2"]);
+  expect(textWith(idle("m-1"))).toMatch(/\nStart m-2, .*\nm-1 is running without data/);
+  expect(textWith(idle("m-1", "m-2"))).toMatch(
+    /m-1 and m-2 are running without data[^]*--force-new-cluster-on=NAME/,
+  );
+  expect(textWith(idle("m-1", "m-2"))).not.toMatch(/\bstart\b/i);
+  expect(textWith([{ name: "m-1", isEmpty: false }])).toContain("m-1 is running, but cannot vote");
+});
+
+test("a forced recovery is not advised while its flag is still set, whichever release reports that", () => {
+  const current = { ...lostQuorum(3, [], "m-0"), message: "any text" };
+  const older = { reason: "no-quorum", member: "m-0", message: "the flag has already taken effect on m-0" };
+  for (const wait of [current, older]) {
+    const text = verdictOf({ waiting: [wait] }, ["m-1", "m-2"]);
+    expect(text).toContain("start m-0 once without the flag");
+    expect(text).not.toContain("=NAME");
+  }
+});
+
+test("the JSON of a wait has only its documented fields", () => {
+  const state = {
+    expected: [],
+    members: [],
+    waiting: [lostQuorum(3, idle("m-1"))],
+  } as unknown as ManagedState;
+  expect(Object.keys(managedSummaryOf(state).waiting[0]!)).toEqual(["reason", "message"]);
 });
 
 test("a member with the data of another cluster is not advised to force a new one", () => {

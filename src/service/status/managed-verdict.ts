@@ -1,71 +1,71 @@
 /** What managed mode adds to the verdict, and its advice where the manual procedure would be wrong. */
+import { isMajority } from "../../base/domain/majority";
 import { plural } from "../../base/text/format";
+import { idleText, spentForceText } from "../../member/managed/lost-quorum";
 import { addingIn, type ManagedState, waitText } from "../managed/state";
-import { type Deployment, hasPods, recoveryAdvice, startAdvice } from "./advice";
+import { type Deployment, hasPods, recoveryAdvice } from "./advice";
 import { type JudgedMember, named, type Remedies } from "./verdict-types";
-
-interface Concern {
-  readonly kind: "degraded" | "at-risk";
-  readonly sentence: string;
-}
 
 /** Managed mode's part of the verdict. */
 export interface ManagedFindings {
   /** Most severe first. */
-  readonly concerns: readonly Concern[];
+  readonly concerns: { readonly kind: "degraded" | "at-risk"; readonly sentence: string }[];
   /** What is waiting, and what to do about it. */
   readonly advice: readonly string[];
 }
 
-/** The number of members that still run, if the others are those that lowering the replicas would stop. */
-function replicasLeft(
+function startAdvice(deployment: Deployment, down: readonly JudgedMember[]): string {
+  if (deployment === "demo") return `Type "start" in the terminal of the demo to start ${named(down)}`;
+  if (deployment === "systemd") return `Start the keelson service on ${named(down)}`;
+  return hasPods(deployment) ? `Check why the pods are not running (${named(down)})` : `Start ${named(down)}`;
+}
+
+/** Empty unless the members that are down are those that lowering the replicas would stop. */
+function loweredAdvice(
   { members }: ManagedState,
   deployment: Deployment,
   down: readonly JudgedMember[],
-): number | undefined {
-  if (!hasPods(deployment)) return undefined;
+): string[] {
   const left = members.length - down.length;
   const areLast = members.slice(left).every(({ name }) => down.some((member) => member.name === name));
-  return left > 0 && areLast ? left : undefined;
+  if (!hasPods(deployment) || down.length === 0 || left <= 0 || !areLast) return [];
+  const scaler = deployment === "helm" ? "Helm" : "keelson scale";
+  const scale = deployment === "helm" ? "set the Helm value replicas to" : "run keelson scale";
+  const fix = isMajority(left, members.length)
+    ? `: increase it again, or ${scale} ${left} to remove ${named(down)}`
+    : `. Set the count back to ${members.length}, and then scale down with ${scaler}`;
+  return [`If the replica count was reduced without ${scaler}, no data is lost${fix}.`];
 }
-
-const scaler = (deployment: Deployment): string => (deployment === "helm" ? "Helm" : "keelson scale");
 
 /** `survivor` is the member that makes the verdict. */
 export function lostQuorumRemedies(
   managed: ManagedState | undefined,
   deployment: Deployment,
-  down: readonly JudgedMember[],
+  unreachable: readonly JudgedMember[],
   survivor: string,
 ): Remedies {
-  const recovery: Remedies =
-    managed === undefined
-      ? { safe: [], forced: recoveryAdvice(deployment, survivor) }
-      : managedRecovery(managed, deployment, down, survivor);
-  const start = `${startAdvice(deployment, named(down))}, or fix the network if they are running; writes then resume.`;
-  return { ...recovery, safe: [...(down.length === 0 ? [] : [start]), ...recovery.safe] };
-}
-
-function managedRecovery(
-  managed: ManagedState,
-  deployment: Deployment,
-  down: readonly JudgedMember[],
-  survivor: string,
-): Remedies {
-  // Forcing this member would revive a cluster that has been replaced, or has no effect because the flag is still set.
-  const other = managed.waiting.find(
-    ({ reason, message }) => reason === "other-cluster" || message.includes("has already taken effect"),
-  );
-  if (other !== undefined) return { safe: [waitText(other)] };
+  const { waiting = [], voters = 1 } = managed ?? {};
+  const idle = waiting.find(({ idlePeers }) => idlePeers?.length)?.idlePeers ?? [];
+  const down = unreachable.filter(({ name }) => !idle.some((peer) => peer.name === name));
+  const safe = idle.length === 0 ? [] : [`${idleText(idle)}.`];
+  if (down.length > 0 && isMajority(voters - idle.length, voters))
+    safe.unshift(
+      `${startAdvice(deployment, down)}, or fix the network if they are running; writes then resume.`,
+    );
+  // Forcing this member would revive a cluster that has been replaced.
+  const other = waiting.find(({ reason }) => reason === "other-cluster");
+  if (other !== undefined) return { safe: [...safe, waitText(other)] };
+  const spent =
+    waiting.find(({ cause }) => cause === "force-spent") ??
+    // Older members report no cause.
+    waiting.find(({ cause, message }) => cause === undefined && message.includes("has already taken effect"));
+  if (spent?.member !== undefined) return { safe: [...safe, `${spentForceText(spent.member)}.`] };
   // The demo sets its members' flags itself.
-  if (deployment === "demo") return { safe: [] };
-  const lowered =
-    `If the replica count was reduced without ${scaler(deployment)}, no data is lost. Set the count back to ` +
-    `${managed.members.length}, and then scale down with ${scaler(deployment)}.`;
-  return {
-    safe: replicasLeft(managed, deployment, down) === undefined ? [] : [lowered],
-    forced: `Quorum loss is never repaired automatically. ${recoveryAdvice(deployment, survivor)}`,
-  };
+  if (deployment === "demo") return { safe };
+  const forced = recoveryAdvice(deployment, survivor);
+  if (managed === undefined) return { safe, forced };
+  safe.push(...loweredAdvice(managed, deployment, down));
+  return { safe, forced: `Quorum loss is never repaired automatically. ${forced}` };
 }
 
 /** For members that are down while the cluster has a quorum. */
@@ -81,19 +81,15 @@ export function downAdvice(
       managed.members.some((place) => place.name === name && place.state === "voter"),
   );
   if (stopped.length === 0) return [];
-  const left = managed.isShrinking ? undefined : replicasLeft(managed, deployment, stopped);
-  const lowered =
-    `If the replica count was reduced without ${scaler(deployment)}, no data is lost: increase it again, or ` +
-    `${deployment === "helm" ? `set the Helm value replicas to ${left}` : `run keelson scale ${left}`} to remove ${named(stopped)}.`;
   return [
-    `${startAdvice(deployment, named(stopped))}. A member with lost or damaged data is repaired automatically once it is running.`,
-    ...(left === undefined ? [] : [lowered]),
+    `${startAdvice(deployment, stopped)}. A member with lost or damaged data is repaired automatically once it is running.`,
+    ...(managed.isShrinking ? [] : loweredAdvice(managed, deployment, stopped)),
   ];
 }
 
 export function managedFindings(managed: ManagedState): ManagedFindings {
   const { size, voters, isPaused, isShrinking, members, waiting } = managed;
-  const concerns: Concern[] = [];
+  const concerns: ManagedFindings["concerns"] = [];
   const advice = waiting
     // The concern about the pause, and `downAdvice`, say these already.
     .filter(({ reason, member }) => member !== undefined || (reason !== "paused" && reason !== "unreachable"))

@@ -511,6 +511,26 @@ test("data that cannot be attributed to the cluster is not deleted after a repai
   });
 });
 
+test("without a quorum, only the members that are down are to be started", () => {
+  play({}, (story, simulation, machines) => {
+    const [survivor, empty, late] = machines.slice(0, 3) as [Machine, Machine, Machine];
+    for (const machine of machines) simulation.forked.add(machine);
+    simulation.restart(late, false, never);
+    story.wipe(empty);
+    simulation.pass(10_000);
+    expect(story.status(survivor)).toMatch(/start the members that are down\. m1 is running without data/);
+    story.wipe(late);
+    simulation.pass(10_000);
+    for (const waiting of [survivor.member!.managed.waiting[0]!, empty.node!.waiting!]) {
+      expect(waiting.cause).toBe("members-idle");
+      expect(waiting.message).toContain("m1 and m2 are running without data");
+      expect(waiting.message).not.toContain("that are down");
+    }
+    story.force(survivor);
+    story.regroups([survivor, empty, late]);
+  });
+});
+
 test("a second forced recovery works after a start without the flag, and the status says so", () => {
   play({}, (story, simulation, machines) => {
     const [survivor, ...lost] = machines.slice(0, 3) as [Machine, Machine, Machine];

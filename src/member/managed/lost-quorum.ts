@@ -1,0 +1,52 @@
+/** What a managed member reports while it cannot reach a leader. */
+import { isMajority } from "../../base/domain/majority";
+import { publicText } from "../../base/text/public-text";
+import { compareNames } from "./facts";
+import type { IdlePeer, Waiting } from "./protocol";
+
+const recovery = publicText`If most members have lost their data, the cluster is not repaired automatically: set --force-new-cluster-on to one intact member, or empty all data directories and use --restore-from`;
+const startOthers = publicText`this member cannot reach a leader; start the members that are down`;
+
+export const membersDown = {
+  reason: "no-quorum",
+  cause: "members-down",
+  message: publicText`${startOthers}. ${recovery}`,
+} satisfies Waiting;
+
+/** Starting members cannot restore the quorum. */
+export const membersIdle = {
+  reason: "no-quorum",
+  cause: "members-idle",
+  message: publicText`too many members are running without usable data, so there is no quorum. ${recovery}`,
+} satisfies Waiting;
+
+export function idleText(peers: readonly IdlePeer[]): string {
+  const names = peers
+    .map(({ name }) => name)
+    .sort(compareNames)
+    .join(", ")
+    .replace(/, (?!.*, )/, " and ");
+  const [verb, its, it] = peers.length === 1 ? ["is", "its", "it"] : ["are", "their", "them"];
+  return peers.every(({ isEmpty }) => isEmpty)
+    ? `${names} ${verb} running without data, and cannot vote. If ${its} data still exists, for example on a disk that is not mounted, restart ${it} with that data`
+    : `${names} ${verb} running, but cannot vote. See ${its} logs for the cause`;
+}
+
+export const spentForceText = (name: string): string =>
+  `--force-new-cluster-on has already taken effect on ${name}; to force another recovery, start ${name} once without the flag, and then with it`;
+
+/** `spentOn` is this member's name if it still has the flag of a past forced recovery. */
+export function lostQuorum(voters: number, idlePeers: readonly IdlePeer[], spentOn?: string): Waiting {
+  const canReturn = isMajority(voters - idlePeers.length, voters);
+  const message = [
+    ...(canReturn ? [startOthers] : []),
+    ...(idlePeers.length === 0 ? [] : [idleText(idlePeers)]),
+    spentOn === undefined ? recovery : spentForceText(spentOn),
+  ].join(". ");
+  return {
+    ...(canReturn ? membersDown : membersIdle),
+    ...(spentOn !== undefined && { cause: "force-spent", member: spentOn }),
+    message,
+    idlePeers: [...idlePeers],
+  };
+}
