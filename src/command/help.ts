@@ -6,6 +6,7 @@ import { commandGroups, commands } from "./commands";
 import { file, type Flag, flag, type Flags } from "./framework/flag";
 import { flagGroupsOf, flagRow } from "./framework/help";
 import { describedNames, wrap } from "./framework/wrap";
+import { recommendationFor, tasks } from "./tasks";
 
 const lineWidth = 100;
 const indent = "      ";
@@ -18,8 +19,10 @@ export const versionFlags = {
 export function serverFlags(): Flags {
   const settings = Object.entries(flagGroups).flatMap(([key, group]) =>
     flagNames.flatMap((name): [string, Flag][] => {
-      const { type, fallback, description: help, status, group: own } = flagOf(name);
+      const { type, fallback, description, status, group: own } = flagOf(name);
       if (own !== key || status.kind !== "implemented") return [];
+      const pointer = recommendationFor(`keelson server --${name}`).join(" ").slice(0, -1);
+      const help = pointer === "" ? description : `${description}. ${pointer}`;
       const isPath = /-(?:file|dir)$/.test(name) && type.placeholder !== "directory";
       return [[name, { type, help, group, ...(fallback && { fallback }), ...(isPath && { offer: "file" }) }]];
     }),
@@ -57,22 +60,25 @@ export function generalHelp(): string {
   const lines = describedNames(
     groups.map(([title, rows]) => [title, rows.map(({ word }) => word).join(", ")]),
   );
+  const examples = describedNames(
+    [
+      ["keelson demo", "try a cluster with sample data"],
+      ["keelson --data-dir data", "start a single member"],
+      ["keelson ctl put greeting hello", "write a key"],
+      ...tasks.map(({ command, goal }) => [command, goal] as const),
+    ],
+    Infinity,
+  );
   return `Keelson is a strongly consistent key-value store with the etcd API.
-
 Usage: keelson [command] [flags]
 
 Commands:
 ${lines.join("\n")}
 
-Examples:
-  keelson demo                      try a three-member cluster with sample data
-  keelson --data-dir data           start a single member on localhost:2379
-  keelson ctl put greeting hello    write a key
+Common tasks:
+${examples.join("\n")}
 
-More help:
-  keelson help commands             describe all commands
-  keelson help <command>            show the flags and examples of a command
-  keelson help server               list the common server flags
+More help: keelson help commands, keelson help <command>, keelson help server
 `;
 }
 

@@ -24,6 +24,12 @@ test("creates private files that the server reads, and prints only the public pa
   expect([master, identity].map((path) => statSync(path).mode & 0o777)).toEqual([0o600, 0o600]);
 });
 
+test("the output describes both uses of the file", async () => {
+  const { out } = await keygen(join(folder, "cluster.secret"));
+  expect(out).toMatch(/only one of these flags:\n +--cluster-secret-file .*\n +--encryption-key-file /);
+  expect(out).not.toContain("master key");
+});
+
 test("never overwrites a file or follows a link", async () => {
   const [path, link, target] = [join(folder, "key"), join(folder, "link"), join(folder, "target")];
   await keygen(path);

@@ -44,13 +44,15 @@ function writeKeyFile(path: string, text: string): void {
   }
 }
 
-async function newMasterKey(path: string) {
+/** The command cannot know how the file will be used. Scripts read the JSON's `kind`, which is the same for both uses. */
+async function newSecret(path: string) {
   const material = randomBytes(keyBytes);
   const keyId = await localMasterKey(material, path).currentId();
   const lines = [
-    `Created key ${keyId} in ${path}. Pass the file to either --cluster-secret-file or --encryption-key-file.`,
-    "Keep it private, and store a copy outside the cluster. A cluster secret grants root access.",
-    "A master key is required to read the data directory.",
+    `Created ${path} with ${keyBytes} random bytes. Use it for only one of these flags:`,
+    "  --cluster-secret-file  authenticates the members, and grants root access",
+    `  --encryption-key-file  encrypts the data directory, as key ${keyId}`,
+    "Keep the file private, and store a copy outside the cluster.",
   ];
   return { text: `${material.toHex()}\n`, json: { kind: "master-key", keyId }, lines };
 }
@@ -69,9 +71,9 @@ export const keygenCommand = command({
   usage: "<file>",
   offers: ["file"],
   details:
-    "Creates 32 random bytes, as a secret for --cluster-secret-file or a master key for --encryption-key-file. With --age, creates a key pair for encrypted " +
-    "backups instead. The file is readable only by its owner. An existing file is never overwritten, " +
-    "and the secret is never printed.",
+    "Writes 32 random bytes to a new file, for either --cluster-secret-file or --encryption-key-file. Create a " +
+    "separate file for each. With --age, creates a key pair for encrypted backups instead. The file is readable " +
+    "only by its owner. An existing file is never overwritten, and the secret is never printed.",
   examples: ["% cluster.secret", "% master.key", "% --age backup.key"],
   flags: {
     age: flag(boolean, "create an age identity (private key) for backups, and print its public key"),
@@ -79,8 +81,8 @@ export const keygenCommand = command({
   },
   async run({ flags, arguments: [path] }) {
     if (path === "" || path === "-")
-      throw new BadUsage("expected the name of a new file; the key is never printed");
-    const { text, json, lines } = flags.age === true ? newIdentity(path) : await newMasterKey(path);
+      throw new BadUsage("expected the name of a new file; the secret is never printed");
+    const { text, json, lines } = flags.age === true ? newIdentity(path) : await newSecret(path);
     writeKeyFile(path, text);
     printLines(flags.writeOut === "json" ? [JSON.stringify({ file: path, ...json })] : lines);
   },

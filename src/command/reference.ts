@@ -6,6 +6,7 @@ import type { Flags } from "./framework/flag";
 import { descriptionOf, examplesOf, flagGroupsOf, flagRow, usageOf } from "./framework/help";
 import { etcdFlagsByStatus, renamedFlags, serverFlags } from "./help";
 import { remoteFlags } from "./inspect/remote";
+import { recommendationFor, tasks } from "./tasks";
 
 const block = (lines: readonly string[]): string => ["```text", ...lines, "```"].join("\n");
 
@@ -39,7 +40,7 @@ function sectionsOf(name: string, command: Command, level = "##"): string[] {
   const { flags = {}, notes, examples, commands: below = {} } = command;
   return [
     `${level} ${name}`,
-    prose(descriptionOf(command)),
+    [prose(descriptionOf(command)), ...recommendationFor(name)].join(" "),
     `Usage: ${code(usageOf(name, command))}`,
     ...ownFlagTables(flags),
     ...(notes === undefined ? [] : [block([notes])]),
@@ -56,6 +57,18 @@ async function commandsPage(): Promise<string[]> {
     "# Command reference",
     generatedMark,
     "This page describes every `keelson` command with its flags and examples. To read the same text in a terminal, run `keelson help COMMAND`. Subcommands inherit the flags of their parent command. The flags for running a member are listed in [Server flags](flags.md).",
+    "## Common tasks",
+    table(
+      ["To", "Recommended command", "Alternatives"],
+      tasks.map(({ goal, command, alternatives }) => [
+        goal,
+        code(command),
+        Object.entries(alternatives)
+          .map(([name, use]) => `${code(name)} ${use}`)
+          .join("; "),
+      ]),
+    ),
+    "## All commands",
     table(
       ["Command", "Description"],
       commandNames.map((name) => [`[${code(name)}](#keelson-${name})`, commands[name].summary]),

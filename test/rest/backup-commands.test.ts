@@ -7,6 +7,7 @@ import { Runner } from "../../src/backup/runner";
 import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { refuse } from "../../src/base/errors";
 import { TestCa } from "../../src/transport/tls/test-support";
+import { newerKeysText } from "../../src/service/restore/wording";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { runCommand } from "./commands";
@@ -118,6 +119,31 @@ test("a point in time is restored from retained history, without a backup", asyn
   expect(await values("")).toEqual(old);
   expect(await ok(`restore --to-time ${time}`)).toContain("Nothing to restore");
   expect(await ask("GET", "/previews")).toEqual({ previews: [] });
+});
+
+test("every preview says what happens to newer keys, and which flag changes that", async () => {
+  const revision = await put({ "n/a": "old" });
+  await ask("PUT", "/moments/newer", { prefix: "n/" });
+  const name = at(JSON.parse(await ok("snapshot take -w json")), "name");
+  await put({ "n/a": "new", "n/added": "new" });
+  const [deleted, kept] = [newerKeysText(false), newerKeysText(true)];
+  const only = (scope: string) => `only to ${scope}; other keys are not changed.\n`;
+  const keep = "\nTo keep them, pass --keep-added";
+  for (const [line, text] of [
+    [`restore --snapshot ${name}`, `\n\n${deleted}${keep}, which restores only keys.`],
+    [`restore --snapshot ${name} --keys-only`, `\n\n${deleted}${keep}.`],
+    [`restore --snapshot ${name} --keep-added`, `\n\n${kept}\nTo delete them, omit --keep-added.`],
+    ["restore --to newer --only-key n/a", `${only("key n/a")}${kept}\nKeys are written`],
+    ["restore --to newer --only-key n/added", only("key n/added") + deleted + keep],
+    ["moment restore newer", only("prefix n/") + deleted + keep],
+    [`ctl restore --rev ${revision} n/a`, only("key n/a") + kept],
+    [`ctl restore --rev ${revision}.. n/a`, only("key n/a") + kept],
+    [`ctl restore --rev ${revision}.. n/added`, only("key n/added") + deleted],
+    [`ctl restore --rev ${revision} --prefix n/`, `${only("prefix n/")}${deleted}\nTo keep newer keys`],
+  ] as const)
+    expect(await ok(`${line} --dry-run`)).toContain(text);
+  await ok(`snapshot delete ${name} --yes`);
+  await ask("DELETE", "/moments/newer");
 });
 
 test("a moment is restored after compaction, and only within its prefix", async () => {
@@ -233,7 +259,7 @@ test("a stored snapshot is taken, downloaded, uploaded, restored, undone and del
     });
   }
   await ok(`restore --confirm ${id} --yes`);
-  expect(await ok("restore --list")).toMatch(new RegExp(`${id} .* Confirmed`));
+  expect(await ok("restore --list")).toMatch(new RegExp(`${id} .* Discarded`));
   expect(await ok(`snapshot delete ${name} --dry-run`)).toStartWith("Would delete");
   await ok(`snapshot delete ${name} --yes`);
   expect(await ok("snapshot list")).toBe("No stored snapshots.\n");

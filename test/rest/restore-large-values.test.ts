@@ -90,7 +90,7 @@ const ways: Record<string, () => Promise<unknown>> = {
   "restore from a backup": () => run("restore --latest --prefix app/ --yes"),
   "moment restore": () => run("moment restore before --yes"),
   async "ctl restore of a prefix"() {
-    expect(await run(`ctl restore --prefix app/ --rev ${revision} --yes`)).toContain("Reverted 6 keys");
+    expect(await run(`ctl restore --prefix app/ --rev ${revision} --yes`)).toContain("Restored 6 keys");
   },
   async "ctl restore of one key"() {
     for (const name of names) await run(`ctl restore app/${name} --rev ${revision}`);

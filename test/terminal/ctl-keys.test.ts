@@ -78,10 +78,10 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     await put(server, { "u/later": "3" });
     const restore = `k restore --prefix u/ --rev ${from}..${to}`;
     expect(await run(`${restore}; k history u/later --rev ${to} | cut -d, -f5`)).toMatch(
-      /--yes.*\nexit 2\n "2"\n "1"\n$/,
+      /only to prefix u\/;.*\n.* will be deleted\.\n.* are excluded\.\n.*--keep-added.*\n.*--yes.*\nexit 2\n "2"\n "1"\n$/,
     );
     expect(await run(`${restore} --yes; k get --prefix u/`)).toMatch(
-      /^Skipping 1 key modified .*\nReverted 3 keys .*\nError: 1 key .*\nexit 3\nu\/changed\n1\nu\/gone\n1\nu\/later\n3\n$/,
+      /^Skipping 1 key modified .*\nRestored 3 keys .*\nError: 1 key .*\nexit 3\nu\/changed\n1\nu\/gone\n1\nu\/later\n3\n$/,
     );
   });
 });
@@ -109,7 +109,7 @@ describe("with an admin token", () => {
       /^Using .*\nchanged m\/a\nchanged m\/b\nadded m\/c\n$/,
     );
     expect(await run("k restore m/a --rev start TOKEN; k restore --prefix m/ --rev start -y TOKEN")).toMatch(
-      /Restored "m\/a"[^]*Reverted 2 keys/,
+      /Restored "m\/a"[^]*Restored 2 keys/,
     );
     await rest("PUT", "/protected/m/");
     expect(
@@ -117,7 +117,7 @@ describe("with an admin token", () => {
     ).toMatch(/--confirm m\/\nexit 1\n1\nm\/b\n$/);
     const restore = `k restore --prefix m/ --rev ${(await put(server, { "m/added": "1" })) - 1n} -y`;
     expect(await run(`${restore}; ${restore} --confirm m/; k ls`)).toMatch(
-      /--confirm m\/\nexit 1\nReverted 1 key .*\nm\/b\n$/,
+      /--confirm m\/\nexit 1\nRestored 1 key .*\nm\/b\n$/,
     );
   });
 

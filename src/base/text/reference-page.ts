@@ -6,10 +6,10 @@ export const generatedMark =
 
 export const code = (text: string): string => `\`${text}\``;
 
-/** Formats the command-line flags in a description as code, and escapes characters that Markdown would interpret. */
+/** Outside code spans, formats the command-line flags as code, and escapes characters that Markdown would interpret. */
 export function prose(text: string): string {
-  return text.replace(/(?<![\w-])--[a-z][\w-]*|[*<]/g, (found) =>
-    found.length > 1 ? code(found) : `\\${found}`,
+  return text.replace(/`[^`]*`|(?<![\w-])--[a-z][\w-]*|[*<]/g, (found) =>
+    found.startsWith("`") ? found : found.length > 1 ? code(found) : `\\${found}`,
   );
 }
 

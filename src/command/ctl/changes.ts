@@ -13,6 +13,7 @@ import { bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
 import { readLine } from "../framework/input";
 import { outputStream } from "../framework/output";
+import { newerKeysLines } from "../restore/scope";
 import { catchInterrupts } from "./child";
 import { keysAt } from "./comparison";
 import { badArguments, errorText } from "./failure";
@@ -87,7 +88,8 @@ export async function restore(session: Session): Promise<void> {
       throw new Error(`${quote(key)} is too large to send; use "keelson restore --only-key"`);
     return (await undoOnMember(session, key, [point, header!])) ?? Promise.reject(conflict(key));
   }
-  if (line.isOn("dry-run")) showDryRun(session, write ? [write] : []);
+  if (line.isOn("dry-run"))
+    showDryRun(session, write ? [write] : [], {}, newerKeysLines({ kind: "key", name: key }, true));
   else showWrite(session, key, "Restored", await commit(session, write).catch(retryOnMember));
   if (recreation?.dropsLease) warn(withoutLeaseWarning);
   else if (current !== undefined && current.lease !== past.lease)

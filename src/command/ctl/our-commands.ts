@@ -86,14 +86,14 @@ export const ourCommands: Readonly<Record<string, Command>> = {
     details:
       `${points} The value is written as a new revision, and an existing key keeps its current lease. A deleted key ` +
       "gets its earlier lease, or none if that has expired. With " +
-      "--prefix or A..B, all changes since A are undone: added keys are deleted and leases are restored. " +
+      "--prefix or A..B, leases are restored too, and keys created after A are deleted. " +
       "A key is skipped if it was modified after B or its lease has expired; the exit code is then 3. " +
-      "Restoring a prefix requires confirmation and uses transactions of up to 64 keys.",
+      "Restoring a prefix shows a preview, prompts, and uses transactions of up to 64 keys.",
     offers: ["key"],
     isOurs: true,
     examples: ["% app/color --rev 7", '% --prefix app/ --rev "5 min ago" --dry-run'],
     flags: {
-      rev: flag(text, "revision to restore: A, or A..B to undo only the changes up to B"),
+      rev: flag(text, "revision to restore: A, or A..B to skip the keys that were written after B"),
       prefix,
       "if-mod-revision": flag(
         uint64,

@@ -76,13 +76,19 @@ function previewOf(writes: readonly Write[]): string[] {
     : lines;
 }
 
-/** Prints all writes of a dry run. */
-export function showDryRun(session: Session, writes: readonly Write[], figures: object = {}): void {
+/** Prints all writes of a dry run, followed by `notes`. */
+export function showDryRun(
+  session: Session,
+  writes: readonly Write[],
+  figures: object = {},
+  notes: readonly string[] = [],
+): void {
   const changes = writes.map((write) => ({ action: actionOf(write), key: write.key }));
   session.show({
     json: { dryRun: true, ...figures, changes },
     simple: () => [
       ...changes.map(({ action, key }) => `${action} ${quote(key)}`),
+      ...notes,
       "Dry run: nothing was changed",
     ],
   });
@@ -120,8 +126,9 @@ export async function confirmWrites(
   session: Session,
   writes: readonly Write[],
   question: string,
+  notes: readonly string[] = [],
 ): Promise<void> {
   if (session.line.isOn("yes")) return;
-  for (const line of previewOf(writes)) complain(line);
+  for (const line of [...previewOf(writes), ...notes]) complain(line);
   await confirm({}, question);
 }

@@ -91,7 +91,7 @@ const memberCommands: Commands = {
   },
   remove: {
     summary: "remove a member permanently",
-    details: "In managed mode, a running member rejoins; use `keelson managed remove` instead.",
+    details: "In managed mode, a running member rejoins.",
     ...aMember,
     examples: ["% db-3 --dry-run", ...aMember.examples],
     flags: previewFlags,

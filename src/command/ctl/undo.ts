@@ -3,10 +3,12 @@ import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import { inBatches, Tally, withinRate, type Write } from "../../service/kv/batches";
 import { revertOf } from "../../service/restore/revert";
+import { bytesOf } from "../framework/byte-text";
 import { Failure } from "../framework/failure";
 import { quote } from "../framework/go-text";
 import { complain } from "../framework/output";
 import { withProgress } from "../framework/progress";
+import { newerKeysLines } from "../restore/scope";
 import { changesBetween, pointsOf, rangeOf, type Scope } from "./comparison";
 import { badArguments } from "./failure";
 import type { Point } from "./history-point";
@@ -77,16 +79,29 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
   if (tally.modified > 0) complain(`Skipping ${plural(tally.modified, "key")} modified after revision ${to}`);
   if (tally.expired > 0)
     complain(`Skipping ${plural(tally.expired, "key")} whose lease has expired or is inaccessible`);
-  if (scope.isPrefix && writes.some(({ value }) => value === undefined))
-    await checkProtection(session, rangeOf(scope), writes);
+  const deletes = writes.some(({ value }) => value === undefined);
+  if (scope.isPrefix && deletes) await checkProtection(session, rangeOf(scope), writes);
+  const areKept = !scope.isPrefix && !deletes;
+  const notes = newerKeysLines(
+    { kind: scope.isPrefix ? "prefix" : "key", name: bytesOf(scope.name) },
+    areKept,
+  );
+  const hasEnd = /\.\../.test(session.line.text("rev"));
+  if (!areKept && hasEnd) notes.push(`Keys written after revision ${to} are excluded.`);
+  if (!areKept) notes.push("To keep newer keys, use keelson restore with --keep-added.");
   if (session.line.isOn("dry-run"))
-    return showDryRun(session, writes, { skipped: tally.modified + tally.expired });
+    return showDryRun(session, writes, { skipped: tally.modified + tally.expired }, notes);
   if (scope.isPrefix && writes.length > 0)
-    await confirmWrites(session, writes, `Revert ${plural(writes.length, "key")} to revision ${from}?`);
-  const options = { total: writes.length, verb: "reverted", skipsModified: true, oversized: [] as Write[] };
+    await confirmWrites(
+      session,
+      writes,
+      `Restore ${plural(writes.length, "key")} to revision ${from}?`,
+      notes,
+    );
+  const options = { total: writes.length, verb: "restored", skipsModified: true, oversized: [] as Write[] };
   let revision = (await applyAll(session, writes, tally, options)) || undefined;
   for (const { key } of options.oversized) {
-    const done = `${plural(tally.written, "key")} of ${writes.length} reverted; `;
+    const done = `${plural(tally.written, "key")} of ${writes.length} restored; `;
     const revertedAt = await undoOnMember(session, key, points, done);
     tally[revertedAt === undefined ? "modified" : "puts"]++;
     revision = revertedAt ?? revision;
@@ -101,10 +116,10 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
     simple: () => [
       revision === undefined
         ? skipped === 0
-          ? "No changes to undo"
-          : "No keys were reverted"
-        : `Reverted ${plural(tally.written, "key")} at revision ${revision}`,
+          ? "Nothing to restore"
+          : "No keys were restored"
+        : `Restored ${plural(tally.written, "key")} at revision ${revision}`,
     ],
   });
-  if (skipped > 0) throw new Failure(skippedExitCode, `${plural(skipped, "key")} could not be reverted`);
+  if (skipped > 0) throw new Failure(skippedExitCode, `${plural(skipped, "key")} could not be restored`);
 }

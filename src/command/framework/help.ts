@@ -1,6 +1,7 @@
 /** Help texts and "did you mean", made from the declarations of commands. */
 import { nearestName } from "../../config/nearest";
 import { isCommandName } from "../commands";
+import { recommendationFor } from "../tasks";
 import type { Command, CommandLine } from "./command-line";
 import type { Flag } from "./flag";
 import { quote } from "./go-text";
@@ -57,11 +58,13 @@ export function helpOf(program: string, root: Command, { command, path, flags }:
   const section = (title: string, lines: string[]) => (lines.length === 0 ? [] : ["", `${title}:`, ...lines]);
   const common = Object.keys(root.flags ?? {});
   const elsewhere = command !== root && common.length > 1 ? common : [];
+  const recommendation = recommendationFor(name.replace(/^etcdctl/, "keelson ctl"));
   const subcommands = Object.entries(command.commands ?? {});
   return [
     `Usage: ${usageOf(name, command)}`,
     "",
     ...wrap(descriptionOf(command), 80),
+    ...(recommendation.length === 0 ? [] : ["", ...recommendation]),
     ...section("Commands", describedNames(subcommands.map(([word, { summary = "" }]) => [word, summary]))),
     ...flagGroupsOf([...flags].filter(([word]) => !elsewhere.includes(word))).flatMap(([title, members]) =>
       section(title, describedNames(members.map(flagRow))),

@@ -10,9 +10,12 @@ export function wrap(paragraph: string, width: number): string[] {
 }
 
 /** Formats names and descriptions as two columns, for help texts. A long name gets a line of its own. */
-export function describedNames(rows: readonly (readonly [name: string, description: string])[]): string[] {
+export function describedNames(
+  rows: readonly (readonly [name: string, description: string])[],
+  nameWidthMax = 30,
+): string[] {
   const lineWidth = 80;
-  const nameWidth = Math.min(30, Math.max(...rows.map(([name]) => name.length)));
+  const nameWidth = Math.min(nameWidthMax, Math.max(...rows.map(([name]) => name.length)));
   return rows.flatMap(([name, description]) => {
     const lines = [...(name.length > nameWidth ? [""] : []), ...wrap(description, lineWidth - nameWidth - 4)];
     return lines.map((line, at) => `  ${(at === 0 ? name : "").padEnd(nameWidth)}  ${line}`.trimEnd());

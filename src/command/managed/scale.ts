@@ -22,8 +22,7 @@ export const scaleCommand = command({
   usage: "<size>",
   details:
     "When scaling down, the command removes the members whose names sort last, and returns once the " +
-    "removals are committed. To choose the member, use `keelson managed remove`. " +
-    "When scaling up, it prints the command that starts a new member, and " +
+    "removals are committed. When scaling up, it prints the command that starts a new member, and " +
     "returns once the new size is committed. Exit code: 0 " +
     "success, 1 failure, 2 invalid usage, 3 the size is set but has not been reached yet.",
   examples: ["% 3", "% 5 --wait --timeout 10m", "% 1 --dry-run -w json"],

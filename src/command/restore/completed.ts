@@ -35,7 +35,7 @@ export async function listRestores(remote: Remote, writeOut: string): Promise<vo
     [
       { head: "ID", cell: ({ id }) => safe(id) },
       { head: "RESTORED", cell: ({ restoredAt }) => shownTime(restoredAt) },
-      { head: "STATE", cell: ({ confirmed }) => (confirmed ? "Confirmed" : "Unconfirmed") },
+      { head: "PREVIOUS STATE", cell: ({ confirmed }) => (confirmed ? "Discarded" : "Retained") },
       { head: "SOURCE", cell: ({ source }) => safe(source) },
     ],
     restores,
@@ -44,7 +44,7 @@ export async function listRestores(remote: Remote, writeOut: string): Promise<vo
   printPainted(`${lines.join("\n")}\n`);
 }
 
-export async function confirmRestore(
+export async function discardPreviousState(
   remote: Remote,
   id: string,
   flags: ValuesOf<typeof confirmFlags> & { readonly writeOut: string },
@@ -54,14 +54,14 @@ export async function confirmRestore(
     printLines([
       flags.writeOut === "json" ? printableJson({ ...restore, dryRun: flags.dryRun }) : safe(text),
     ]);
-  const previous = `the previous state (revision ${found.revisionBefore})`;
-  if (found.confirmed) return report(found, `Restore ${id} is already confirmed.`);
-  if (flags.dryRun === true) return report(found, `Would confirm restore ${id} and delete ${previous}.`);
-  await confirm(flags, safe(`Confirm the restore and delete ${previous}? This cannot be undone.`));
+  const previous = `the previous state of restore ${id} (revision ${found.revisionBefore})`;
+  if (found.confirmed) return report(found, `Already discarded ${previous}.`);
+  if (flags.dryRun === true) return report(found, `Would discard ${previous}.`);
+  await confirm(flags, safe(`Discard ${previous}? The restore can then no longer be undone.`));
   const { body } = await sendRequest<RestoreJson>(remote, {
     method: "POST",
     path: `/restores/${id}/confirm`,
     checkWith: listCommandText,
   });
-  report(body!, `Confirmed restore ${id}. Members are deleting ${previous}.`);
+  report(body!, `Discarded ${previous}. Members are deleting its files.`);
 }

@@ -8,16 +8,11 @@ import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
+import { newerKeysLines, type Scope, scopeText } from "./scope";
 import type { Opening } from "./source";
 
 type Counts = PreviewKeysJson["counts"];
 type Row = PreviewKeysJson["rows"][number];
-
-export interface Scope {
-  readonly kind: "key" | "prefix";
-  /** Empty for all keys. */
-  readonly name: Buffer;
-}
 
 export interface Plan {
   readonly preview: PreviewJson;
@@ -85,12 +80,7 @@ export function changesOf({ counts, deletesAdded }: Plan): number {
   return counts.changed + counts.deleted + (deletesAdded ? counts.added : 0);
 }
 
-export function scopeText({ kind, name }: Scope): string {
-  if (kind === "key") return `key ${safe(name)}`;
-  return name.length === 0 ? "all keys" : `prefix ${safe(name)}`;
-}
-
-/** The command that reverts a restore of keys. It repeats the scope, which may have come from a moment. */
+/** The command that undoes a restore of keys. It repeats the scope, which may have come from a moment. */
 export function undoCommand({ revision, scope: { kind, name } }: Plan): string {
   const flag = kind === "key" ? "--only-key" : "--prefix";
   const scope = name.length === 0 ? "--keys-only" : `${flag} ${argumentOf(name) ?? safe(name)}`;
@@ -135,7 +125,18 @@ export function planLines(plan: Plan): string[] {
     ...(rows.length > 0 ? ["", ...keyTable] : []),
     ...(rows.length > 0 && more > 0 ? [`... and ${countOf(more)} more`] : []),
     "",
+    ...addedKeyLines(plan),
     ...effectLines(plan),
+  ];
+}
+
+function addedKeyLines({ mode, scope, counts, deletesAdded }: Plan): string[] {
+  // A single key that existed at the restore point is overwritten, so no flag makes a difference.
+  if (scope.kind === "key" && counts.added === 0) return newerKeysLines(scope, true);
+  const keep = `To keep them, pass --keep-added${mode === "replace" ? ", which restores only keys" : ""}.`;
+  return [
+    ...newerKeysLines(scope, !deletesAdded),
+    deletesAdded ? keep : "To delete them, omit --keep-added.",
   ];
 }
 

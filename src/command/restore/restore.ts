@@ -21,18 +21,9 @@ import { safe } from "../inspect/screen";
 import { followJob, type JobOptions } from "../rest-job";
 import { sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
-import { confirmRestore, findRestore, listCommandText, listRestores } from "./completed";
-import {
-  changesOf,
-  compare,
-  copyRequestOf,
-  type Plan,
-  planLines,
-  type Scope,
-  scopeText,
-  undoCommand,
-  withForecast,
-} from "./plan";
+import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
+import { changesOf, compare, copyRequestOf, type Plan, planLines, undoCommand, withForecast } from "./plan";
+import { type Scope, scopeText } from "./scope";
 import { type Opening, openSource, restoreId, sourceFlags, sourceNames } from "./source";
 
 const skippedExitCode = 3;
@@ -48,10 +39,7 @@ export const restoreFlags = {
     }),
     "only-key": flag(nonEmpty("key"), "restore only this key", { offer: "key" }),
     "keys-only": flag(boolean, "write all keys that differ, instead of replacing the whole store"),
-    "keep-added": flag(
-      boolean,
-      "do not delete keys that were added after the restore point; implies --keys-only",
-    ),
+    "keep-added": flag(boolean, "keep the keys created after the restore point; implies --keys-only"),
     "with-users": flag(boolean, "also replace users, roles, issuers and the authentication setting", {
       conflicts: partialFlags,
     }),
@@ -59,7 +47,7 @@ export const restoreFlags = {
   }),
   ...inGroup("After replacing the store", {
     list: flag(boolean, "list the restores that replaced the whole store", { conflicts: restoreOnlyFlags }),
-    confirm: flag(restoreId, "confirm this restore and delete the state that it replaced", {
+    confirm: flag(restoreId, "discard the previous state, after which this restore cannot be undone", {
       conflicts: restoreOnlyFlags,
     }),
   }),
@@ -73,11 +61,12 @@ type RestoreCall = CallWith<typeof restoreFlags>;
 
 export const restoreCommand = command({
   details:
-    "Shows what will change, and prompts for confirmation. A point in time is read from the retained " +
+    "Shows a preview, and prompts before it restores. Keys created after the restore point are deleted, " +
+    "unless you pass --keep-added. A point in time is read from the retained " +
     "history if possible, in which case no backup is required; otherwise it is read from the archived " +
     "log. When you restore from retained history, or restore a prefix or key, only the keys that " +
     "differ are written. All other restores replace the whole store atomically, and can be undone " +
-    "until you confirm them. To restore a lost cluster, start its members with --restore-from. Exit code: 0 " +
+    "until you discard the previous state. To restore a lost cluster, start its members with --restore-from. Exit code: 0 " +
     "success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
   examples: [
     '% --to-time "5 min ago"',
@@ -100,7 +89,7 @@ export const restoreCommand = command({
       throw new BadUsage("--print-value requires --only-key");
     const remote = await Remote.of(flags);
     if (flags.list === true) return listRestores(remote, flags.writeOut);
-    if (flags.confirm !== undefined) return confirmRestore(remote, flags.confirm, flags);
+    if (flags.confirm !== undefined) return discardPreviousState(remote, flags.confirm, flags);
     const undone = flags.undo === undefined ? undefined : await findRestore(remote, flags.undo);
     const { client, preview } = await openSource(remote, flags, flags.prefix ?? flags.onlyKey, say);
     const session = new Session(remote, { client, preview }, call);
@@ -250,9 +239,9 @@ class Session {
     );
     this.#report(plan, result, [
       safe(`Replaced the store. It continues at revision ${result.revision}.`),
-      "Members retain the previous state until you confirm the restore:",
+      "To discard the previous state, which the members retain until then:",
       safe(`  keelson restore --confirm ${result.restore}`),
-      "To undo it instead:",
+      "To undo the restore instead:",
       safe(`  keelson restore --undo ${result.restore}`),
     ]);
   }

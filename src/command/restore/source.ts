@@ -44,7 +44,7 @@ const sources = {
   backup: flag(nonEmpty("name"), "restore this backup; see keelson backup list"),
   snapshot: flag(nonEmpty("name"), "restore this stored snapshot; see keelson snapshot list"),
   file: flag(nonEmpty("file"), "upload and restore this Keelson or etcd snapshot file"),
-  undo: flag(restoreId, "undo this unconfirmed restore and return to the state that it replaced"),
+  undo: flag(restoreId, "undo this restore: return to the previous state, unless that was discarded"),
 };
 export const sourceNames = Object.keys(sources);
 

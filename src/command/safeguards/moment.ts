@@ -230,8 +230,8 @@ const momentRestoreCommand = command({
   summary: "restore the keys of a moment",
   usage: "<name>",
   details:
-    "Shows which keys differ, prompts for confirmation, and writes the old values as new revisions. " +
-    "Keys that were added after the moment are deleted, unless you pass --keep-added. Requires the " +
+    "Shows a preview, prompts, and writes the old values as new revisions. " +
+    "Keys created after the moment are deleted, unless you pass --keep-added. Requires the " +
     "root role. Exit code: 0 success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
   examples: ["% before-deploy --dry-run", "% before-deploy --prefix app/ --yes"],
   flags: {
@@ -239,7 +239,7 @@ const momentRestoreCommand = command({
     "only-key": restoreFlags["only-key"],
     "keep-added": {
       ...restoreFlags["keep-added"],
-      help: "do not delete keys that were added after the moment",
+      help: "keep the keys created after the moment",
     },
     limit: restoreFlags.limit,
     ...confirmFlags,

@@ -7,7 +7,8 @@ export const pendingTexts = {
   log: "older log segments are waiting to be removed",
   files: "saved snapshots, pending restore files or the saved key index are being converted",
   previews: "snapshots are open for browsing, or are being uploaded or verified; close them or wait",
-  "previous-state": "the state from before a restore is retained; confirm the restore",
+  "previous-state":
+    "the state from before a restore is retained; discard it with keelson restore --confirm ID",
   transfer: "a snapshot from another member, or a restore, is being installed",
   keys: "old data keys are being removed",
 } as const;

@@ -162,7 +162,7 @@ export class RestoreCoordinator {
     if (confirmed)
       throw new StoreError(
         GrpcCode.failedPrecondition,
-        "the restore was confirmed, so the previous state has been deleted",
+        "the restore cannot be undone, because the previous state was discarded",
       );
     for (const holder of new Set([member.id, ...member.state.cluster.members().map(({ ID }) => ID)])) {
       if ((await this.#progress.ask(holder, id))?.keepsAside)

@@ -474,7 +474,7 @@ export const restoreOperations: readonly Operation[] = [
     summary: "Replace the whole store",
     description:
       "Replaces the store atomically on all members. The revision increases, and all earlier history is compacted. The previous state is " +
-      "retained until the restore is confirmed. The job's result contains the `restore` ID and the new `revision`.",
+      "retained until it is discarded. The job's result contains the `restore` ID and the new `revision`.",
     write: "local",
     body: {
       kind: "json",
@@ -528,7 +528,7 @@ export const restoreOperations: readonly Operation[] = [
     description:
       "Uploads a Keelson or etcd snapshot, verifies it, and replaces the store atomically on all members. Responds " +
       "when the restore is complete. The revision increases, and all earlier history is compacted. The previous " +
-      "state is retained until the restore is confirmed. If the connection is lost, GET /restores shows whether the " +
+      "state is retained until it is discarded. If the connection is lost, GET /restores shows whether the " +
       "store was replaced. To compare the file with the store first, use POST /preview-uploads.",
     write: "local",
     endless: true,
@@ -556,7 +556,7 @@ export const restoreOperations: readonly Operation[] = [
     path: "/restores",
     summary: "List restores of the whole store",
     description:
-      "Lists the restores that this member has applied. Confirmed restores are eventually removed from the list.",
+      "Lists the restores that this member has applied. Those whose previous state was discarded are eventually removed from the list.",
     write: "no",
     answers: {
       200: {
@@ -573,18 +573,18 @@ export const restoreOperations: readonly Operation[] = [
     id: "confirmRestore",
     method: "POST",
     path: "/restores/{id}/confirm",
-    summary: "Confirm a restore",
+    summary: "Discard the previous state",
     description:
       "All members delete the previous state. To undo the restore instead, open the previous state as a " +
       "preview and restore from that preview.",
     write: "local",
     pathParameters: idOf("The restore ID."),
     answers: {
-      200: { description: "The confirmed restore.", content: [{ kind: "json", schema: RestoreShape }] },
+      200: { description: "The restore.", content: [{ kind: "json", schema: RestoreShape }] },
     },
     examples: [
       {
-        summary: "Confirm the latest restore",
+        summary: "Discard the state before the latest restore",
         target: "/restores/{id}/confirm",
         status: 200,
         given: { id: { operation: "listRestores", at: ["restores", 0, "id"] } },
