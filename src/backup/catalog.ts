@@ -2,7 +2,7 @@
 import { setImmediate as yieldTurn } from "node:timers/promises";
 import { askAgain } from "../destination/ask-again";
 import { isDamage } from "../destination/backup-error";
-import { type Backup, decodeManifest } from "./manifest";
+import { type Backup, decodeManifest, NewerFormat } from "./manifest";
 import { parseFileName } from "../destination/destination";
 import { parseRetention, retained } from "../config/backups/retention";
 import { folderOf, parseSegmentName, pathOf, type Segment } from "./segment";
@@ -13,13 +13,19 @@ const manifestBytesMax = 64 * 1024;
 const parallelRequests = 8;
 const sliceNames = 2_000;
 
+/** A manifest that cannot be used. */
+export interface ManifestProblem {
+  readonly file: string;
+  readonly message: string;
+  readonly isNewerFormat?: boolean;
+}
+
 export interface Contents {
   /** Newest first. */
   readonly backups: readonly Backup[];
   /** In log order within each series. */
   readonly segments: readonly Segment[];
-  /** One error message for each manifest that cannot be read. */
-  readonly problems: readonly string[];
+  readonly problems: readonly ManifestProblem[];
   /** The manifests whose snapshot is missing. */
   readonly orphans?: readonly string[];
 }
@@ -46,10 +52,10 @@ export class Catalog {
     let segments: Segment[] = [];
     for (const series of known) segments = segments.concat(await this.segments(series, isForRestore));
     for (const [series, name] of snapshots) {
-      if (known.has(series) || problems.join().includes(series)) continue;
+      if (known.has(series) || problems.some(({ file }) => parseFileName(file)?.series === series)) continue;
       // The log is archived only after a backup is complete, so this is not an interrupted upload.
       if ((await this.segments(series, isForRestore)).length > 0)
-        problems.push(`the manifest ${name}.json is missing`);
+        problems.push({ file: `${name}.json`, message: `the manifest ${name}.json is missing` });
     }
     return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems, orphans };
   }
@@ -57,7 +63,8 @@ export class Catalog {
   /** `expected` names a backup that was written. The listing is repeated if that backup is missing from it. */
   filesOf(series: string, expected?: string): Promise<SeriesFiles> {
     const doubtOf = ({ backups, problems }: SeriesFiles) =>
-      backups.some(({ name }) => name === expected) || problems.join().includes(`${expected}.json`)
+      backups.some(({ name }) => name === expected) ||
+      problems.some(({ file }) => file === `${expected}.json`)
         ? undefined
         : expected;
     return askAgain(this.store, `list ${expected}`, () => this.#read(series), { doubtOf });
@@ -120,7 +127,7 @@ export class Catalog {
     for (const file of this.#manifests.keys()) if (!files.has(file)) this.#manifests.delete(file);
     const backups: Backup[] = [];
     const leftovers: string[] = [];
-    const problems: string[] = [];
+    const problems: ManifestProblem[] = [];
     await inParallel([...files], async (file) => {
       const { name, series } = parseFileName(file) ?? {};
       if (name === undefined || series !== (onlySeries ?? series)) return;
@@ -132,7 +139,8 @@ export class Catalog {
       } catch (error) {
         // A missing manifest is not an error: retention removed it after the files were listed.
         if (!isDamage(error)) throw error;
-        if (error.kind === "damaged") problems.push(error.message);
+        if (error.kind === "damaged")
+          problems.push({ file, message: error.message, isNewerFormat: error instanceof NewerFormat });
       }
     });
     // Sorted by log index first, because a leader's clock may have been wrong.

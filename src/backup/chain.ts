@@ -24,8 +24,8 @@ export function seriesEnds(contents: Contents, orphans: readonly Backup[] = []):
   const backups = Map.groupBy([...contents.backups, ...orphans], ({ series }) => series);
   const segments = Map.groupBy(contents.segments, ({ series }) => series);
   // A series that cannot be read may be the newest, so it must not be overlooked.
-  const unreadable = [...contents.problems, ...(contents.orphans ?? [])].flatMap(
-    (text) => parseFileName(/[\w-]+\.json\b/.exec(text)?.[0] ?? "")?.series ?? [],
+  const unreadable = [...contents.problems.map(({ file }) => file), ...(contents.orphans ?? [])].flatMap(
+    (file) => parseFileName(file)?.series ?? [],
   );
   return [...new Set([...backups.keys(), ...unreadable])].sort().map((series) => {
     const own = backups.get(series) ?? [];

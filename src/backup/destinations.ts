@@ -46,7 +46,7 @@ export class Destinations {
     return {
       backups,
       spans: spansOf(contents),
-      problems,
+      problems: problems.map(({ message }) => message),
       hasEncryptedLog: segments.some((one) => one.encrypted),
     };
   }

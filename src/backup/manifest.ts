@@ -111,10 +111,13 @@ export function decodeManifest(file: string, bytes: Buffer): Backup {
   );
 }
 
+/** A later release wrote the file. A restore must not bypass it, as it may a corrupt one. */
+export class NewerFormat extends BackupError {}
+
 export function refuseNewerFormat(file: string, format: number, newest = backupFormat): void {
-  if (format <= newest) return;
-  throw new BackupError(
-    "damaged",
-    `${file} has format ${format}, written by a newer Keelson; use that version`,
-  );
+  if (format > newest)
+    throw new NewerFormat(
+      "damaged",
+      `${file} has format ${format}, written by a newer Keelson; use that version`,
+    );
 }

@@ -3,7 +3,7 @@ import type { LogIndex, Revision } from "../base/ids";
 import { formatTime } from "../base/text/time";
 import { correctionWindowMs } from "../member/clock-sync";
 import { BackupError } from "../destination/backup-error";
-import type { Contents } from "./catalog";
+import type { Contents, ManifestProblem } from "./catalog";
 import type { Backup } from "./manifest";
 import { parseFileName } from "../destination/destination";
 import { pathOf, type Segment } from "./segment";
@@ -96,10 +96,10 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   const given = [name, revision, timeMs].filter((one) => one !== undefined).length;
   if (given > 1)
     throw new BackupError("invalid", "specify only one of a backup, a revision or a point in time");
-  const problems = contents.problems.filter((line) => line.includes(name ?? series ?? ""));
+  const problems = contents.problems.filter(({ file }) => file.includes(name ?? series ?? ""));
   const backups = contents.backups.filter((backup) => backup.series === (series ?? backup.series));
   if (problems.length > 0 && (name !== undefined || backups.length === 0))
-    throw new BackupError("damaged", `${destination}: ${problems[0]}`);
+    throw new BackupError("damaged", `${destination}: ${problems[0]!.message}`);
   if (backups.length === 0)
     throw new BackupError(
       "missing",
@@ -112,7 +112,7 @@ export function planRestore(destination: string, contents: Contents, point: Rest
     const orphans = (contents.orphans ?? []).filter(
       (file) => parseFileName(file)?.series === plan.backup.series,
     );
-    const missing = orphans.map((file) => `the snapshot file for ${file} is missing`);
+    const missing = orphans.map((file) => ({ file, message: `the snapshot file for ${file} is missing` }));
     return withoutUnusable(destination, plan, [...problems, ...missing]);
   }
   if (plans.length === 0) {
@@ -161,21 +161,25 @@ function requireNewest(destination: string, plan: RestorePlan, contents: Content
  * A backup with an unreadable manifest or without a snapshot may be the newest. The plan is only good if it reaches the
  * time in that backup's name, which is rounded down to a second. What a newer release wrote is never bypassed.
  */
-function withoutUnusable(destination: string, plan: RestorePlan, problems: readonly string[]): RestorePlan {
+function withoutUnusable(
+  destination: string,
+  plan: RestorePlan,
+  problems: readonly ManifestProblem[],
+): RestorePlan {
   const { revision, time } = endOf(plan);
   const skipped: string[] = [];
-  for (const problem of problems) {
-    const { name = "", series } = parseFileName(/[\w-]+\.json\b/.exec(problem)?.[0] ?? "") ?? {};
+  for (const { file, message, isNewerFormat } of problems) {
+    const { name = "", series } = parseFileName(file) ?? {};
     const takenAtMs = Date.parse(name.replace(/^(....)(..)(..T..)(..)(..Z).*/, "$1-$2-$3:$4:$5")) + 1_000;
-    if (series !== plan.backup.series || problem.includes("newer Keelson") || takenAtMs > Date.parse(time)) {
+    if (series !== plan.backup.series || isNewerFormat || takenAtMs > Date.parse(time)) {
       const flag =
         revision === plan.backup.revision ? `--backup ${plan.backup.name}` : `--to-revision ${revision}`;
       throw new BackupError(
         "damaged",
-        `${destination}: ${problem}. The latest point that can still be restored is at ${formatPreciseTime(Date.parse(time))}: use ${flag}`,
+        `${destination}: ${message}. The latest point that can still be restored is at ${formatPreciseTime(Date.parse(time))}: use ${flag}`,
       );
     }
-    if (takenAtMs > plan.backup.takenAtMs) skipped.push(`${destination}: ${problem.split(";")[0]}`);
+    if (takenAtMs > plan.backup.takenAtMs) skipped.push(`${destination}: ${message.split(";")[0]}`);
   }
   return skipped.length === 0 ? plan : { ...plan, skipped };
 }

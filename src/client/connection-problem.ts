@@ -10,19 +10,16 @@ const unknownCaCodes: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * How long to retry a connection that fails with `problem`. A server rejects a client certificate by closing
- * the connection, as it may also do while it stops. The client's own files may be in the middle of a renewal.
+ * A problem that is permanent unless it ends within seconds. A server rejects a client certificate by closing the
+ * connection, as it may also do while it stops. The client's own files may be in the middle of a renewal.
  */
-export function retryMsFor(problem: string): number {
-  if (
-    /^(?:the server's certificate|the TLS handshake|tls: failed to verify|wrong or missing cluster secret)/.test(
-      problem,
-    )
-  )
-    return 0;
-  return /after the TLS handshake|^cannot (?:read|use) | contains (?:no PEM|an invalid) /.test(problem)
-    ? 10_000
-    : Infinity;
+export class LikelyPermanent extends Error {}
+
+/** How long to retry a connection that fails with `error`. A failed TLS handshake is not retried. */
+export function retryMsFor(error: unknown): number {
+  if (error instanceof LikelyPermanent) return 10_000;
+  const { name, code = "" } = Object(error) as NodeJS.ErrnoException;
+  return name === "CertificateError" || /^EPROTO$|^ERR_SSL_|CERT/.test(code) ? 0 : Infinity;
 }
 
 /** Explains in one sentence why a request or connection to `url` failed. */

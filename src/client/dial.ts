@@ -1,9 +1,10 @@
 /** Finds a server that answers among several endpoints. */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
-import { Connection } from "./grpc-connection";
+import { LikelyPermanent, retryMsFor } from "./connection-problem";
+import { ConnectFailed, Connection } from "./grpc-connection";
 import { isSecure, serverAddressOf } from "./server-address";
 import type { Names } from "./names";
-import type { ClientTls } from "./tls";
+import type { ClientTls, TlsOptions } from "./tls";
 
 /** If an endpoint or address has not answered within this time, the next one is dialed in parallel. */
 const headStartMs = 150;
@@ -40,15 +41,25 @@ export interface Dialed {
 export async function dial(
   endpoints: readonly string[],
   options: DialOptions,
-  failed: (endpoint: string, cause: string) => void,
+  failed: (endpoint: string, cause: string, retryMs: number) => void,
 ): Promise<Dialed | undefined> {
   const first = await openFirst(
     endpoints,
     (endpoint, signal) => open(endpoint, options, signal),
     (endpoint, error) =>
-      failed(endpoint, messageOf(error.message.startsWith("cannot connect") ? error.cause : error)),
+      error instanceof ConnectFailed
+        ? failed(endpoint, error.reason, retryMsFor(error.cause))
+        : failed(endpoint, error.message, retryMsFor(error)),
   );
   return first && { endpoint: first.candidate, connection: first.connection };
+}
+
+async function readTls(tls: ClientTls = {}): Promise<TlsOptions> {
+  try {
+    return (await import("./tls")).readClientTls(tls);
+  } catch (cause) {
+    throw new LikelyPermanent(messageOf(cause), { cause });
+  }
 }
 
 async function open(
@@ -57,7 +68,7 @@ async function open(
   signal: AbortSignal | undefined,
 ): Promise<Connection> {
   const secure = isSecure(endpoint);
-  const secured = secure ? { tls: (await import("./tls")).readClientTls(tls ?? {}) } : {};
+  const secured = secure ? { tls: await readTls(tls) } : {};
   const target = { host: "localhost", port: 0, ...serverAddressOf(endpoint), secure, ...secured };
   const options = {
     timeoutMs: dialTimeoutMs || dialTimeoutDefaultMs,
@@ -78,7 +89,7 @@ async function open(
   );
   if (first !== undefined) return first.connection;
   // A name such as localhost often has an address at which nothing listens. Any other error says more.
-  throw errors.find(({ message }) => !message.endsWith("connection refused")) ?? errors[0];
+  throw errors.find(({ cause }) => Object(cause).code !== "ECONNREFUSED") ?? errors[0];
 }
 
 /** Tries the candidates in order, each with a head start, and aborts the other attempts when one succeeds. */

@@ -1,5 +1,6 @@
 /** Opens native Bun sockets to servers. */
 import type { Socket, SocketHandler } from "bun";
+import { LikelyPermanent } from "./connection-problem";
 import type { TlsOptions } from "./tls";
 
 /** A server to connect to. */
@@ -56,7 +57,7 @@ async function secured({ host, tls = { rejectUnauthorized: true } }: Target, han
       // This is how a server rejects a client certificate. A load balancer without a backend closes earlier.
       if (isVerified && !hasReceived) {
         const message = "the connection was closed immediately after the TLS handshake";
-        handlers.error(opened, Object.assign(new Error(message), { code: "ECONNRESET" }));
+        handlers.error(opened, Object.assign(new LikelyPermanent(message), { code: "ECONNRESET" }));
       }
       void handlers.close?.(opened, error);
     },

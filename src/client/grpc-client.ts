@@ -9,7 +9,6 @@ import { methodLayouts } from "../proto/gen/etcd/layouts";
 import type { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/rpc_pb";
 import type { Move } from "../proto/gen/keelson/move_pb";
 import { encodeMessage } from "../proto/layout-codec";
-import { retryMsFor } from "./connection-problem";
 import { dial, type Dialed, type DialOptions, Unreachable } from "./dial";
 import type { Metadata } from "./http2/request-headers";
 import { Responses } from "./responses";
@@ -118,7 +117,7 @@ export class GrpcClient {
   #dialed: Dialed | undefined;
   #dialing: Promise<Dialed | undefined> | undefined;
   #token: Promise<string> | undefined;
-  readonly #problems = new Map<string, { readonly cause: string; readonly sinceMs: number }>();
+  readonly #problems = new Map<string, { readonly cause: string; readonly retryUntilMs: number }>();
   readonly #singles = new Map<string, GrpcClient>();
   #closed = false;
 
@@ -330,7 +329,7 @@ export class GrpcClient {
     const { waitsForServer = false, endpoints } = this.options;
     const mayRecover = (endpoint: string): boolean => {
       const problem = this.#problems.get(endpoint);
-      return problem === undefined || performance.now() - problem.sinceMs < retryMsFor(problem.cause);
+      return problem === undefined || performance.now() < problem.retryUntilMs;
     };
     if (dialed === undefined) return waitsForServer && endpoints.some(mayRecover);
     const hasOthers = failures + 1 < endpoints.length;
@@ -351,10 +350,10 @@ export class GrpcClient {
     if (this.#closed) return undefined;
     if (this.#dialed?.connection.isUsable) return this.#dialed;
     this.#dialed?.connection.retire();
-    const note = (endpoint: string, cause: string) => {
+    const note = (endpoint: string, cause: string, retryMs: number) => {
       if (this.#problems.get(endpoint)?.cause === cause) return;
       this.options.onProblem?.(endpoint, cause);
-      this.#problems.set(endpoint, { cause, sinceMs: performance.now() });
+      this.#problems.set(endpoint, { cause, retryUntilMs: performance.now() + retryMs });
     };
     return (this.#dialing ??= dial(this.#order, this.options, note).then((dialed) => {
       this.#dialing = undefined;

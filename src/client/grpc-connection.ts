@@ -38,6 +38,17 @@ interface QueuedCall {
   fail(reason: string): void;
 }
 
+/** `cause` is the socket's error, if there was one. */
+export class ConnectFailed extends Error {
+  constructor(
+    authority: string,
+    readonly reason: string,
+    cause: unknown,
+  ) {
+    super(`cannot connect to ${authority}: ${reason}`, { cause });
+  }
+}
+
 export class Connection {
   readonly #session: Http2ClientSession;
   readonly #authority: string;
@@ -46,6 +57,7 @@ export class Connection {
   #encoder: RequestHeaderEncoder | undefined;
   readonly #queued: QueuedCall[] = [];
   #failure: string | undefined;
+  #socketError: unknown;
   #retired = false;
   #pingTimer: ReturnType<typeof setTimeout> | undefined;
 
@@ -57,7 +69,10 @@ export class Connection {
     this.#authority = `${host.includes(":") ? `[${host}]` : host}:${port}`;
     const url = `${path === undefined ? "http" : "unix"}${secure ? "s" : ""}://${this.#authority}`;
     this.#session = new Http2ClientSession(
-      new NativeSocket(target, (error) => connectionProblem(error, url)),
+      new NativeSocket(target, (error) => {
+        if (this.#failure === undefined) this.#socketError ??= error;
+        return connectionProblem(error, url);
+      }),
       {
         budget,
         authority: this.#authority,
@@ -70,7 +85,7 @@ export class Connection {
     );
   }
 
-  /** Connects, and waits for the server's SETTINGS frame. Rejects with an Error that gives the reason. */
+  /** Connects, and waits for the server's SETTINGS frame. Rejects with {@link ConnectFailed}. */
   static async open(target: Target, options: ConnectionOptions = {}): Promise<Connection> {
     const connection = new Connection(target, options);
     const { timeoutMs = connectTimeoutMs, signal } = options;
@@ -82,7 +97,7 @@ export class Connection {
       await connection.#ready.promise;
       return connection;
     } catch (error) {
-      throw new Error(`cannot connect to ${connection.#authority}: ${messageOf(error)}`, { cause: error });
+      throw new ConnectFailed(connection.#authority, messageOf(error), connection.#socketError);
     } finally {
       clearTimeout(timeout);
       signal?.removeEventListener("abort", giveUp);

@@ -33,13 +33,18 @@ export interface ServedResponse<Body> extends RestResponse<Body> {
   readonly client: RestClient;
 }
 
-/**
- * The error texts for an unknown path, in this release and in 0.2.0. Only the text distinguishes it from a missing
- * resource, because both have the same problem type.
- */
-const unknownPathDetails = new Set<unknown>(["API path not found.", "This is no path of the API."]);
-/** The error text of 0.2.0 for a field in the request body that was added in a later release. */
-const unknownFieldDetail = /^The body at \S+: Unexpected property\.$/;
+/** A request has failed because no member can serve it at present. */
+export class NotServed extends Failure {}
+
+/** Whether the member runs a release that lacks the operation, or a field of the request. */
+function isUnknownToMember({ status, problem }: RestResponse<unknown>): boolean {
+  if (status === 405 || (status === 404 && !problem?.type)) return true;
+  const detail = String(problem?.detail);
+  // Older members use the same problem types as for a missing resource and an invalid body.
+  return status === 404
+    ? ["API path not found.", "This is no path of the API."].includes(detail)
+    : status === 400 && /^The body at \S+: Unexpected property\.$/.test(detail);
+}
 
 /** Resolves with a successful response. Otherwise throws a `Failure` that names each cause once. */
 export async function sendRequest<Body>(remote: Remote, request: RestRequest): Promise<ServedResponse<Body>> {
@@ -47,6 +52,7 @@ export async function sendRequest<Body>(remote: Remote, request: RestRequest): P
   const failures: { endpoint: string; reason: string }[] = [];
   const unsupported = `this command requires Keelson ${request.since ?? "0.3.0"} or later.`;
   let mayHaveApplied = false;
+  let isTemporary = false;
   const clients = request.client
     ? [request.client]
     : remote.options.endpoints.map((one) => remote.clientOf(one));
@@ -56,10 +62,8 @@ export async function sendRequest<Body>(remote: Remote, request: RestRequest): P
       const response = await remote.request<Body>(client, method, path, body, request);
       const { status, problem } = response;
       if (status === 204 || response.body !== undefined) return { ...response, client };
-      const isUnsupported =
-        status === 405 ||
-        (status === 404 && (!problem?.type || unknownPathDetails.has(problem.detail))) ||
-        (status === 400 && unknownFieldDetail.test(String(problem?.detail)));
+      const isUnsupported = isUnknownToMember(response);
+      isTemporary ||= status === 503 || status === 504;
       if (status === 404 && !isUnsupported && allowsMissing && !mayHaveApplied)
         return { ...response, client };
       failures.push({ endpoint, reason: isUnsupported ? unsupported : reasonOf(response, request) });
@@ -70,6 +74,7 @@ export async function sendRequest<Body>(remote: Remote, request: RestRequest): P
       if (!(error instanceof RestUnreachable)) throw error;
       const reason = error.wasAborted ? "no response within --command-timeout" : error.reason;
       failures.push({ endpoint, reason: `${reason}.` });
+      isTemporary ||= error.wasAborted || /^(?:ECONNREFUSED|ETIMEDOUT)$/.test(Object(error.cause).code);
       mayHaveApplied ||= !isReadOnly && error.mayHaveArrived;
     }
     // Repeating a POST could apply it twice.
@@ -78,7 +83,7 @@ export async function sendRequest<Body>(remote: Remote, request: RestRequest): P
   const lines = groupedByCause(failures.map(({ endpoint, reason }) => `${endpoint}: ${reason}`));
   if (mayHaveApplied)
     lines.push(`The change may have been applied${checkWith ? `; check with ${checkWith}` : ""}.`);
-  throw new Failure(1, safe(lines.join(" ")));
+  throw new (isTemporary ? NotServed : Failure)(1, safe(lines.join(" ")));
 }
 
 /** A proxy that has lost its connection to the member cannot know whether the request was applied. */

@@ -12,6 +12,8 @@ export class BackupError extends Error {
      */
     readonly kind: "invalid" | "missing" | "damaged" | "unavailable",
     message: string,
+    /** The error code of an S3 server. */
+    readonly s3Code?: string,
   ) {
     super(message);
   }

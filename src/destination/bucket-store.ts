@@ -103,9 +103,9 @@ export class BucketStore implements Store {
       const root = "CompleteMultipartUploadResult";
       await this.#client
         .call({ method: "POST", key, query, body, root, isUnderway: true })
-        .catch(async (error: Error) => {
+        .catch(async (error: BackupError) => {
           // If only the response was lost, the repeated request finds that the upload no longer exists.
-          if (!error.message.endsWith("(NoSuchUpload)")) throw error;
+          if (error.s3Code !== "NoSuchUpload") throw error;
           const doubtOf = (size: number | undefined) => (size === bytes ? undefined : "incomplete");
           if ((await askAgain(this, path, () => this.size(path), { doubtOf })) !== bytes) throw error;
         });

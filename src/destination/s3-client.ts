@@ -226,7 +226,7 @@ export class S3Client {
       code === "Timeout"
         ? `did not respond within ${formatDurationMs(this.#timeoutMs(request))}; check the network (${code})`
         : s3ProblemOf(error, server, Math.max(usualBodyBytes, request.body?.length ?? 0));
-    return new BackupError("unavailable", `${text}: ${endpoint} ${problem}`);
+    return new BackupError("unavailable", `${text}: ${endpoint} ${problem}`, code);
   }
 }
 

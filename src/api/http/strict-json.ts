@@ -64,8 +64,7 @@ function savedText(bytes: Uint8Array): string {
     return readSavedText(bytes);
   } catch (error) {
     if (!(error instanceof BadText)) throw error;
-    const [, line = "1", cause = error.message] = /^line (\d+) (.*)$/s.exec(error.message) ?? [];
-    throw new BadJson(Number(line), `the input ${cause}`);
+    throw new BadJson(error.line ?? 1, `the input ${error.problem}`);
   }
 }
 

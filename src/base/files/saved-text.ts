@@ -6,6 +6,14 @@
 /** An unreadable text file. The message is meant to be printed after the file name: "FILE: message". */
 export class BadText extends Error {
   override readonly name = "BadText";
+
+  constructor(
+    readonly problem: string,
+    readonly line?: number,
+    options?: ErrorOptions,
+  ) {
+    super(line === undefined ? problem : `line ${line} ${problem}`, options);
+  }
 }
 
 /** Decodes a text. All line ends become "\n", and a byte-order mark is removed. Throws {@link BadText}. */
@@ -21,10 +29,10 @@ export function readSavedText(bytes: Uint8Array): string {
   if (control === null) return text;
   const line = lineAt(text, control.index);
   if (control[0] === "\0") {
-    throw new BadText(`line ${line} contains zero bytes, possibly after a power failure or a full disk`);
+    throw new BadText("contains zero bytes, possibly after a power failure or a full disk", line);
   }
   const code = control[0].charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
-  throw new BadText(`line ${line} contains the control character U+${code}; remove it`);
+  throw new BadText(`contains the control character U+${code}; remove it`, line);
 }
 
 function decode(bytes: Uint8Array): string {
@@ -40,7 +48,7 @@ function decode(bytes: Uint8Array): string {
       encoding === "utf-8"
         ? "is not UTF-8, and may use a legacy encoding such as Windows-1252 (ANSI)"
         : "is not valid UTF-16, unlike the rest of the file";
-    throw new BadText(`line ${line} ${cause}; save the file as UTF-8`, { cause: error });
+    throw new BadText(`${cause}; save the file as UTF-8`, line, { cause: error });
   }
 }
 

@@ -11,13 +11,12 @@ import { secretFileVariable } from "../../config/client-endpoints";
 import { boolean } from "../../config/flag-types";
 import { inDays } from "../../config/flag-units";
 import { command } from "../framework/command-line";
-import { Failure } from "../framework/failure";
 import { flag, inGroup, wholeNumber } from "../framework/flag";
 import { printLines } from "../framework/output";
 import { writeOutFlag } from "../framework/report";
 import { Remote, remoteFlags } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { NotServed, sendRequest } from "../rest-request";
 import { stableCaBundle } from "./ca-bundle";
 import { clientName, folderPath } from "./certs";
 import { keyMode, type Output, write } from "./files";
@@ -25,8 +24,6 @@ import { keyMode, type Output, write } from "./files";
 /** The command is usually run right after the members were started. */
 const formingTimeoutMs = 30_000;
 const retryMs = 250;
-const temporaryProblem =
-  /connection refused|not serving|not received|no leader|learner|timed out|no response/;
 const daysMax = 3_650;
 const offlineWarning =
   "warning: the secret was not checked against the cluster. If a user was ever deleted or had their credentials " +
@@ -123,8 +120,7 @@ async function clientUrlsOf(remote: Remote, say: (line: string) => void): Promis
       // A member that has just started may not have published its URL yet. One that is down may never do so.
       if (!urls.includes(undefined) || attempt >= 8) return urls.filter((url) => url !== undefined);
     } catch (error) {
-      const mayPass = error instanceof Failure && temporaryProblem.test(error.message);
-      if (!mayPass || performance.now() > deadlineMs) throw error;
+      if (!(error instanceof NotServed) || performance.now() > deadlineMs) throw error;
       if (attempt === 0) say(`waiting for the cluster: ${error.message}`);
     }
     await Bun.sleep(retryMs);

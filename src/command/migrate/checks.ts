@@ -75,9 +75,7 @@ export async function checkMigration(
         rootPassword: undefined,
       }),
       requestLimit,
-      revocations: dropsRevocations
-        ? droppedRevocationsWarning(generations).replace("were not", "are not")
-        : undefined,
+      revocations: dropsRevocations ? droppedRevocationsWarning(generations, "are") : undefined,
       discards: losses.map(({ text, code }) => `${text} (--discard ${code})`).join("; ") || undefined,
     },
     refusal: refusals.find((refusal) => typeof refusal === "string"),

@@ -16,7 +16,7 @@ import { LeaseKeeper } from "./lease-keeper";
 import { markedValues, markId, type MarkKind, unfinishedMarkOf } from "./marks";
 import { type LeaseTtls, ttlsOf } from "./source";
 import { answerOf, inParallel, isTooLarge, type Store } from "./store";
-import { changedAfterChecks, type Display, superseded, type Target } from "./target";
+import { changedAfterChecks, type Display, Superseded, type Target } from "./target";
 
 /** Limits for one transaction, chosen to fit etcd's default --max-txn-ops and --max-request-bytes. */
 const txnOpsMax = 128;
@@ -90,7 +90,7 @@ export class EtcdTarget implements Target {
   }
 
   async requireCurrent(): Promise<void> {
-    if (await this.isSuperseded()) throw new Error(superseded);
+    if (await this.isSuperseded()) throw new Superseded();
   }
 
   /** etcd cannot reject its other clients, so each batch first counts the revisions. A failed call may have added one. */

@@ -15,7 +15,7 @@ import { timeout } from "./ports";
 import { missingLogin } from "./report";
 import { compactionAfter, hasSameAuth } from "./source";
 import { answerOf, callTimeoutMs, type Store } from "./store";
-import { changedAfterChecks, type Display, type SourceSnapshot, superseded, type Target } from "./target";
+import { changedAfterChecks, type Display, type SourceSnapshot, Superseded, type Target } from "./target";
 
 export interface LiveMigrationOptions {
   readonly freezesSource: boolean;
@@ -99,12 +99,12 @@ export class LiveMigration {
       return { revision: target.revision, ...counts, ...comparison, sourceFrozen: this.#isFrozen };
     } catch (error) {
       // The other run may have cut over, so the source must stay frozen. An unreachable target counts as not taken over.
-      if (messageOf(error) === superseded) throw error;
+      if (error instanceof Superseded) throw error;
       if (this.#isFrozen && !isFinishing) {
         using deadline = timeout(store.clock, quietMs);
         store.signal = deadline.signal;
         if (await target.isSuperseded().catch(() => false))
-          throw new Error(`${superseded}. The source remains frozen`, { cause: error });
+          throw new Superseded(". The source remains frozen", { cause: error });
       }
       const advice =
         error instanceof HashesDiffer

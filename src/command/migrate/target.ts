@@ -7,7 +7,12 @@ import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
 
 export const changedAfterChecks = "--to: the target was changed after it was checked; stop its clients";
-export const superseded = "another run has continued or ended this migration";
+
+export class Superseded extends Error {
+  constructor(consequence = "", options?: ErrorOptions) {
+    super(`another run has continued or ended this migration${consequence}`, options);
+  }
+}
 
 /** What a migration reads from a snapshot of the source. */
 export interface SourceSnapshot

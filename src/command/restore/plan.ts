@@ -16,6 +16,8 @@ type Row = PreviewKeysJson["rows"][number];
 
 export interface Plan {
   readonly preview: PreviewJson;
+  /** The time, revision or moment that the user specified. */
+  readonly point: string | undefined;
   /** "replace" swaps the whole store atomically. "keys" writes the keys that differ. */
   readonly mode: "replace" | "keys";
   readonly scope: Scope;
@@ -106,8 +108,7 @@ export function planLines(plan: Plan): string[] {
     plainScreen,
   );
   const namesRevision =
-    preview.origin === "history" ||
-    new RegExp(`\\brevision ${preview.holds!.revision}\\b`).test(preview.source);
+    preview.origin === "history" || preview.origin === "undo" || plan.point === preview.holds!.revision;
   const revision = namesRevision ? "" : ` (revision ${preview.holds!.revision})`;
   return [
     ...factLines([

@@ -24,7 +24,7 @@ import { bytesIn } from "../json-bytes";
 import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
 import { changesOf, compare, copyRequestOf, type Plan, planLines, undoCommand, withForecast } from "./plan";
 import { type Scope, scopeText } from "./scope";
-import { type Opening, openSource, restoreId, sourceFlags, sourceNames } from "./source";
+import { type Opening, openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
 
 const skippedExitCode = 3;
 const partialFlags = ["prefix", "only-key", "keys-only", "keep-added"];
@@ -175,6 +175,7 @@ class Session {
     const mode = isPartial ? "keys" : "replace";
     return withForecast(this.remote, this.opening, {
       preview,
+      point: pointOf(this.call.flags),
       mode,
       scope,
       deletesAdded: !keepAdded,

@@ -8,7 +8,7 @@ import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, boolean, custom } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
-import { decryptedUpload } from "../../service/restore/identities";
+import { decryptedUpload, IdentityRequired } from "../../service/restore/identities";
 import { destinationTimeoutMs, nonEmpty, seriesFlag, withQuery } from "../backup/common";
 import { identityHeaders } from "../backup/identity-header";
 import { Failure } from "../framework/failure";
@@ -70,6 +70,9 @@ export interface Opening {
   readonly preview: PreviewJson;
 }
 
+export const pointOf = ({ to, toTime, toRevision }: SourceFlags): string | undefined =>
+  to ?? toTime ?? toRevision?.toString();
+
 /** Starts to open the source. `prefix` limits how much of the retained history is read. */
 export async function openSource(
   remote: Remote,
@@ -90,7 +93,7 @@ export async function openSource(
   };
   if ((snapshot ?? undo) !== undefined) return send({ path: "/previews", body: { snapshot, before: undo } });
   const headers = identityHeaders(flags, remote, say);
-  const at = flags.to ?? flags.toTime ?? flags.toRevision?.toString();
+  const at = pointOf(flags);
   if (at !== undefined)
     return send({ path: "/previews", body: { at, prefix, destination, series }, headers });
   const name = backup?.replace(/\.db$/, "");
@@ -119,7 +122,7 @@ async function upload(remote: Remote, path: string, flags: SourceFlags): Promise
     }
     return client.upload<PreviewJson>(withQuery("/preview-uploads", { name: basename(path) }), content());
   }, progressOf(flags)).catch((error: unknown) => {
-    const advice = readError !== undefined && /identit/.test(messageOf(readError));
+    const advice = readError instanceof IdentityRequired;
     const reason =
       messageOf(readError ?? error) + (advice ? "; pass the matching private key with --identity" : "");
     throw new Failure(1, safe(`the upload failed: ${reason}`));

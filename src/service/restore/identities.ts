@@ -13,6 +13,9 @@ export function identitiesOf(text: string | undefined): Identity[] {
   }
 }
 
+/** None of the identities decrypts the upload. */
+export class IdentityRequired extends StoreError {}
+
 /** Decrypts an uploaded file while it arrives. A file that is not encrypted passes unchanged. */
 export async function* decryptedUpload(
   upload: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -31,6 +34,7 @@ export async function* decryptedUpload(
     yield* isAgeFile(start) ? decrypt(whole, identities) : whole;
   } catch (error) {
     if (!(error instanceof AgeError)) throw error;
-    throw new StoreError(GrpcCode.invalidArgument, `${name} ${error.message}`);
+    const Refusal = error.kind === "no-identity" ? IdentityRequired : StoreError;
+    throw new Refusal(GrpcCode.invalidArgument, `${name} ${error.message}`);
   }
 }

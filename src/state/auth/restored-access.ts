@@ -108,9 +108,12 @@ export function revocationsText(generations: ReadonlyMap<string, number>): strin
   return `the certificate revocations of ${listText([...generations.keys()].map(quoted))}`;
 }
 
-export function droppedRevocationsWarning(generations: ReadonlyMap<string, number>): string {
+export function droppedRevocationsWarning(
+  generations: ReadonlyMap<string, number>,
+  verb: "are" | "were" = "were",
+): string {
   return (
-    `warning: ${revocationsText(generations)} were not migrated. If the target trusts the CA of the same ` +
+    `warning: ${revocationsText(generations)} ${verb} not migrated. If the target trusts the CA of the same ` +
     "cluster secret, the revoked certificates are valid again; revoke them there, or use a new secret"
   );
 }

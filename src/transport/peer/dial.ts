@@ -77,6 +77,9 @@ function certificateProblem(error: CertificateError, isFromSecret: boolean): str
     : error.message;
 }
 
+/** The failures that callers handle specially: nothing listens, or either side has rejected a certificate. */
+type DialFailure = "absent" | "certificate";
+
 export interface DialOptions {
   readonly clock: Clock;
   readonly outgoingTls?: OutgoingTls;
@@ -101,20 +104,22 @@ export function dial(
   timeoutMs: number,
   options: DialOptions,
   connected: (socket: Socket) => void,
-  failed: (reason: string, isAbsent: boolean) => void,
+  failed: (reason: string, kind?: DialFailure) => void,
 ): () => void {
   const { gate, clock, requiresSecret = false } = options;
   if (gate === undefined) return connect(target, timeoutMs, options, connected, failed);
   const withoutSecret = (socket: Socket): void => {
     if (gate.admits(socket)) return connected(socket);
     socket.destroy();
-    failed(missingSecret, false);
+    failed(missingSecret);
   };
   const authenticate = async (socket: Socket): Promise<void> => {
     let isCanceled = false;
     let problem = closedProblem(target);
+    let kind: DialFailure | undefined = target.isSecure ? "certificate" : undefined;
     const cancelTimer = clock.after(timeoutMs, () => {
       problem = `timed out waiting for a response from ${target.authority}`;
+      kind = undefined;
       socket.destroy();
     });
     cancel = () => {
@@ -127,9 +132,10 @@ export function dial(
     cancel = () => {};
     if (outcome === "accepted" && !socket.destroyed) return connected(socket);
     socket.destroy();
-    if (outcome === "tls") failed(requiresTls, false);
-    else if (outcome !== "missing") failed(outcome === "wrong" ? wrongSecret : problem, false);
-    else if (requiresSecret || gate.isRequired()) failed(missingSecret, false);
+    if (outcome === "tls") failed(requiresTls);
+    else if (outcome === "wrong") failed(wrongSecret);
+    else if (outcome !== "missing") failed(problem, kind);
+    else if (requiresSecret || gate.isRequired()) failed(missingSecret);
     else cancel = connect(target, timeoutMs, options, withoutSecret, failed);
   };
   let cancel = connect(target, timeoutMs, options, (socket) => void authenticate(socket), failed);
@@ -141,7 +147,7 @@ function connect(
   timeoutMs: number,
   { clock, outgoingTls = systemTls, localAddress }: DialOptions,
   connected: (socket: Socket) => void,
-  failed: (reason: string, isAbsent: boolean) => void,
+  failed: (reason: string, kind?: DialFailure) => void,
 ): () => void {
   const { isFromSecret = false } = outgoingTls;
   const secure = isSecureUrl || isFromSecret;
@@ -155,7 +161,9 @@ function connect(
       : openSocket(place, localAddress).once("connect", () => ready());
   } catch (error) {
     // A certificate or key file is unusable. Report it asynchronously, like any other dial error.
-    return clock.after(0, () => failed(error instanceof Error ? error.message : String(error), false));
+    return clock.after(0, () =>
+      failed(error instanceof Error ? error.message : String(error), "certificate"),
+    );
   }
   let done = false;
   const finish = (): boolean => {
@@ -165,18 +173,19 @@ function connect(
     socket.removeAllListeners();
     return true;
   };
-  const giveUp = (reason: string, code?: string): void => {
+  const giveUp = (reason: string, code = ""): void => {
     if (!finish()) return;
     socket.on("error", () => {});
     socket.destroy();
-    failed(reason, absences.has(code));
+    const isCertificate = /CERTIFICATE|UNKNOWN_CA|KEY_USAGE/.test(code);
+    failed(reason, absences.has(code) ? "absent" : isCertificate ? "certificate" : undefined);
   };
   const cancelTimer = clock.after(timeoutMs, () => giveUp(`timed out connecting to ${authority}`));
   const reject = (reason: string): void => {
     if (!finish()) return;
     socket.on("error", () => {});
     socket.end(badCertificateNotice, () => socket.destroy());
-    failed(reason, false);
+    failed(reason, "certificate");
   };
   const ready = (): void => {
     const problem = secure ? outgoingTls.problemOf(socket as TLSSocket) : undefined;

@@ -279,8 +279,8 @@ export class Lane implements ClientReceiver {
       (socket) => {
         this.#greet(target.authority, socket);
       },
-      (reason, isAbsent) => {
-        this.#absences = isAbsent ? this.#absences + 1 : 0;
+      (reason, kind) => {
+        this.#absences = kind === "absent" ? this.#absences + 1 : 0;
         this.#failed(reason);
       },
     );

@@ -48,8 +48,8 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean | 
       session.start();
       session.request("GET", filePath, helloHeaders(identity, identity.memberId), false, receiver);
     };
-    dial(target, dialTimeoutMs, options, connected, (reason) =>
-      resolve(reason.includes("certificate") && { tlsProblem: reason }),
+    dial(target, dialTimeoutMs, options, connected, (reason, kind) =>
+      resolve(kind === "certificate" && { tlsProblem: reason }),
     );
   });
 }

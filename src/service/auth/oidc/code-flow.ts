@@ -125,12 +125,8 @@ async function redeem(
     return await client.json(url, request);
   } catch (error) {
     const mistake = pasteMistakeOf(secret);
-    if (
-      mistake === undefined ||
-      !(error instanceof ProviderError) ||
-      !/status 401|_client\)$/.test(error.message)
-    )
-      throw error;
+    if (mistake === undefined || !(error instanceof ProviderError)) throw error;
+    if (error.status !== 401 && !error.code?.endsWith("_client")) throw error;
     throw new ProviderError(`${error.message}; the client secret ${mistake}`);
   }
 }

@@ -19,10 +19,11 @@ const fileTimeoutMs = 500;
 export class ProviderError extends Error {
   override readonly name = "ProviderError";
 
-  /** `status` is the HTTP status, if the provider has responded. */
+  /** `status` is the HTTP status, if the provider has responded, and `code` its OAuth error code. */
   constructor(
     message: string,
     readonly status?: number,
+    readonly code?: string,
   ) {
     super(message);
   }
@@ -92,11 +93,13 @@ export class ProviderClient {
     const json = objectIn(text);
     if (ok && json !== undefined) return json;
     if (ok && verify !== undefined && partOf(text, 0) !== undefined) return verify(text);
-    const code = json?.["error"];
-    const suffix = typeof code === "string" && /^\w{1,60}$/.test(code) ? ` (${code})` : "";
+    const error = json?.["error"];
+    const code = typeof error === "string" && /^\w{1,60}$/.test(error) ? error : undefined;
+    const suffix = code === undefined ? "" : ` (${code})`;
     throw new ProviderError(
       `${where} returned ${ok ? "no JSON object of at most 256 KiB" : `status ${status}${suffix}`}`,
       status,
+      code,
     );
   }
 
