@@ -10,7 +10,7 @@ import { Glob } from "bun";
 import { isTestFile } from "./tools/suites";
 
 /** Files that still break the rule. */
-const unfinished: readonly string[] = [
+const unfinished = new Set<string>([
   "src/bootstrap/managed/node.ts",
   "src/command/inspect/doctor/directory.ts",
   "src/console/pages/keys/import.tsx",
@@ -23,7 +23,7 @@ const unfinished: readonly string[] = [
   "src/service/status/for-users.ts",
   "src/service/status/managed-verdict.ts",
   "src/service/status/recent-events.ts",
-];
+]);
 
 /** Texts that Keelson also writes, but cannot reword, because a format, etcd or a released API defines them. */
 const fixedTexts: readonly string[] = [
@@ -132,7 +132,7 @@ test("no code decides by matching Keelson's own English", () => {
   const found = ownEnglishMatches(
     new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")])),
   );
-  expect(found.filter((line) => !unfinished.includes(line.split(":")[0]!))).toEqual([]);
+  expect(found.filter((line) => !unfinished.has(line.split(":")[0]!))).toEqual([]);
 });
 
 test.each([

@@ -1,17 +1,12 @@
 /** The command `keelson encryption`. */
-import { printableJson } from "../base/text/printable-json";
-import type { JobJson } from "../rest/operations/maintenance";
-import { clusterFlags, nonEmpty } from "./backup/common";
+import { nonEmpty } from "./backup/common";
 import { type Command, command } from "./framework/command-line";
 import { flag } from "./framework/flag";
-import { printLines } from "./framework/output";
 import { progressOf, reportFlags } from "./framework/report";
-import { Remote } from "./inspect/remote";
+import { clusterFlags, Remote } from "./inspect/remote";
 import { safe } from "./inspect/screen";
-import { followJob } from "./rest-job";
-import { sendRequest } from "./rest-request";
-
-const checkWith = "keelson status";
+import { runJob } from "./rest-job";
+import { printResult } from "./result";
 
 const rotateCommand = command({
   summary: "replace the data keys, and wait until the old ones are gone",
@@ -26,20 +21,15 @@ const rotateCommand = command({
     ...reportFlags,
   },
   async run({ flags }) {
-    const { client, body } = await sendRequest<JobJson>(await Remote.of(flags), {
-      method: "POST",
-      path: "/maintenance/rotate-data-keys",
-      body: { member: flags.member },
-      checkWith,
-    });
-    const result = await followJob<{ members: string[] }>(client, body!.id, {
+    const request = { path: "/maintenance/rotate-data-keys", body: { member: flags.member } };
+    const result = await runJob<{ members: string[] }>(await Remote.of(flags), request, {
       what: "the rotation",
       progress: { ...progressOf(flags), unit: undefined },
       ifCanceled: "stopped waiting; the members continue to re-encrypt their data",
-      checkWith,
+      checkWith: "keelson status",
     });
     const text = `Rotated the data key on ${result.members.join(", ")}. The old data keys are removed.`;
-    printLines([flags.writeOut === "json" ? printableJson(result) : safe(text)]);
+    printResult(flags, result, safe(text));
   },
 });
 

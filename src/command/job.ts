@@ -1,22 +1,16 @@
 /** The command `keelson job`, which lists, waits for and cancels the long-running jobs of members. */
 import { countOf } from "../base/text/format";
-import { printableJson } from "../base/text/printable-json";
-import { formatTime } from "../base/text/time";
 import type { RestClient } from "../client/rest-client";
 import type { JobJson } from "../rest/operations/maintenance";
 import { type Command, command } from "./framework/command-line";
 import { Failure } from "./framework/failure";
-import { inGroup } from "./framework/flag";
-import { printLines, printPainted } from "./framework/output";
-import { reportFlags, writeOutFlag } from "./framework/report";
-import { screenFor, table } from "./framework/screen";
-import { Remote, remoteFlags } from "./inspect/remote";
+import { reportFlags } from "./framework/report";
+import { clusterFlags, Remote } from "./inspect/remote";
 import { percent, safe } from "./inspect/screen";
 import { awaitJob } from "./rest-job";
-import { sendRequest } from "./rest-request";
-import { factLines, printResult, timeOf } from "./safeguards/common";
-
-const commonFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
+import { getBody, sendRequest } from "./rest-request";
+import { factLines } from "./safeguards/common";
+import { printResult, printTable, timeOf } from "./result";
 
 const pathOf = (id: string): string => `/jobs/${encodeURIComponent(id)}`;
 
@@ -28,9 +22,9 @@ async function listJobs(remote: Remote): Promise<{ jobs: ListedJob[]; errors: st
   const lists = await Promise.all(
     remote.options.endpoints.map(async (endpoint) => {
       try {
-        const request = { method: "GET", path: "/jobs", client: remote.clientOf(endpoint) } as const;
-        const { body } = await sendRequest<{ jobs: JobJson[] }>(remote, request);
-        return body!.jobs.map((job) => ({ ...job, endpoint }));
+        const client = remote.clientOf(endpoint);
+        const { jobs } = await getBody<{ jobs: JobJson[] }>(remote, "/jobs", { client });
+        return jobs.map((job) => ({ ...job, endpoint }));
       } catch (error) {
         if (!(error instanceof Failure)) throw error;
         errors.push(error.message);
@@ -52,24 +46,21 @@ const listCommand = command({
     "Backups, snapshots, imports and maintenance tasks run as jobs. Only jobs on the members specified " +
     "in --endpoints are listed. The exit code is 1 if a member does not respond.",
   examples: ["%", "% -w json"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags, say }) {
     const { jobs, errors } = await listJobs(await Remote.of(flags));
-    if (flags.writeOut === "json") printLines([printableJson({ jobs, errors })]);
-    else if (jobs.length === 0) printLines(["No jobs found."]);
-    else {
-      const lines = table(
+    if (flags.writeOut === "json" || jobs.length === 0)
+      printResult(flags, { jobs, errors }, "No jobs found.");
+    else
+      printTable(
         [
           { head: "ID", cell: ({ id }) => safe(id) },
           { head: "KIND", cell: ({ kind }) => safe(kind) },
           { head: "STATE", cell: (job) => `${safe(job.state)} ${progressText(job)}`.trim() },
-          { head: "STARTED", optional: true, cell: ({ startedAt }) => formatTime(Date.parse(startedAt)) },
+          { head: "STARTED", optional: true, cell: ({ startedAt }) => timeOf(startedAt) },
         ],
         jobs,
-        screenFor("table"),
       );
-      printPainted(`${lines.join("\n")}\n`);
-    }
     for (const error of errors) say(error);
     return errors.length > 0 ? 1 : 0;
   },
@@ -117,7 +108,7 @@ const waitCommand = command({
     "code: 0 success, 1 the job failed, was canceled or detected corruption, 2 invalid usage, 3 some " +
     "keys were skipped.",
   examples: ["% 8e9e05c52164694d-mjn5c1x0-1"],
-  flags: { ...commonFlags, ...reportFlags },
+  flags: { ...clusterFlags, ...reportFlags },
   async run({ flags, arguments: [id] }) {
     const job = await awaitJob(await ownerOf(await Remote.of(flags), id), id, {
       logsLines: true,
@@ -145,7 +136,7 @@ const cancelCommand = command({
   usage: "<id>",
   details: "The job stops after its current step. Completed steps are not rolled back.",
   examples: ["% 8e9e05c52164694d-mjn5c1x0-1"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags, arguments: [id] }) {
     const remote = await Remote.of(flags);
     const { body } = await sendRequest<JobJson>(remote, {
@@ -154,11 +145,9 @@ const cancelCommand = command({
       client: await ownerOf(remote, id),
       checkWith: "keelson job list",
     });
-    if (flags.writeOut === "json") return printLines([printableJson(body)]);
-    const { state } = body!;
-    printLines([
-      state === "running" ? "Cancellation requested." : `The job is not running (${safe(state)}).`,
-    ]);
+    const text =
+      body!.state === "running" ? "Cancellation requested." : `The job is not running (${body!.state}).`;
+    printResult(flags, body, safe(text));
   },
 });
 

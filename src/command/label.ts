@@ -1,20 +1,17 @@
 /** The command `keelson label`, which shows, sets and removes the name and color of the cluster. */
 import { faultOfLabelName, labelColors, labelNameLengthMax } from "../base/domain/cluster-label";
-import { printableJson } from "../base/text/printable-json";
 import { BadUsage } from "../config/bad-usage";
 import { oneOf } from "../config/flag-types";
 import type { LabelJson } from "../rest/operations/label";
 import { type Command, command } from "./framework/command-line";
-import { flag, inGroup } from "./framework/flag";
-import { printLines } from "./framework/output";
-import { writeOutFlag } from "./framework/report";
-import { Remote, remoteFlags } from "./inspect/remote";
+import { flag } from "./framework/flag";
+import { clusterFlags, Remote } from "./inspect/remote";
 import { safe } from "./inspect/screen";
 import { sendRequest } from "./rest-request";
+import { printResult } from "./result";
 
 const path = "/label";
 const checkWith = "keelson label show";
-const commonFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
 
 const describe = ({ name, color }: LabelJson): string => safe(`${name} (${color})`);
 
@@ -22,12 +19,11 @@ const showCommand = command({
   summary: "show the cluster name and color",
   details: "With -w json, the output is null if no label is set.",
   examples: ["%", "% -w json"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags }) {
     const remote = await Remote.of(flags);
     const { body } = await sendRequest<LabelJson>(remote, { method: "GET", path, allowsMissing: true });
-    if (flags.writeOut === "json") return printLines([printableJson(body ?? null)]);
-    printLines([body === undefined ? "No label is set." : describe(body)]);
+    printResult(flags, body ?? null, body === undefined ? "No label is set." : describe(body));
   },
 });
 
@@ -40,7 +36,7 @@ const setCommand = command({
   examples: ["% production --color purple", "% staging"],
   flags: {
     color: flag(oneOf(...labelColors), "color in the console (default: the current color, or blue)"),
-    ...commonFlags,
+    ...clusterFlags,
   },
   async run({ flags, arguments: [name] }) {
     const fault = faultOfLabelName(name);
@@ -51,17 +47,17 @@ const setCommand = command({
       body: { name, color: flags.color },
       checkWith,
     });
-    printLines([flags.writeOut === "json" ? printableJson(body) : `Label set to ${describe(body!)}.`]);
+    printResult(flags, body, `Label set to ${describe(body!)}.`);
   },
 });
 
 const removeCommand = command({
   summary: "remove the cluster name and color",
   examples: ["%"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags }) {
     await sendRequest(await Remote.of(flags), { method: "DELETE", path, checkWith });
-    printLines([flags.writeOut === "json" ? printableJson({ removed: true }) : "Label removed."]);
+    printResult(flags, { removed: true }, "Label removed.");
   },
 });
 

@@ -6,6 +6,8 @@ import { Failure } from "./framework/failure";
 import { complain } from "./framework/output";
 import { type ProgressOptions, type Report, withProgress } from "./framework/progress";
 import { safe } from "./inspect/screen";
+import { type RestRequest, sendRequest } from "./rest-request";
+import type { Remote } from "./inspect/remote";
 
 const firstPollMs = 10;
 const pollMaxMs = 250;
@@ -69,6 +71,20 @@ export async function followJob<Result>(
   } finally {
     for (const signal of signals) process.off(signal, onSignal);
   }
+}
+
+/** Starts a job with a POST request, and follows it. */
+export async function runJob<Result>(
+  remote: Remote,
+  request: Omit<RestRequest, "method">,
+  options: JobOptions,
+): Promise<Result> {
+  const { client, body } = await sendRequest<JobJson>(remote, {
+    method: "POST",
+    checkWith: options.checkWith,
+    ...request,
+  });
+  return followJob(client, body!.id, options);
 }
 
 interface Interrupt {

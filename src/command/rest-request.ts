@@ -15,7 +15,7 @@ export interface RestRequest extends RequestExtras {
   readonly path: string;
   readonly body?: object;
   /** The command that shows whether a write with an unknown outcome was applied. */
-  readonly checkWith?: string;
+  readonly checkWith?: string | undefined;
   /** Returns status 404 for a missing resource, instead of failing. */
   readonly allowsMissing?: boolean;
   /** Appends the problem's advice to its message. Only for operations whose advice is not specific to REST. */
@@ -84,6 +84,15 @@ export async function sendRequest<Body>(remote: Remote, request: RestRequest): P
   if (mayHaveApplied)
     lines.push(`The change may have been applied${checkWith ? `; check with ${checkWith}` : ""}.`);
   throw new (isTemporary ? NotServed : Failure)(1, safe(lines.join(" ")));
+}
+
+/** Sends a GET request, and resolves with the body of the response. */
+export async function getBody<Body>(
+  remote: Remote,
+  path: string,
+  extras: Omit<RestRequest, "method" | "path" | "allowsMissing"> = {},
+): Promise<Body> {
+  return (await sendRequest<Body>(remote, { method: "GET", path, ...extras })).body!;
 }
 
 /** A proxy that has lost its connection to the member cannot know whether the request was applied. */

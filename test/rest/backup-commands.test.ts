@@ -65,7 +65,8 @@ function keelson(line: string, ...more: string[]) {
 
 async function ok(line: string, ...more: string[]): Promise<string> {
   const { code, out, error } = await keelson(line, ...more);
-  expect([code, error]).toEqual([0, ""]);
+  // On a slow machine, a job takes long enough to print its progress.
+  expect([code, error.replaceAll(/^\d+ %.*\n/gm, "")]).toEqual([0, ""]);
   return out;
 }
 

@@ -9,13 +9,12 @@ import type { AuditPageJson } from "../../rest/operations/access/audit";
 import { auditKinds, auditResults } from "../../service/audit/entry";
 import { command } from "../framework/command-line";
 import { flag, inGroup, textAs, wholeNumber } from "../framework/flag";
-import { printLines, printPainted, type Style } from "../framework/output";
-import { writeOutFlag } from "../framework/report";
-import { screenFor, table } from "../framework/screen";
+import { printLines, type Style } from "../framework/output";
 import { informalTime } from "../history-point";
-import { Remote, remoteFlags } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody } from "../rest-request";
+import { printTable, timeOf } from "../result";
 
 type Entry = AuditPageJson["entries"][number];
 
@@ -38,9 +37,7 @@ async function fetchEntries(
     const query = Object.entries({ ...filters, before }).flatMap(([name, value]) =>
       value ? [`${name}=${encodeURIComponent(value.toWellFormed())}`] : [],
     );
-    const page = (
-      await sendRequest<AuditPageJson>(remote, { method: "GET", path: `/audit?${query.join("&")}` })
-    ).body!;
+    const page = await getBody<AuditPageJson>(remote, `/audit?${query.join("&")}`);
     entries.push(...page.entries);
     for (const name of page.unreachable) unreachable.add(name);
     ({ before } = page);
@@ -53,10 +50,10 @@ function actionOf({ action, detail, error, count }: Entry): string {
   return [action, detail, ...notes.map((note) => note && `(${note})`)].filter(Boolean).join(" ");
 }
 
-function printTable(entries: readonly Entry[]): void {
-  const lines = table<Entry>(
+function printEntries(entries: readonly Entry[]): void {
+  printTable<Entry>(
     [
-      { head: "TIME", cell: (entry) => formatTime(Date.parse(entry.time)) },
+      { head: "TIME", cell: (entry) => timeOf(entry.time) },
       { head: "RESULT", cell: ({ result }) => safe(result), style: ({ result }) => styles[result] },
       {
         head: "USER",
@@ -73,9 +70,8 @@ function printTable(entries: readonly Entry[]): void {
     ],
     entries,
     // The action is the most important column, so rows are never truncated.
-    { ...screenFor("table"), columns: Infinity },
+    { isWhole: true },
   );
-  printPainted(`${lines.join("\n")}\n`);
 }
 
 export const auditCommand = command({
@@ -98,8 +94,7 @@ export const auditCommand = command({
       find: flag(textAs("text"), "show only entries that contain this text, ignoring case"),
       limit: flag(wholeNumber(1, 1_000_000), `maximum number of entries (default ${limitDefault})`),
     }),
-    ...inGroup("Connection", remoteFlags),
-    "write-out": writeOutFlag,
+    ...clusterFlags,
   },
   async run({ flags, say }) {
     const { kind, result, forUser: user, find: search, since, before, limit = limitDefault } = flags;
@@ -114,7 +109,7 @@ export const auditCommand = command({
       );
       if (bounds.length > 0) say(`showing entries ${bounds.join(" and ")}`);
       if (found.entries.length === 0) printLines(["No matching entries."]);
-      else printTable(found.entries);
+      else printEntries(found.entries);
       if (found.more) say("older entries were omitted; increase --limit to see them");
     }
     if (found.unreachable.length > 0)

@@ -3,22 +3,22 @@ import type { ListingJson } from "../../backup/json";
 import type { Verification } from "../../backup/verify";
 import { countOf } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
-import type { JobJson } from "../../rest/operations/maintenance";
 import type { Activity } from "../../service/backups/leader-calls";
 import { type Command, command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
 import { printLines } from "../framework/output";
 import { progressOf, reportFlags } from "../framework/report";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { followJob } from "../rest-job";
-import { sendRequest } from "../rest-request";
+import { runJob } from "../rest-job";
+import { getBody } from "../rest-request";
 import { identityFlags } from "../snapshot/age-files";
-import { clusterFlags, destinationTimeoutMs, factLines, seriesFlag, withQuery } from "./common";
+import { destinationTimeoutMs, factLines, seriesFlag, withQuery } from "./common";
 import { identityHeaders } from "./identity-header";
-import { printListing, shownTime } from "./listing";
+import { printListing } from "./listing";
 import { scheduleCommand } from "./schedule";
 import { statusCommand } from "./status";
+import { printResult, timeOf } from "../result";
 
 const destinationText =
   "The destination is a directory on the member or s3://bucket/prefix. The default is the first " +
@@ -29,24 +29,20 @@ const nowCommand = command({
   examples: ["%"],
   flags: { ...clusterFlags, ...reportFlags },
   async run({ flags }) {
-    const checkWith = "keelson backup list";
-    const remote = await Remote.of(flags);
-    const { client, body } = await sendRequest<JobJson>(remote, {
-      method: "POST",
-      path: "/backups",
-      checkWith,
-    });
-    const result = await followJob<{ backups: Activity[] }>(client, body!.id, {
-      what: "the backup",
-      progress: progressOf(flags),
-      ifCanceled: "stopped waiting; the leader continues the backup",
-      checkWith,
-    });
-    printLines(
-      flags.writeOut === "json"
-        ? [printableJson(result)]
-        : result.backups.map(({ destination, backup }) => safe(`Stored backup ${backup} in ${destination}.`)),
+    const result = await runJob<{ backups: Activity[] }>(
+      await Remote.of(flags),
+      { path: "/backups" },
+      {
+        what: "the backup",
+        progress: progressOf(flags),
+        ifCanceled: "stopped waiting; the leader continues the backup",
+        checkWith: "keelson backup list",
+      },
     );
+    const lines = result.backups.map(
+      ({ destination, backup }) => `Stored backup ${backup} in ${destination}.`,
+    );
+    printResult(flags, result, ...lines.map(safe));
   },
 });
 
@@ -57,12 +53,11 @@ const listCommand = command({
   examples: ["%", "% s3://backups/prod -w json"],
   flags: clusterFlags,
   async run({ arguments: [destination], flags, say }) {
-    const { body } = await sendRequest<ListingJson>(await Remote.of(flags), {
-      method: "GET",
-      path: withQuery("/backups", { destination }),
+    const path = withQuery("/backups", { destination });
+    const listing = await getBody<ListingJson>(await Remote.of(flags), path, {
       timeoutMinMs: destinationTimeoutMs,
     });
-    printListing(body!, flags.writeOut, say);
+    printListing(listing, flags.writeOut, say);
   },
 });
 
@@ -77,17 +72,14 @@ const verifyCommand = command({
   flags: { series: seriesFlag, ...identityFlags, ...clusterFlags, ...reportFlags },
   async run({ arguments: [destination], flags, say }) {
     const remote = await Remote.of(flags);
-    const { client, body } = await sendRequest<JobJson>(remote, {
-      method: "POST",
+    const request = {
       path: withQuery("/backups/verify", { destination, series: flags.series }),
       headers: identityHeaders(flags, remote, say),
       isReadOnly: true,
       timeoutMinMs: destinationTimeoutMs,
-    });
-    const result = await followJob<Verification>(client, body!.id, {
-      what: "the test restore",
-      progress: progressOf(flags),
-    });
+    };
+    const options = { what: "the test restore", progress: progressOf(flags) };
+    const result = await runJob<Verification>(remote, request, options);
     if (flags.writeOut === "json") printLines([printableJson(result)]);
     else if (result.revision !== undefined) printLines(verificationLines(result));
     if (!result.sound) throw new Failure(1, safe(result.problem ?? "the test restore failed"));
@@ -104,7 +96,7 @@ function verificationLines(result: Verification): string[] {
       ["Destination", destination],
       ["Base backup", backup],
       ["Revision", revision],
-      ["Point in time", time && shownTime(time)],
+      ["Point in time", time && timeOf(time)],
       ["Keys", keys === undefined ? undefined : countOf(keys)],
       ["Checks", compared],
     ]),

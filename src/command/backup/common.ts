@@ -1,11 +1,7 @@
 /** What the commands for backups, restores and stored snapshots share. */
-import { flag, inGroup } from "../framework/flag";
-import { writeOutFlag } from "../framework/report";
-import { remoteFlags } from "../inspect/remote";
+import { flag } from "../framework/flag";
 import { safe } from "../inspect/screen";
 import { BadValue, custom, type FlagType } from "../../config/flag-types";
-
-export const clusterFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
 
 /** For requests that wait for a backup destination, which may be slow. */
 export const destinationTimeoutMs = 120_000;

@@ -3,30 +3,26 @@ import type { ListingJson } from "../../backup/json";
 import { countOf } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
 import { formatTime } from "../../base/text/time";
-import { printLines, printPainted } from "../framework/output";
-import { screenFor, table } from "../framework/screen";
+import { printLines } from "../framework/output";
 import { bytes, safe } from "../inspect/screen";
-
-export const shownTime = (time: string): string => formatTime(Date.parse(time));
+import { printTable, timeOf } from "../result";
 
 export function printListing(listing: ListingJson, writeOut: string, say: (line: string) => void): void {
   if (writeOut === "json") return printLines([printableJson(listing)]);
   const { destination, backups, spans, problems } = listing;
   for (const problem of problems) say(safe(problem));
   if (backups.length === 0) return say(safe(`${destination} contains no backups`));
-  const rows = table(
+  printTable(
     [
       { head: "BACKUP", cell: ({ name }) => safe(name) },
       { head: "SERIES", optional: true, cell: ({ series }) => safe(series) },
-      { head: "TAKEN", cell: ({ takenAt }) => shownTime(takenAt) },
+      { head: "TAKEN", cell: ({ takenAt }) => timeOf(takenAt) },
       { head: "REVISION", right: true, cell: ({ revision }) => safe(revision) },
       { head: "SIZE", right: true, cell: (one) => bytes(Number(one.bytes)) },
     ],
     backups,
-    // Names are passed to other commands, so they are never shortened.
-    { ...screenFor("table"), columns: Infinity },
+    { isWhole: true },
   );
-  printPainted(`${rows.join("\n")}\n`);
   const byRecipients = Map.groupBy(backups, ({ recipients = [] }) => recipients.join(", "));
   const encryption = [...byRecipients].flatMap(([recipients, { length, 0: newest }]) => {
     if (recipients === "" && byRecipients.size === 1) return [];
@@ -36,7 +32,7 @@ export function printListing(listing: ListingJson, writeOut: string, say: (line:
   const ranges = spans.map(({ series, from, until, fromRevision, untilRevision }) => {
     // Rounded up, so that the time that is shown can be restored.
     const fromMs = Math.min(Math.ceil(Date.parse(from) / 1_000) * 1_000, Date.parse(until));
-    return `series ${series}: any point in time from ${formatTime(fromMs)} to ${shownTime(until)}, revisions ${fromRevision} to ${untilRevision}`;
+    return `series ${series}: any point in time from ${formatTime(fromMs)} to ${timeOf(until)}, revisions ${fromRevision} to ${untilRevision}`;
   });
   const ancestry = backups.flatMap(({ series, ancestors: [parent] = [] }) =>
     parent === undefined ? [] : [`series ${series}: started from series ${parent}`],

@@ -1,6 +1,5 @@
 /** `keelson backup schedule`: shows, sets and removes the backup schedule of a running cluster. */
 import { BadSchedule, checkSchedule, keepDefault, scheduleTexts } from "../../config/backups/schedule";
-import { printableJson } from "../../base/text/printable-json";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { BackupScheduleJson } from "../../rest/operations/backups";
@@ -8,12 +7,12 @@ import { type Command, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import { flag } from "../framework/flag";
-import { printLines } from "../framework/output";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
 import { recipientFlags, recipientsOf } from "../snapshot/age-files";
-import { clusterFlags, destinationTimeoutMs, factLines, nonEmpty, noScheduleText } from "./common";
+import { destinationTimeoutMs, factLines, nonEmpty, noScheduleText } from "./common";
+import { printResult } from "../result";
 
 const path = "/backups/schedule";
 const checkWith = "keelson backup schedule show";
@@ -31,10 +30,6 @@ export function scheduleLines(schedule: BackupScheduleJson, withDestinations = t
   ]);
 }
 
-function print(writeOut: string, schedule: BackupScheduleJson): void {
-  printLines(writeOut === "json" ? [printableJson(schedule)] : scheduleLines(schedule));
-}
-
 async function read(remote: Remote): Promise<BackupScheduleJson | undefined> {
   return (await sendRequest<BackupScheduleJson>(remote, { method: "GET", path, allowsMissing: true })).body;
 }
@@ -47,7 +42,7 @@ const showCommand = command({
   async run({ flags }) {
     const schedule = await read(await Remote.of(flags));
     if (schedule === undefined) throw new Failure(1, noScheduleText);
-    print(flags.writeOut, schedule);
+    printResult(flags, schedule, ...scheduleLines(schedule));
   },
 });
 
@@ -110,7 +105,7 @@ const setCommand = command({
       checkWith,
       timeoutMinMs: destinationTimeoutMs,
     });
-    print(flags.writeOut, body!);
+    printResult(flags, body, ...scheduleLines(body!));
   },
 });
 
@@ -132,9 +127,7 @@ const offCommand = command({
     const remote = await Remote.of(flags);
     const schedule = await read(remote);
     const report = (removed: boolean, text: string) =>
-      printLines([
-        flags.writeOut === "json" ? printableJson({ removed, schedule, dryRun: flags.dryRun }) : safe(text),
-      ]);
+      printResult(flags, { removed, schedule, dryRun: flags.dryRun }, safe(text));
     if (schedule === undefined) return report(false, "No backups are scheduled.");
     const backups = `backups to ${schedule.to.join(", ")}`;
     if (flags.dryRun === true) return report(false, `Would stop ${backups}.`);

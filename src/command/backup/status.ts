@@ -11,12 +11,12 @@ import { Failure } from "../framework/failure";
 import { flag } from "../framework/flag";
 import { paint, printLines } from "../framework/output";
 import { whileWaiting } from "../framework/progress";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { bytes, safe, span } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
-import { clusterFlags, destinationTimeoutMs, factLines, noScheduleText } from "./common";
-import { shownTime } from "./listing";
+import { getBody, sendRequest } from "../rest-request";
+import { destinationTimeoutMs, factLines, noScheduleText } from "./common";
 import { scheduleLines } from "./schedule";
+import { timeOf } from "../result";
 
 type Destination = BackupStatusJson["destinations"][number];
 
@@ -41,13 +41,11 @@ export const statusCommand = command({
     let status = known!;
     if (flags.noCheck !== true && status.schedule !== undefined && doubtOf(status) === undefined) {
       const path = "/backups/status?check=true";
-      const checking = sendRequest<BackupStatusJson>(remote, {
-        method: "GET",
-        path,
+      const checking = getBody<BackupStatusJson>(remote, path, {
         client,
         timeoutMinMs: destinationTimeoutMs,
       });
-      status = (await whileWaiting("Checking the destinations", checking)).body!;
+      status = await whileWaiting("Checking the destinations", checking);
     }
     status = withArchiveAges(status, Date.now());
     const doubt = doubtOf(status);
@@ -97,7 +95,7 @@ function doubtOf({ stale, checked, destinations }: BackupStatusJson): string | u
 function destinationLines(one: Destination, isConfirmed: boolean): string[] {
   const { newest, archivedUntil, recoveryPointAgeMs: ageMs, unencryptedBackups = 0 } = one;
   const { label, tone } = backupStateOf(one, isConfirmed);
-  const withAge = (time: string) => `${shownTime(time)} (${span(Date.now() - Date.parse(time))} ago)`;
+  const withAge = (time: string) => `${timeOf(time)} (${span(Date.now() - Date.parse(time))} ago)`;
   return [
     `${paint("bold", safe(one.destination))}: ${paint(styles[tone], label)}`,
     ...factLines([
@@ -110,7 +108,7 @@ function destinationLines(one: Destination, isConfirmed: boolean): string[] {
         newest && `${withAge(newest.takenAt)}, revision ${newest.revision}, ${bytes(Number(newest.bytes))}`,
       ],
       ["Log archived", one.unrestorable === true ? undefined : archivedUntil && withAge(archivedUntil)],
-      ["Next backup", one.running ? "in progress" : shownTime(one.dueAt)],
+      ["Next backup", one.running ? "in progress" : timeOf(one.dueAt)],
       [
         "Unencrypted",
         unencryptedBackups > 0 ? `${countOf(unencryptedBackups)} of the older backups` : undefined,

@@ -16,7 +16,7 @@ import { printLines } from "../framework/output";
 import { writeOutFlag } from "../framework/report";
 import { Remote, remoteFlags } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { NotServed, sendRequest } from "../rest-request";
+import { getBody, NotServed, sendRequest } from "../rest-request";
 import { stableCaBundle } from "./ca-bundle";
 import { clientName, folderPath } from "./certs";
 import { keyMode, type Output, write } from "./files";
@@ -112,11 +112,8 @@ async function clientUrlsOf(remote: Remote, say: (line: string) => void): Promis
   const deadlineMs = performance.now() + formingTimeoutMs;
   for (let attempt = 0; ; attempt++) {
     try {
-      const { body } = await sendRequest<{ members: { clientUrls: string[] }[] }>(remote, {
-        method: "GET",
-        path: "/members",
-      });
-      const urls = body!.members.map(({ clientUrls }) => clientUrls[0]);
+      const { members } = await getBody<{ members: { clientUrls: string[] }[] }>(remote, "/members");
+      const urls = members.map(({ clientUrls }) => clientUrls[0]);
       // A member that has just started may not have published its URL yet. One that is down may never do so.
       if (!urls.includes(undefined) || attempt >= 8) return urls.filter((url) => url !== undefined);
     } catch (error) {

@@ -17,7 +17,7 @@ import { progressOf, reportFlags } from "../framework/report";
 import { describePoint, historyPoint, revisionPath } from "../history-point";
 import { Remote, remoteFlags } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
 import { PartialFile } from "../snapshot/partial-file";
 
 const idleTimeoutMs = 60_000;
@@ -81,9 +81,7 @@ export const exportCommand = command({
     const remote = await Remote.of(flags);
     const range = `prefix=${encodeURIComponent(prefix)}${search}`;
     const point =
-      flags.at === undefined
-        ? undefined
-        : (await sendRequest<RevisionJson>(remote, { method: "GET", path: revisionPath(flags.at) })).body!;
+      flags.at === undefined ? undefined : await getBody<RevisionJson>(remote, revisionPath(flags.at));
     const at = point === undefined ? "" : `&revision=${point.revision}`;
     // Counting first selects a member that responds.
     const { body, client } = await sendRequest<{ revision: string; count: string }>(remote, {

@@ -16,10 +16,11 @@ import {
   variableOf,
 } from "../connection-flags";
 import { Failure } from "../framework/failure";
-import { flag, positiveDuration, type ValuesOf } from "../framework/flag";
+import { flag, inGroup, positiveDuration, type ValuesOf } from "../framework/flag";
 import { complain } from "../framework/output";
 import { exitCodes, formFlag } from "./conventions";
 import { milliseconds } from "./screen";
+import { writeOutFlag } from "../framework/report";
 
 /** A duration that fits a timer. */
 export const timerDuration = positiveDuration(2 ** 31 - 1);
@@ -31,6 +32,9 @@ export const remoteFlags = {
   "command-timeout": flag(timerDuration, "timeout for each request (ETCDCTL_COMMAND_TIMEOUT; default 5s)"),
   "token-file": tokenFileFlag,
 };
+
+/** The flags of a command that sends REST requests, and prints text or JSON. */
+export const clusterFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
 
 export interface Survey {
   readonly overview: OverviewJson;

@@ -9,6 +9,7 @@ import { safe } from "../inspect/screen";
 import { notManagedText } from "./client";
 import { memberCommands } from "./members";
 import { conventions, exitCodes, Session, sessionFlags, timeoutFlag } from "./session";
+import { printResult } from "../result";
 
 const flags = { timeout: timeoutFlag("15s"), ...sessionFlags };
 const stepsShown = 10;
@@ -22,7 +23,7 @@ function pauseCommand(verb: "pause" | "resume", summary: string, result: string)
     async run({ flags: given, say }) {
       using session = await Session.open(given, given.timeout, say);
       const answer = await session.retry(() => session.client.change("POST", `/managed/${verb}`), Infinity);
-      printLines([given.writeOut === "json" ? printableJson(answer) : result]);
+      printResult(given, answer, result);
     },
   });
 }

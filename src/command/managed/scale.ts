@@ -1,7 +1,6 @@
 /** The command `keelson scale`, which sets the intended size of a managed cluster. */
 import { messageOf } from "../../base/errors";
 import { plural } from "../../base/text/format";
-import { printableJson } from "../../base/text/printable-json";
 import { inPlace } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import { clusterSizeMax } from "../../member/managed/protocol";
@@ -13,6 +12,7 @@ import { printLines } from "../framework/output";
 import { safe } from "../inspect/screen";
 import { Unavailable } from "./client";
 import { conventions, exitCodes, Session, sessionFlags, timeoutFlag } from "./session";
+import { printResult } from "../result";
 
 /** With unchanged replicas, an unavailable cluster must not hold up the upgrade that may fix it. */
 const unchangedTimeoutMs = 5_000;
@@ -43,11 +43,11 @@ export const scaleCommand = command({
     const timeoutMs = Math.min(flags.timeout, isUnchanged && !wait ? unchangedTimeoutMs : Infinity);
     using session = await Session.open(flags, timeoutMs, say);
     const print = (plan: ScaleJson, state: ManagedJson, isReached: boolean): void =>
-      printLines([
-        flags.writeOut === "json"
-          ? printableJson({ ...plan, paused: state.paused, voters: state.voters, reached: isReached })
-          : safe(resultText(plan, state, isReached)),
-      ]);
+      printResult(
+        flags,
+        { ...plan, paused: state.paused, voters: state.voters, reached: isReached },
+        safe(resultText(plan, state, isReached)),
+      );
     try {
       const plan = await setSize(session, size, dryRun);
       for (const warning of plan.warnings) say(safe(`warning: ${warning}`));

@@ -2,7 +2,6 @@
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { printableJson } from "../../base/text/printable-json";
 import { limitText, type QuotaTarget, targetText } from "../../base/domain/quota";
-import { wildcardWarning } from "../../base/text/wildcard";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { QuotaJson, QuotasJson } from "../../rest/operations/quotas";
@@ -19,15 +18,15 @@ import { bytesOf } from "../framework/byte-text";
 import { type Command, command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
 import { flag, inGroup, textAs, type ValuesOf } from "../framework/flag";
-import { printLines, printPainted, type Style } from "../framework/output";
-import { writeOutFlag } from "../framework/report";
-import { screenFor, table } from "../framework/screen";
-import { Remote, remoteFlags } from "../inspect/remote";
+import { printLines, type Style } from "../framework/output";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { count, percent, safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
+import { printResult, printTable } from "../result";
+import { warnOfWildcard } from "../safeguards/common";
+import { bytesIn } from "../json-bytes";
 
 const checkWith = "keelson quota list";
-const commonFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
 const targetFlags = {
   prefix: flag(textAs("prefix"), "the key prefix that the quota applies to", {
     offer: "key",
@@ -76,13 +75,12 @@ function queryOf({ kind, name }: QuotaTarget): string {
     : `?prefix64=${Buffer.from(fromBinaryString(name)).toString("base64url")}`;
 }
 
-function nameOf({ user, prefix = "", prefix64 }: QuotaJson): string {
-  if (user !== undefined) return `user ${safe(user)}`;
-  return `prefix ${safe(prefix64 === undefined ? prefix : Buffer.from(prefix64, "base64url"))}`;
+function nameOf(quota: QuotaJson): string {
+  return quota.user === undefined ? `prefix ${safe(bytesIn(quota, "prefix"))}` : `user ${safe(quota.user)}`;
 }
 
 /** One row for each limit. A quota's name and state are in its first row. */
-function printTable(quotas: readonly QuotaJson[]): void {
+function printQuotas(quotas: readonly QuotaJson[]): void {
   const rows = quotas.flatMap((quota) => {
     const { weight } = quota.limits;
     return [
@@ -90,7 +88,7 @@ function printTable(quotas: readonly QuotaJson[]): void {
       ...(weight === undefined ? [] : [["weight", String(weight), ""]]),
     ].map(([limit = "", usage = "", used = ""], at) => ({ quota, limit, usage, used, isFirst: at === 0 }));
   });
-  const lines = table(
+  printTable(
     [
       { head: "QUOTA", cell: ({ quota }) => nameOf(quota) },
       { head: "LIMIT", cell: ({ limit }) => limit },
@@ -110,9 +108,7 @@ function printTable(quotas: readonly QuotaJson[]): void {
       },
     ],
     rows,
-    screenFor("table"),
   );
-  printPainted(`${lines.join("\n")}\n`);
 }
 
 const setCommand = command({
@@ -125,7 +121,7 @@ const setCommand = command({
     "% --for-user alice --requests-per-second 200",
     "% --for-user alice --watches none --warn-only",
   ],
-  flags: { ...targetFlags, ...limitFlags, ...commonFlags },
+  flags: { ...targetFlags, ...limitFlags, ...clusterFlags },
   async run({ flags, say }) {
     const target = readTarget(flags);
     const input: QuotaInput = Object.fromEntries(quotaFields.map((field) => [field, flags[field]]));
@@ -142,11 +138,10 @@ const setCommand = command({
     });
     if (flags.writeOut === "json") return printLines([printableJson(body)]);
     const quota = body!;
-    printTable([quota]);
+    printQuotas([quota]);
     if (quota.limits.warnOnly !== true && limitUsages(quota).some(({ ratio }) => ratio > 1))
       say("usage already exceeds the limit: writes that increase it will be rejected; no data was deleted");
-    const warning = wildcardWarning(flags.prefix ?? "");
-    if (warning !== undefined) say(warning);
+    warnOfWildcard(flags.prefix ?? "", say);
   },
 });
 
@@ -154,13 +149,13 @@ const listCommand = command({
   summary: "show the quotas and their usage",
   details: `OVER LIMIT counts the requests that exceeded a limit since the members started. ${exitCodes}`,
   examples: ["%", "% -w json"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags, say }) {
     const remote = await Remote.of(flags);
-    const list = (await sendRequest<QuotasJson>(remote, { method: "GET", path: "/quotas" })).body!;
+    const list = await getBody<QuotasJson>(remote, "/quotas");
     if (flags.writeOut === "json") return printLines([printableJson(list)]);
     if (list.quotas.length === 0) printLines(["No quotas."]);
-    else printTable(list.quotas);
+    else printQuotas(list.quotas);
     if (list.unreachable.length > 0)
       say(
         safe(
@@ -174,7 +169,7 @@ const removeCommand = command({
   summary: "remove a quota with all its limits",
   details: "Exit code: 0 success, 1 failure or quota not found, 2 invalid usage.",
   examples: ["% --prefix /registry/events/", "% --for-user alice"],
-  flags: { ...targetFlags, ...commonFlags },
+  flags: { ...targetFlags, ...clusterFlags },
   async run({ flags }) {
     const target = readTarget(flags);
     const { status } = await sendRequest(await Remote.of(flags), {
@@ -184,11 +179,7 @@ const removeCommand = command({
       allowsMissing: true,
     });
     if (status === 404) throw new Failure(1, `${targetText(target)} has no quota; see keelson quota list`);
-    printLines([
-      flags.writeOut === "json"
-        ? printableJson({ removed: true })
-        : `Removed the quota on ${targetText(target)}.`,
-    ]);
+    printResult(flags, { removed: true }, `Removed the quota on ${targetText(target)}.`);
   },
 });
 

@@ -1,24 +1,19 @@
 /** `keelson restore --list` and `--confirm`, for completed restores of the whole store. */
 import { printableJson } from "../../base/text/printable-json";
 import type { RestoreJson } from "../../rest/operations/restore";
-import { shownTime } from "../backup/listing";
 import { confirm, type confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import type { ValuesOf } from "../framework/flag";
-import { printLines, printPainted } from "../framework/output";
-import { screenFor, table } from "../framework/screen";
+import { printLines } from "../framework/output";
 import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
+import { printResult, printTable, timeOf } from "../result";
 
 export const listCommandText = "keelson restore --list";
 
 async function readRestores(remote: Remote): Promise<RestoreJson[]> {
-  const { body } = await sendRequest<{ restores: RestoreJson[] }>(remote, {
-    method: "GET",
-    path: "/restores",
-  });
-  return body!.restores;
+  return (await getBody<{ restores: RestoreJson[] }>(remote, "/restores")).restores;
 }
 
 export async function findRestore(remote: Remote, id: string): Promise<RestoreJson> {
@@ -31,17 +26,16 @@ export async function listRestores(remote: Remote, writeOut: string): Promise<vo
   const restores = await readRestores(remote);
   if (writeOut === "json") return printLines([printableJson({ restores })]);
   if (restores.length === 0) return printLines(["No restores of the whole store."]);
-  const lines = table(
+  printTable(
     [
       { head: "ID", cell: ({ id }) => safe(id) },
-      { head: "RESTORED", cell: ({ restoredAt }) => shownTime(restoredAt) },
+      { head: "RESTORED", cell: ({ restoredAt }) => timeOf(restoredAt) },
       { head: "PREVIOUS STATE", cell: ({ confirmed }) => (confirmed ? "Discarded" : "Retained") },
       { head: "SOURCE", cell: ({ source }) => safe(source) },
     ],
     restores,
-    { ...screenFor("table"), columns: Infinity },
+    { isWhole: true },
   );
-  printPainted(`${lines.join("\n")}\n`);
 }
 
 export async function discardPreviousState(
@@ -51,9 +45,7 @@ export async function discardPreviousState(
 ): Promise<void> {
   const found = await findRestore(remote, id);
   const report = (restore: RestoreJson, text: string) =>
-    printLines([
-      flags.writeOut === "json" ? printableJson({ ...restore, dryRun: flags.dryRun }) : safe(text),
-    ]);
+    printResult(flags, { ...restore, dryRun: flags.dryRun }, safe(text));
   const previous = `the previous state of restore ${id} (revision ${found.revisionBefore})`;
   if (found.confirmed) return report(found, `Already discarded ${previous}.`);
   if (flags.dryRun === true) return report(found, `Would discard ${previous}.`);

@@ -6,7 +6,7 @@ import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { plainScreen, table } from "../framework/screen";
 import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { newerKeysLines, type Scope, scopeText } from "./scope";
 import type { Opening } from "./source";
@@ -41,16 +41,10 @@ export async function compare(
   rowsMax: number,
 ): Promise<Pick<Plan, "revision" | "counts" | "rows">> {
   const query = kind === "key" ? { limit: "1" } : { limit: String(rowsMax), differing: "true" };
-  const { body } = await sendRequest<PreviewKeysJson>(remote, {
-    method: "GET",
-    path: withQuery(`/previews/${preview.id}/keys`, {
-      ...query,
-      prefix64: name.toString("base64url") || undefined,
-    }),
-    client,
-    timeoutMinMs: destinationTimeoutMs,
-  });
-  const { revision, counts, rows } = body!;
+  const prefix64 = name.toString("base64url") || undefined;
+  const path = withQuery(`/previews/${preview.id}/keys`, { ...query, prefix64 });
+  const extras = { client, timeoutMinMs: destinationTimeoutMs };
+  const { revision, counts, rows } = await getBody<PreviewKeysJson>(remote, path, extras);
   if (kind === "prefix") return { revision, counts, rows };
   // A key sorts before all other keys that start with it.
   const own = rows.find((row) => name.equals(bytesIn(row, "key")));

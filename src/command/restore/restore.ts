@@ -5,21 +5,20 @@ import { printableJson } from "../../base/text/printable-json";
 import { RestUnreachable } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
-import type { JobJson } from "../../rest/operations/maintenance";
 import type { PreviewJson } from "../../rest/operations/restore";
 import type { Copied } from "../../service/restore/copy-back";
 import { withoutLeaseWarning } from "../../service/restore/revert";
-import { clusterFlags, destinationTimeoutMs, nonEmpty } from "../backup/common";
+import { destinationTimeoutMs, nonEmpty } from "../backup/common";
 import { type CallWith, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import { flag, inGroup, wholeNumber } from "../framework/flag";
 import { complain, printBytes, printLines } from "../framework/output";
 import { progressOf, reportFlags } from "../framework/report";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { followJob, type JobOptions } from "../rest-job";
-import { sendRequest } from "../rest-request";
+import { followJob, type JobOptions, runJob } from "../rest-job";
+import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
 import { changesOf, compare, copyRequestOf, type Plan, planLines, undoCommand, withForecast } from "./plan";
@@ -155,9 +154,9 @@ class Session {
 
   async #opened(): Promise<PreviewJson> {
     const { client, preview } = this.opening;
-    await this.#follow(preview.job, { what: "reading the source", ifIncomplete: "nothing was changed" });
-    const path = `/previews/${preview.id}`;
-    return (await sendRequest<PreviewJson>(this.remote, { method: "GET", path, client })).body!;
+    const options = { what: "reading the source", ifIncomplete: "nothing was changed" };
+    await followJob(client, preview.job, this.#withProgress(options));
+    return getBody(this.remote, `/previews/${preview.id}`, { client });
   }
 
   async #plan(preview: PreviewJson, withUsers: boolean): Promise<Plan> {
@@ -247,23 +246,17 @@ class Session {
     ]);
   }
 
-  async #start<Result>(action: "copy" | "restore", body: object, options: JobOptions): Promise<Result> {
+  #start<Result>(action: "copy" | "restore", body: object, options: JobOptions): Promise<Result> {
     const { client, preview } = this.opening;
-    const started = await sendRequest<JobJson>(this.remote, {
-      method: "POST",
-      path: `/previews/${preview.id}/${action}`,
-      body,
-      client,
-      timeoutMinMs: destinationTimeoutMs,
-      ...(options.checkWith !== undefined && { checkWith: options.checkWith }),
-    });
-    return this.#follow(started.body!.id, options);
+    const path = `/previews/${preview.id}/${action}`;
+    const request = { path, body, client, timeoutMinMs: destinationTimeoutMs };
+    return runJob(this.remote, request, this.#withProgress(options));
   }
 
-  #follow<Result>(job: string, options: JobOptions): Promise<Result> {
+  #withProgress(options: JobOptions): JobOptions {
     // The jobs count in different units, so no rate is shown.
     const { unit: _, ...progress } = progressOf(this.call.flags);
-    return followJob(this.opening.client, job, { ...options, progress });
+    return { ...options, progress };
   }
 
   #report(plan: Plan, result: object | undefined, lines: readonly string[]): void {

@@ -13,12 +13,13 @@ import { flag, textAs, wholeNumber } from "../framework/flag";
 import { isTerminal, print, printBytes, printLines } from "../framework/output";
 import { reportFlags } from "../framework/report";
 import { describePoint, historyPoint, revisionPath } from "../history-point";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { bytes, safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { restoreCommand, restoreFlags } from "../restore/restore";
-import { base64Of, commonFlags, factLines, printResult, printTable, timeOf, warnOfWildcard } from "./common";
+import { base64Of, factLines, warnOfWildcard } from "./common";
+import { printResult, printTable, timeOf } from "../result";
 
 const checkWith = "keelson moment list";
 const pageKeys = 1_000;
@@ -37,12 +38,8 @@ function pathOf(name: string): string {
   return `/moments/${encodeURIComponent(name)}`;
 }
 
-async function get<Body>(remote: Remote, path: string): Promise<Body> {
-  return (await sendRequest<Body>(remote, { method: "GET", path })).body!;
-}
-
 async function find(remote: Remote, name: string): Promise<MomentJson> {
-  const moment = (await get<MomentsJson>(remote, "/moments")).moments.find((one) => one.name === name);
+  const moment = (await getBody<MomentsJson>(remote, "/moments")).moments.find((one) => one.name === name);
   if (moment !== undefined) return moment;
   throw new Failure(1, `moment "${safe(name)}" not found; it may have expired (see ${checkWith})`);
 }
@@ -58,13 +55,13 @@ const createCommand = command({
     at: flag(historyPoint, "the revision, time or moment to name (default now)"),
     prefix: flag(textAs("prefix"), "retain only the keys with this prefix", { offer: "key" }),
     until: flag(expiry, `${untilHelp} (default 7d)`),
-    ...commonFlags,
+    ...clusterFlags,
   },
   async run({ flags, arguments: [name], say }) {
     const { at, prefix = "", until } = flags;
     const path = pathOf(name);
     const remote = await Remote.of(flags);
-    const point = at === undefined ? undefined : await get<RevisionJson>(remote, revisionPath(at));
+    const point = at === undefined ? undefined : await getBody<RevisionJson>(remote, revisionPath(at));
     const body = { revision: point?.revision, prefix64: base64Of(prefix), until };
     const moment = (await sendRequest<MomentJson>(remote, { method: "PUT", path, body, checkWith })).body!;
     const where = safe(describePoint(point ?? { revision: moment.revision, compacted: false }));
@@ -81,9 +78,9 @@ const listCommand = command({
   summary: "list the moments",
   details: "RETAINED is the size of the compacted versions that the member stores for the moment.",
   examples: ["%", "% -w json"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags }) {
-    const list = await get<MomentsJson>(await Remote.of(flags), "/moments");
+    const list = await getBody<MomentsJson>(await Remote.of(flags), "/moments");
     if (flags.writeOut === "json" || list.moments.length === 0)
       return printResult(flags, list, "No moments. Create one with keelson moment create <name>.");
     printTable(
@@ -111,7 +108,7 @@ async function listKeys(remote: Remote, path: string, prefix: string | undefined
   const query = new URLSearchParams({ keysOnly: "true", ...(prefix && { prefix64: base64Of(prefix) }) });
   for (;;) {
     query.set("limit", String(Math.min(pageKeys, limit - keys.length)));
-    const page = await get<MomentKeysJson>(remote, `${path}/keys?${query}`);
+    const page = await getBody<MomentKeysJson>(remote, `${path}/keys?${query}`);
     keys.push(...page.keys);
     if (page.cursor === undefined || keys.length >= limit) return { keys, more: page.more };
     query.set("cursor", page.cursor);
@@ -128,7 +125,7 @@ const showCommand = command({
     limit: flag(wholeNumber(0, Number.MAX_SAFE_INTEGER), "maximum number of keys; 0 means no limit", {
       fallback: "100",
     }),
-    ...commonFlags,
+    ...clusterFlags,
   },
   async run({ flags, arguments: [name, key], say }) {
     const path = pathOf(name);
@@ -138,7 +135,7 @@ const showCommand = command({
     const remote = await Remote.of(flags);
     const moment = await find(remote, name);
     if (key !== undefined) {
-      const [kv] = (await get<MomentKeysJson>(remote, `${path}/keys?key64=${base64Of(key)}`)).keys;
+      const [kv] = (await getBody<MomentKeysJson>(remote, `${path}/keys?key64=${base64Of(key)}`)).keys;
       if (kv === undefined)
         throw new Failure(1, `key "${safe(bytesOf(key))}" not found in moment "${safe(name)}"`);
       if (flags.writeOut === "json") return printResult(flags, kv);
@@ -177,7 +174,7 @@ const extendCommand = command({
     "Prompts for confirmation if the new expiry time is earlier than the current expiry time. Requires " +
     "the root role.",
   examples: ["% before-deploy --until 30d", "% before-deploy --until 2099-01-02"],
-  flags: { until: flag(expiry, untilHelp, { isRequired: true }), ...confirmFlags, ...commonFlags },
+  flags: { until: flag(expiry, untilHelp, { isRequired: true }), ...confirmFlags, ...clusterFlags },
   async run({ flags, arguments: [name], say }) {
     const path = `${pathOf(name)}/until`;
     const { until } = flags;
@@ -206,12 +203,12 @@ const deleteCommand = command({
   usage: "<name>",
   details: "Requires the root role.",
   examples: ["% before-deploy", "% before-deploy --yes"],
-  flags: { ...confirmFlags, ...commonFlags },
+  flags: { ...confirmFlags, ...clusterFlags },
   async run({ flags, arguments: [name], say }) {
     const path = pathOf(name);
     const remote = await Remote.of(flags);
     const moment = await find(remote, name);
-    const { compacted } = await get<RevisionJson>(remote, revisionPath(moment.revision));
+    const { compacted } = await getBody<RevisionJson>(remote, revisionPath(moment.revision));
     const revision = `Revision ${safe(moment.revision)}`;
     const effect = compacted
       ? `${revision} has been compacted and will no longer be readable. Deleting the moment frees ${bytes(Number(moment.keptBytes))}.`
@@ -243,7 +240,7 @@ const momentRestoreCommand = command({
     },
     limit: restoreFlags.limit,
     ...confirmFlags,
-    ...commonFlags,
+    ...clusterFlags,
     ...reportFlags,
   },
   run(call) {

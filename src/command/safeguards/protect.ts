@@ -4,11 +4,12 @@ import type { ProtectedPrefixesJson } from "../../rest/operations/protection";
 import { bytesOf } from "../framework/byte-text";
 import { type Command, command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { count, safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
-import { base64Of, commonFlags, printResult, printTable, warnOfWildcard } from "./common";
+import { base64Of, warnOfWildcard } from "./common";
+import { printResult, printTable } from "../result";
 
 const checkWith = "keelson protect list";
 
@@ -27,7 +28,7 @@ const addCommand = command({
     "expiry are not affected.",
   offers: ["key"],
   examples: ["% /registry/"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags, arguments: [prefix], say }) {
     const path = pathOf(prefix);
     await sendRequest(await Remote.of(flags), { method: "PUT", path, checkWith });
@@ -39,11 +40,10 @@ const addCommand = command({
 const listCommand = command({
   summary: "list the protected prefixes",
   examples: ["%", "% -w json"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags }) {
     const remote = await Remote.of(flags);
-    const list = (await sendRequest<ProtectedPrefixesJson>(remote, { method: "GET", path: "/protected" }))
-      .body!;
+    const list = await getBody<ProtectedPrefixesJson>(remote, "/protected");
     if (flags.writeOut === "json" || list.prefixes.length === 0)
       return printResult(flags, list, "No protected prefixes. Add one with keelson protect add <prefix>.");
     printTable(
@@ -61,7 +61,7 @@ const removeCommand = command({
   usage: "<prefix>",
   offers: ["key"],
   examples: ["% /registry/"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags, arguments: [prefix] }) {
     const request = { method: "DELETE", path: pathOf(prefix), checkWith, allowsMissing: true } as const;
     const { status } = await sendRequest(await Remote.of(flags), request);

@@ -8,11 +8,12 @@ import { type Command, command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
 import { flag, wholeNumber } from "../framework/flag";
 import { readRest } from "../framework/input";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { safe, span } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
-import { base64Of, commonFlags, printResult, printTable, timeOf } from "./common";
+import { base64Of } from "./common";
+import { printResult, printTable, timeOf } from "../result";
 
 /** The server's limit. Importing it would load the service. */
 const secondsMax = 86_400;
@@ -24,9 +25,7 @@ const leaseId = custom("lease", (text) => {
   throw new BadValue(`"${text}" is not a lease ID of up to 16 hexadecimal digits`);
 });
 
-async function listPending(remote: Remote): Promise<RollbacksJson> {
-  return (await sendRequest<RollbacksJson>(remote, { method: "GET", path: "/rollbacks" })).body!;
-}
+const listPending = (remote: Remote): Promise<RollbacksJson> => getBody(remote, "/rollbacks");
 
 const putCommand = command({
   summary: "write a key, and roll it back unless the change is confirmed",
@@ -47,7 +46,7 @@ const putCommand = command({
       wholeNumber(0, Number.MAX_SAFE_INTEGER),
       "write only if the key has this mod revision; 0 means that the key must not exist",
     ),
-    ...commonFlags,
+    ...clusterFlags,
   },
   async run({ flags, arguments: [key, value] }) {
     if (key === "") throw new BadUsage("the key must not be empty");
@@ -78,7 +77,7 @@ const putCommand = command({
 const listCommand = command({
   summary: "list the pending rollbacks of the keys that you can read",
   examples: ["%", "% -w json"],
-  flags: commonFlags,
+  flags: clusterFlags,
   async run({ flags }) {
     const list = await listPending(await Remote.of(flags));
     if (flags.writeOut === "json" || list.rollbacks.length === 0)
@@ -112,7 +111,7 @@ function endCommand(how: "keep" | "roll-back", summary: string): Command {
     examples: ["% routes/default", "% --revision 812"],
     flags: {
       revision: flag(wholeNumber(1, Number.MAX_SAFE_INTEGER), "the revision of the change"),
-      ...commonFlags,
+      ...clusterFlags,
     },
     async run({ flags, arguments: [key] }) {
       if ((key === undefined) === (flags.revision === undefined))

@@ -10,19 +10,19 @@ import { complain, printLines } from "../framework/output";
 import { whileWaiting } from "../framework/progress";
 import type { Column } from "../framework/screen";
 import { historyPoint } from "../history-point";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { bytes, count, percent, safe, span } from "../inspect/screen";
 import { followJob } from "../rest-job";
-import { sendRequest } from "../rest-request";
+import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
-import { base64Of, commonFlags, factLines, printResult, printTable, timeOf } from "./common";
+import { base64Of, factLines } from "./common";
+import { printResult, printTable, timeOf } from "../result";
 
 /** The member scans its key index in the background, which takes a while in a large store. */
 const scanTimeoutMs = 120_000;
 
-async function scan<Body>(remote: Remote, path: string): Promise<Body> {
-  const response = sendRequest<Body>(remote, { method: "GET", path, timeoutMinMs: scanTimeoutMs });
-  return (await whileWaiting("Calculating", response)).body!;
+function scan<Body>(remote: Remote, path: string): Promise<Body> {
+  return whileWaiting("Calculating", getBody<Body>(remote, path, { timeoutMinMs: scanTimeoutMs }));
 }
 
 /** Members of release 0.2.0 do not report the database. */
@@ -129,7 +129,7 @@ const compactCommand = command({
     "Removes older versions and deleted keys on all members. Current values are not affected. This cannot be " +
     "undone, so the command shows a preview and prompts for confirmation.",
   examples: ['% "1 hour ago"', "% now --dry-run", "% 7d --yes"],
-  flags: { ...confirmFlags, ...commonFlags },
+  flags: { ...confirmFlags, ...clusterFlags },
   async run({ flags, line, arguments: [point] }) {
     if (line.given("prefix") !== undefined)
       throw new BadUsage("--prefix cannot be used with compact, because compaction applies to all keys");
@@ -167,7 +167,7 @@ export const spaceCommand: Command = command({
     prefix: flag(textAs("prefix"), "show only the keys with this prefix (cannot be used with compact)", {
       offer: "key",
     }),
-    ...commonFlags,
+    ...clusterFlags,
   },
   commands: { compact: compactCommand },
   async run({ flags }) {

@@ -14,7 +14,6 @@ import { failedVerification, verifyPlan } from "../../backup/verify";
 import { noKeys, throwawayKeys } from "../../base/crypto/data-keys";
 import { formatTime, parseTimeMs } from "../../base/text/time";
 import { BadValue, custom, type FlagType } from "../../config/flag-types";
-import { clusterFlags } from "../backup/common";
 import { printListing } from "../backup/listing";
 import { type Call, command } from "../framework/command-line";
 import { flag, inGroup, textAs, type ValuesOf } from "../framework/flag";
@@ -32,6 +31,7 @@ import { makeDataDirectory, type NewMember, warnIfUnencrypted, warnOfLostRevocat
 import { s3Flags, s3SettingsOf } from "./s3-flags";
 import { listStored } from "./stored";
 import { workFolderIn } from "./verify";
+import { clusterFlags } from "../inspect/remote";
 
 function pointType(placeholder: string, parse: (text: string) => number): FlagType<number> {
   return custom(placeholder, (text) => {

@@ -16,7 +16,6 @@ import {
   tokenFileFlag,
   variableOf,
 } from "../connection-flags";
-import { clusterFlags } from "../backup/common";
 import { type Command, command } from "../framework/command-line";
 import { directory, flag, textAs, type ValuesOf } from "../framework/flag";
 import { withProgress } from "../framework/progress";
@@ -40,6 +39,7 @@ import { save } from "./save";
 import { isSetAside, restoreSetAside } from "./set-aside";
 import { deleteCommand, downloadCommand, takeCommand, verifyStored } from "./stored";
 import { verify } from "./verify";
+import { clusterFlags } from "../inspect/remote";
 
 const saveFlags = {
   ...reportFlags,

@@ -1,24 +1,23 @@
 /** The subcommands of `keelson snapshot` for the snapshots that members store in their data directories. */
 import { printableJson } from "../../base/text/printable-json";
-import type { JobJson, SnapshotJson } from "../../rest/operations/maintenance";
+import type { SnapshotJson } from "../../rest/operations/maintenance";
 import { isSnapshotName, type SnapshotVerdict } from "../../service/snapshots/snapshot-info";
 import { BadUsage } from "../../config/bad-usage";
-import { clusterFlags, nonEmpty } from "../backup/common";
-import { shownTime } from "../backup/listing";
+import { nonEmpty } from "../backup/common";
 import { command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import { flag, type ValuesOf } from "../framework/flag";
-import { printLines, printPainted } from "../framework/output";
+import { printLines } from "../framework/output";
 import { withProgress } from "../framework/progress";
 import { printFacts, progressOf, type ReportFlags, reportFlags } from "../framework/report";
-import { screenFor, table } from "../framework/screen";
-import { Remote } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 import { bytes, safe } from "../inspect/screen";
-import { followJob } from "../rest-job";
+import { runJob } from "../rest-job";
 import { sendRequest } from "../rest-request";
 import { recipientFlags, recipientsOf } from "./age-files";
 import { downloadSnapshot, requireNewFile } from "./save";
+import { printResult, printTable, timeOf } from "../result";
 
 type StoredFlags = ValuesOf<typeof clusterFlags> & ReportFlags;
 
@@ -46,19 +45,14 @@ export const takeCommand = command({
     ...reportFlags,
   },
   async run({ flags }) {
-    const { client, body } = await sendRequest<JobJson>(await Remote.of(flags), {
-      method: "POST",
-      path: "/snapshots",
-      body: { member: flags.member },
-      checkWith,
-    });
+    const request = { path: "/snapshots", body: { member: flags.member } };
     const options = { what: "the snapshot", progress: progressOf(flags), checkWith };
-    const taken = await followJob<SnapshotJson>(client, body!.id, options);
-    printLines([
-      flags.writeOut === "json"
-        ? printableJson(taken)
-        : safe(`Stored snapshot ${taken.name} (revision ${taken.revision}, ${bytes(Number(taken.bytes))}).`),
-    ]);
+    const taken = await runJob<SnapshotJson>(await Remote.of(flags), request, options);
+    printResult(
+      flags,
+      taken,
+      safe(`Stored snapshot ${taken.name} (revision ${taken.revision}, ${bytes(Number(taken.bytes))}).`),
+    );
   },
 });
 
@@ -77,28 +71,27 @@ export async function listStored(flags: StoredFlags, say: (line: string) => void
     "/members?serializable=true",
   );
   const nameOf = (id: string) => safe(named.body?.members.find((one) => one.id === id)?.name || id);
-  const lines = table(
-    [
-      { head: "SNAPSHOT", cell: ({ name }) => safe(name) },
-      { head: "MEMBER", cell: ({ member }) => nameOf(member) },
-      { head: "TAKEN", cell: ({ takenAt }) => shownTime(takenAt) },
-      { head: "REVISION", right: true, cell: ({ revision }) => safe(revision) },
-      { head: "SIZE", right: true, cell: (one) => bytes(Number(one.bytes)) },
-    ],
-    snapshots,
-    { ...screenFor("table"), columns: Infinity },
-  );
-  printPainted(snapshots.length === 0 ? "No stored snapshots.\n" : `${lines.join("\n")}\n`);
+  if (snapshots.length === 0) printLines(["No stored snapshots."]);
+  else
+    printTable(
+      [
+        { head: "SNAPSHOT", cell: ({ name }) => safe(name) },
+        { head: "MEMBER", cell: ({ member }) => nameOf(member) },
+        { head: "TAKEN", cell: ({ takenAt }) => timeOf(takenAt) },
+        { head: "REVISION", right: true, cell: ({ revision }) => safe(revision) },
+        { head: "SIZE", right: true, cell: (one) => bytes(Number(one.bytes)) },
+      ],
+      snapshots,
+      { isWhole: true },
+    );
   if (silent.length > 0)
     say(`warning: snapshots on unreachable members are not listed: ${silent.map(nameOf).join(", ")}`);
 }
 
 export async function verifyStored(name: string, flags: StoredFlags): Promise<void> {
-  const path = `${pathOf(name)}/verify`;
-  const request = { method: "POST", path, isReadOnly: true, timeoutMinMs } as const;
-  const { client, body } = await sendRequest<JobJson>(await Remote.of(flags), request);
+  const request = { path: `${pathOf(name)}/verify`, isReadOnly: true, timeoutMinMs };
   const options = { what: "the verification", progress: progressOf(flags) };
-  const verdict = await followJob<SnapshotVerdict>(client, body!.id, options);
+  const verdict = await runJob<SnapshotVerdict>(await Remote.of(flags), request, options);
   if (flags.writeOut === "json") printLines([printableJson(verdict)]);
   else if (verdict.sound) printLines([`Snapshot ${name} is intact.`]);
   if (!verdict.sound) throw new Failure(1, safe(`snapshot ${name} is damaged: ${verdict.problem}`));
@@ -133,9 +126,9 @@ export const deleteCommand = command({
     const path = pathOf(name);
     const remote = await Remote.of(flags);
     const { body } = await sendRequest<SnapshotJson>(remote, { method: "GET", path, timeoutMinMs });
-    const snapshot = safe(`snapshot ${name} (${shownTime(body!.takenAt)}, ${bytes(Number(body!.bytes))})`);
+    const snapshot = safe(`snapshot ${name} (${timeOf(body!.takenAt)}, ${bytes(Number(body!.bytes))})`);
     const report = (deleted: boolean, text: string) =>
-      printLines([flags.writeOut === "json" ? printableJson({ name, deleted, dryRun: flags.dryRun }) : text]);
+      printResult(flags, { name, deleted, dryRun: flags.dryRun }, text);
     if (flags.dryRun === true) return report(false, `Would delete ${snapshot}.`);
     await confirm(flags, `Delete ${snapshot}?`);
     await sendRequest(remote, { method: "DELETE", path, checkWith, timeoutMinMs });

@@ -15,7 +15,7 @@ import { isTerminal, printPainted } from "../../framework/output";
 import { screenFor, table } from "../../framework/screen";
 import { safe } from "../screen";
 import { nameOf } from "../members";
-import { sendRequest } from "../../rest-request";
+import { getBody } from "../../rest-request";
 import { informalTime } from "../../history-point";
 import { formatTime } from "../../../base/text/time";
 import { metricLines } from "./metrics";
@@ -103,8 +103,7 @@ export const topCommand = command({
       for (const [name, value] of Object.entries({ window: flags.window, member, since, before }))
         if (value !== undefined)
           query.set(name, typeof value === "number" ? new Date(value).toISOString() : value);
-      const series = (await sendRequest<SeriesJson>(remote, { method: "GET", path: `/series?${query}` }))
-        .body!;
+      const series = await getBody<SeriesJson>(remote, `/series?${query}`);
       if (hasRange && form !== "json")
         say(
           `showing metrics from ${formatTime(Date.parse(series.start))} to ${formatTime(Math.min(before ?? Infinity, Date.now()))}`,
