@@ -54,6 +54,12 @@ interface AnswerDescription {
   readonly headers?: Readonly<Record<string, HeaderDescription>>;
 }
 
+/** Describes a response with a JSON body. */
+export const jsonAnswer = (description: string, schema: TSchema): AnswerDescription => ({
+  description,
+  content: [{ kind: "json", schema }],
+});
+
 /**
  * Refers to a value in the JSON response to an earlier example. `operation` is the id of that example's operation, and
  * `at` is the path to the value.

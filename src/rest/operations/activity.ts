@@ -6,8 +6,8 @@ import { errorCauses } from "../../service/status/activity/error-causes";
 import type { Subject } from "../../service/status/activity/report";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
-import { operation, type Operation } from "../operation";
-import { bytesProperties, HexId, named } from "../schemas";
+import { jsonAnswer, operation, type Operation } from "../operation";
+import { bytesProperties, HexId, named, optionalBoolean } from "../schemas";
 import { windowParameter } from "../times";
 import { memberIdOf, memberParameter } from "./member-parameter";
 
@@ -24,11 +24,7 @@ const subject = {
 };
 const RowShape = named("ActivityRow", {
   ...subject,
-  oneByOne: Type.Optional(
-    Type.Boolean({
-      description: "Only in `loads`. True if the requests are for single keys rather than ranges.",
-    }),
-  ),
+  oneByOne: optionalBoolean("Only in `loads`. True if the requests are for single keys rather than ranges."),
   requests: Type.Number(),
   samples: figure(
     "Number of sampled requests. If this is less than `requests`, the other values are estimates.",
@@ -233,9 +229,7 @@ export const getActivity: Operation = operation({
     window: windowParameter("Time window, ending now. Default: 5m."),
     member: memberParameter("Name or ID of the member to report on. Default: all members."),
   },
-  answers: {
-    200: { description: "The activity statistics.", content: [{ kind: "json", schema: ActivityShape }] },
-  },
+  answers: { 200: jsonAnswer("The activity statistics.", ActivityShape) },
   problems: ["bad-parameter", "member-not-found"],
   examples: [{ summary: "Last minute", target: "/activity?window=1m", status: 200 }],
   async handle(request, services) {

@@ -6,18 +6,15 @@ import { ChangeShape, ObjectShape } from "../../service/setup/section";
 import { readSetup, SetupShape } from "../../service/setup/setup";
 import { json } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
-import { operation } from "../operation";
-import { named } from "../schemas";
+import { jsonAnswer, operation } from "../operation";
+import { named, optionalBoolean } from "../schemas";
 
 const RequestShape = named("ApplyRequest", {
   setup: SetupShape,
-  dryRun: Type.Optional(Type.Boolean({ description: "Report the changes without applying them." })),
-  prune: Type.Optional(
-    Type.Boolean({
-      description:
-        "Delete objects that are not listed in their section of the setup. Omitted sections are not " +
-        "affected, and root is never deleted.",
-    }),
+  dryRun: optionalBoolean("Report the changes without applying them."),
+  prune: optionalBoolean(
+    "Delete objects that are not listed in their section of the setup. Omitted sections are not " +
+      "affected, and root is never deleted.",
   ),
 });
 const ResultShape = named("ApplyResult", {
@@ -39,12 +36,7 @@ export const applySetup = operation({
   rules: { permission: "root", learner: "refuse" },
   write: "local",
   body: { kind: "json", schema: RequestShape },
-  answers: {
-    200: {
-      description: "The applied changes, or the planned changes of a dry run.",
-      content: [{ kind: "json", schema: ResultShape }],
-    },
-  },
+  answers: { 200: jsonAnswer("The applied changes, or the planned changes of a dry run.", ResultShape) },
   problems: ["conflict"],
   examples: [
     {

@@ -9,15 +9,13 @@ import { type DestinationStatus, verifyJobKind } from "../../service/backups/bac
 import type { ApiServices } from "../../service/services";
 import { json } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
-import { operation, type Operation, type RestRequest } from "../operation";
+import { jsonAnswer, operation, type Operation, type RestRequest } from "../operation";
 import { decimal, flag, textParameter, word } from "../parameters";
-import { Decimal, HexId, named, Time } from "../schemas";
+import { Decimal, HexId, named, optionalBoolean, optionalText, Time } from "../schemas";
 import { logTimeOf, logTimeParameter } from "../times";
 import { accepted, acceptedAnswer } from "./maintenance";
 import { identitiesIn, identityHeader } from "./identity-header";
 import { opening, openingAnswer } from "./restore";
-
-const optionalText = (description: string) => Type.Optional(Type.String({ description }));
 
 const optionalRecipients = (description: string) => Type.Optional(Type.Array(Type.String(), { description }));
 
@@ -45,12 +43,8 @@ const StatusShape = named("BackupStatus", {
     description:
       "True if, at any destination, the newest successful backup is too old or cannot be restored.",
   }),
-  stale: Type.Optional(
-    Type.Boolean({ description: "True if the leader did not respond, so the status may be out of date." }),
-  ),
-  checked: Type.Optional(
-    Type.Boolean({ description: "Present only if `check` is set. False if the check did not complete." }),
-  ),
+  stale: optionalBoolean("True if the leader did not respond, so the status may be out of date."),
+  checked: optionalBoolean("Present only if `check` is set. False if the check did not complete."),
   destinations: Type.Array(
     named("BackupDestination", {
       destination: Type.String(),
@@ -65,17 +59,11 @@ const StatusShape = named("BackupStatus", {
       recoveryPointAgeMsMax: Type.Optional(
         Type.Integer({ description: "The age above which the destination is overdue." }),
       ),
-      unconfirmed: Type.Optional(
-        Type.Boolean({
-          description: "True if the member cannot tell yet whether the destination is up to date.",
-        }),
+      unconfirmed: optionalBoolean(
+        "True if the member cannot tell yet whether the destination is up to date.",
       ),
-      unrestorable: Type.Optional(
-        Type.Boolean({ description: "True if the newest backup is missing, damaged or unreachable." }),
-      ),
-      failing: Type.Optional(
-        Type.Boolean({ description: "True if backups, archiving or checks are failing." }),
-      ),
+      unrestorable: optionalBoolean("True if the newest backup is missing, damaged or unreachable."),
+      failing: optionalBoolean("True if backups, archiving or checks are failing."),
       running: Type.Boolean(),
       dueAt: Time,
       newest: Type.Optional(
@@ -184,10 +172,7 @@ function noSchedule(kind: "not-found" | "conflict"): never {
 }
 
 const shared = { tag: "maintenance", rules: rulesOf(Maintenance.method.snapshot) } as const;
-const scheduleAnswer = {
-  description: "The schedule.",
-  content: [{ kind: "json", schema: ScheduleShape }],
-} as const;
+const scheduleAnswer = jsonAnswer("The schedule.", ScheduleShape);
 const after = ["setBackupSchedule"];
 const exampleFolder = "/tmp/keelson-backups";
 const destinationParameter = textParameter(
@@ -221,12 +206,7 @@ export const backupOperations: readonly Operation[] = [
     query: {
       check: flag("Check each destination now. Otherwise the result of the last periodic check is returned."),
     },
-    answers: {
-      200: {
-        description: "The status of each destination.",
-        content: [{ kind: "json", schema: StatusShape }],
-      },
-    },
+    answers: { 200: jsonAnswer("The status of each destination.", StatusShape) },
     problems: ["bad-parameter"],
     examples: [{ summary: "Backup status", target: "/backups/status", status: 200 }],
     async handle(request, { backups }) {
@@ -251,7 +231,7 @@ export const backupOperations: readonly Operation[] = [
     summary: "List the backups at a destination",
     write: "no",
     query: { destination: destinationParameter },
-    answers: { 200: { description: "Newest first.", content: [{ kind: "json", schema: ListShape }] } },
+    answers: { 200: jsonAnswer("Newest first.", ListShape) },
     problems: ["bad-parameter", "bad-request", "not-found"],
     examples: [{ summary: "Backups", target: "/backups", status: 200, after }],
     async handle(request, { backups }) {
@@ -411,9 +391,7 @@ export const backupOperations: readonly Operation[] = [
     summary: "Stop scheduled backups",
     description: "Existing backups are retained.",
     write: "local",
-    answers: {
-      200: { description: "No backups are scheduled.", content: [{ kind: "json", schema: StatusShape }] },
-    },
+    answers: { 200: jsonAnswer("No backups are scheduled.", StatusShape) },
     problems: ["conflict"],
     examples: [{ summary: "Remove the schedule", target: "/backups/schedule", status: 200 }],
     async handle(request, { backups }) {

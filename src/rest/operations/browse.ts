@@ -15,10 +15,10 @@ import { byteField } from "../../api/http/byte-fields";
 import { keyValueJson } from "../../api/http/key-json";
 import { Problem } from "../../api/http/problem";
 import { type Cursor, decodeCursor, encodeCursor } from "../cursor";
-import { operation, type Operation, type RestRequest } from "../operation";
+import { jsonAnswer, operation, type Operation, type RestRequest } from "../operation";
 import { choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { rangeParameters } from "../ranges";
-import { bytesProperties, Decimal, HexId, Key, named, oneOf } from "../schemas";
+import { bytesProperties, Decimal, HexId, Key, named, oneOf, optionalText } from "../schemas";
 import { pointParameter, readPointParameter, revisionOf } from "../times";
 
 const rowsDefault = 100;
@@ -38,7 +38,7 @@ const listQuery = {
 } as const;
 const pageEnd = {
   more: Type.Boolean({ description: "True if more pages follow." }),
-  cursor: Type.Optional(Type.String({ description: "The cursor for the next page." })),
+  cursor: optionalText("The cursor for the next page."),
 };
 const read = { method: "GET", tag: "lists", rules: rulesOf(KV.method.range), write: "no" } as const;
 
@@ -137,28 +137,23 @@ const listLevel = operation({
     }),
   },
   answers: {
-    200: {
-      description: "The prefixes and keys, each sorted by name.",
-      content: [
-        {
-          kind: "json",
-          schema: named("KeyLevel", {
-            revision: Decimal,
-            prefixes: Type.Array(
-              named("KeyPrefix", {
-                ...bytesProperties("prefix", "The prefix"),
-                count: Decimal,
-                exact: Type.Boolean({
-                  description: "False if `count` is a lower bound, which can occur at past revisions.",
-                }),
-              }),
-            ),
-            keys: Type.Array(KeySummary),
-            ...pageEnd,
+    200: jsonAnswer(
+      "The prefixes and keys, each sorted by name.",
+      named("KeyLevel", {
+        revision: Decimal,
+        prefixes: Type.Array(
+          named("KeyPrefix", {
+            ...bytesProperties("prefix", "The prefix"),
+            count: Decimal,
+            exact: Type.Boolean({
+              description: "False if `count` is a lower bound, which can occur at past revisions.",
+            }),
           }),
-        },
-      ],
-    },
+        ),
+        keys: Type.Array(KeySummary),
+        ...pageEnd,
+      }),
+    ),
   },
   problems: ["bad-parameter", "compacted"],
   examples: [{ summary: "List the top level", target: "/keys/level", status: 200 }],
@@ -212,20 +207,15 @@ const searchKeys = operation({
     order: choice(["asc", "desc"], "The order for `sort`. Default: asc."),
   },
   answers: {
-    200: {
-      description: "One page of matches, and the total number of matches.",
-      content: [
-        {
-          kind: "json",
-          schema: named("KeyMatches", {
-            revision: Decimal,
-            count: Decimal,
-            keys: Type.Array(KeySummary),
-            ...pageEnd,
-          }),
-        },
-      ],
-    },
+    200: jsonAnswer(
+      "One page of matches, and the total number of matches.",
+      named("KeyMatches", {
+        revision: Decimal,
+        count: Decimal,
+        keys: Type.Array(KeySummary),
+        ...pageEnd,
+      }),
+    ),
   },
   problems: ["bad-parameter", "compacted"],
   examples: [
@@ -291,30 +281,25 @@ const compareKeys = operation({
     keysOnly: flag("Omit `before` and `after`."),
   },
   answers: {
-    200: {
-      description: "One page of differences, and the totals for the whole prefix.",
-      content: [
-        {
-          kind: "json",
-          schema: named("KeyDifferences", {
-            from: Decimal,
-            to: Decimal,
-            added: Decimal,
-            changed: Decimal,
-            deleted: Decimal,
-            changes: Type.Array(
-              named("KeyDifference", {
-                type: oneOf(["added", "changed", "deleted"]),
-                ...bytesProperties("key", "The key"),
-                before: Type.Optional(Key),
-                after: Type.Optional(Key),
-              }),
-            ),
-            ...pageEnd,
+    200: jsonAnswer(
+      "One page of differences, and the totals for the whole prefix.",
+      named("KeyDifferences", {
+        from: Decimal,
+        to: Decimal,
+        added: Decimal,
+        changed: Decimal,
+        deleted: Decimal,
+        changes: Type.Array(
+          named("KeyDifference", {
+            type: oneOf(["added", "changed", "deleted"]),
+            ...bytesProperties("key", "The key"),
+            before: Type.Optional(Key),
+            after: Type.Optional(Key),
           }),
-        },
-      ],
-    },
+        ),
+        ...pageEnd,
+      }),
+    ),
   },
   problems: ["bad-parameter", "compacted", "conflict"],
   examples: [

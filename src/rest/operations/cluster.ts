@@ -21,7 +21,7 @@ import type { PlannedChange } from "../../service/status/overview";
 import { keelsonVersion } from "../../base/version";
 import { type Answer, json } from "../../api/http/answer";
 import { hex16 } from "../../base/ids";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { choice, flag } from "../parameters";
 import { Decimal, HexId, named } from "../schemas";
 import { memberIdOf, memberParameter } from "./member-parameter";
@@ -75,10 +75,10 @@ const id = memberParameter();
 const dryRun = flag("Preview the effect on the quorum and any expected problems, without making changes.");
 const PeerUrls = Type.Array(Type.String({ minLength: 1, maxLength: 2_048 }), { minItems: 1, maxItems: 16 });
 
-const previewAnswer = {
-  description: "The member list after the change, or a preview if dryRun is set.",
-  content: [{ kind: "json" as const, schema: Type.Union([MemberList, MembershipPreview]) }],
-};
+const previewAnswer = jsonAnswer(
+  "The member list after the change, or a preview if dryRun is set.",
+  Type.Union([MemberList, MembershipPreview]),
+);
 
 function memberJson({ ID, name, peerURLs, clientURLs, isLearner }: Member, leader: bigint): object {
   return {
@@ -103,6 +103,15 @@ async function previewed({ overview }: ApiServices, change: PlannedChange): Prom
 export const firstMember = { given: { id: { operation: "listMembers", at: ["members", 0, "id"] } } } as const;
 const membershipProblems = ["bad-parameter", "member-not-found", "conflict"] as const;
 
+const ofMemberChange = {
+  tag: "cluster",
+  write: "local",
+  pathParameters: { id },
+  worksWithoutQuorum: { dryRunIn: "query" },
+  query: { dryRun },
+  problems: membershipProblems,
+} as const;
+
 export const clusterOperations: readonly Operation[] = [
   operation({
     id: "getStatus",
@@ -113,31 +122,26 @@ export const clusterOperations: readonly Operation[] = [
     rules: rulesOf(Maintenance.method.status),
     write: "no",
     answers: {
-      200: {
-        description: "The status of the responding member. Does not require a quorum.",
-        content: [
-          {
-            kind: "json",
-            schema: named("Status", {
-              clusterId: HexId,
-              memberId: HexId,
-              leader: Type.Union([HexId, Type.Null()]),
-              version: Type.String(),
-              etcdVersion: Type.String(),
-              term: Decimal,
-              revision: Decimal,
-              compactedRevision: Type.Union([Decimal, Type.Null()]),
-              raftIndex: Decimal,
-              appliedIndex: Decimal,
-              learner: Type.Boolean(),
-              databaseBytes: Decimal,
-              databaseBytesInUse: Decimal,
-              quotaBytes: Type.Union([Decimal, Type.Null()]),
-              errors: Type.Array(Type.String()),
-            }),
-          },
-        ],
-      },
+      200: jsonAnswer(
+        "The status of the responding member. Does not require a quorum.",
+        named("Status", {
+          clusterId: HexId,
+          memberId: HexId,
+          leader: Type.Union([HexId, Type.Null()]),
+          version: Type.String(),
+          etcdVersion: Type.String(),
+          term: Decimal,
+          revision: Decimal,
+          compactedRevision: Type.Union([Decimal, Type.Null()]),
+          raftIndex: Decimal,
+          appliedIndex: Decimal,
+          learner: Type.Boolean(),
+          databaseBytes: Decimal,
+          databaseBytesInUse: Decimal,
+          quotaBytes: Type.Union([Decimal, Type.Null()]),
+          errors: Type.Array(Type.String()),
+        }),
+      ),
     },
     problems: [],
     examples: [{ summary: "Get the status", target: "/status", status: 200 }],
@@ -172,7 +176,7 @@ export const clusterOperations: readonly Operation[] = [
     rules: { permission: "user", learner: "serializable" },
     write: "no",
     query: { serializable: flag("Read from this member's local state, which may be slightly stale.") },
-    answers: { 200: { description: "The member list.", content: [{ kind: "json", schema: MemberList }] } },
+    answers: { 200: jsonAnswer("The member list.", MemberList) },
     problems: ["bad-parameter"],
     examples: [{ summary: "List all members", target: "/members", status: 200 }],
     async handle(request, services) {
@@ -201,16 +205,11 @@ export const clusterOperations: readonly Operation[] = [
       schema: named("NewMember", { peerUrls: PeerUrls, learner: Type.Optional(Type.Boolean()) }),
     },
     answers: {
-      200: {
-        description: "A preview, if dryRun is set.",
-        content: [{ kind: "json", schema: MembershipPreview }],
-      },
-      201: {
-        description: "The member was added and can now be started.",
-        content: [
-          { kind: "json", schema: named("AddedMember", { id: HexId, members: Type.Array(MemberShape) }) },
-        ],
-      },
+      200: jsonAnswer("A preview, if dryRun is set.", MembershipPreview),
+      201: jsonAnswer(
+        "The member was added and can now be started.",
+        named("AddedMember", { id: HexId, members: Type.Array(MemberShape) }),
+      ),
     },
     problems: membershipProblems,
     examples: [
@@ -235,19 +234,14 @@ export const clusterOperations: readonly Operation[] = [
     },
   }),
   operation({
+    ...ofMemberChange,
     id: "updateMember",
     method: "PUT",
     path: "/members/{id}",
-    tag: "cluster",
     summary: "Change a member's peer URLs",
     rules: rulesOf(Cluster.method.memberUpdate),
-    write: "local",
-    pathParameters: { id },
-    worksWithoutQuorum: { dryRunIn: "query" },
-    query: { dryRun },
     body: { kind: "json", schema: named("MemberAddresses", { peerUrls: PeerUrls }) },
     answers: { 200: previewAnswer },
-    problems: membershipProblems,
     examples: [
       {
         summary: "Preview a new peer URL",
@@ -275,21 +269,16 @@ export const clusterOperations: readonly Operation[] = [
     },
   }),
   operation({
+    ...ofMemberChange,
     id: "removeMember",
     method: "DELETE",
     path: "/members/{id}",
-    tag: "cluster",
     summary: "Remove a member",
     description:
       "Removal is permanent, and the member ID is never reused. If the request may be retried, specify " +
       "the member by ID, because a replacement member can have the same name.",
     rules: rulesOf(Cluster.method.memberRemove),
-    write: "local",
-    pathParameters: { id },
-    worksWithoutQuorum: { dryRunIn: "query" },
-    query: { dryRun },
     answers: { 200: previewAnswer },
-    problems: membershipProblems,
     examples: [
       {
         summary: "Preview a removal",
@@ -305,18 +294,13 @@ export const clusterOperations: readonly Operation[] = [
     },
   }),
   operation({
+    ...ofMemberChange,
     id: "promoteMember",
     method: "POST",
     path: "/members/{id}/promote",
-    tag: "cluster",
     summary: "Promote a learner",
     rules: rulesOf(Cluster.method.memberPromote),
-    write: "local",
-    pathParameters: { id },
-    worksWithoutQuorum: { dryRunIn: "query" },
-    query: { dryRun },
     answers: { 200: previewAnswer },
-    problems: membershipProblems,
     examples: [
       {
         summary: "Preview a promotion",
@@ -332,26 +316,19 @@ export const clusterOperations: readonly Operation[] = [
     },
   }),
   operation({
+    ...ofMemberChange,
     id: "moveLeader",
     method: "POST",
     path: "/members/{id}/lead",
-    tag: "cluster",
     summary: "Transfer leadership",
     description: "Transfers leadership to the specified member. The request can be sent to any member.",
     rules: rulesOf(Maintenance.method.moveLeader),
-    write: "local",
-    pathParameters: { id },
-    worksWithoutQuorum: { dryRunIn: "query" },
-    query: { dryRun },
     answers: {
-      200: {
-        description: "The new leader, or a preview if dryRun is set.",
-        content: [
-          { kind: "json", schema: Type.Union([named("Leader", { leader: HexId }), MembershipPreview]) },
-        ],
-      },
+      200: jsonAnswer(
+        "The new leader, or a preview if dryRun is set.",
+        Type.Union([named("Leader", { leader: HexId }), MembershipPreview]),
+      ),
     },
-    problems: membershipProblems,
     examples: [
       {
         summary: "Preview a transfer",
@@ -380,12 +357,7 @@ export const clusterOperations: readonly Operation[] = [
     summary: "List active alarms",
     rules: rulesOf(Maintenance.method.alarm),
     write: "no",
-    answers: {
-      200: {
-        description: "The active alarms.",
-        content: [{ kind: "json", schema: AlarmList }],
-      },
-    },
+    answers: { 200: jsonAnswer("The active alarms.", AlarmList) },
     problems: [],
     examples: [{ summary: "List all alarms", target: "/alarms", status: 200 }],
     handle: (request, services) => alarms(services, Action.GET, AlarmType.NONE, 0n, request.call()),
@@ -406,12 +378,7 @@ export const clusterOperations: readonly Operation[] = [
         "Name or ID of the member for which to disarm the alarm. Default: all members.",
       ),
     },
-    answers: {
-      200: {
-        description: "The alarms that were disarmed.",
-        content: [{ kind: "json", schema: AlarmList }],
-      },
-    },
+    answers: { 200: jsonAnswer("The alarms that were disarmed.", AlarmList) },
     problems: ["bad-parameter", "member-not-found"],
     examples: [{ summary: "Disarm NOSPACE after freeing up space", target: "/alarms/nospace", status: 200 }],
     handle: (request, services) =>

@@ -8,7 +8,7 @@ import { byteField } from "../../api/http/byte-fields";
 import { keyValueJson, metadataJson } from "../../api/http/key-json";
 import { operation, type Operation, type Read, type RestRequest, type TailParameter } from "../operation";
 import { decimal, flag, integer } from "../parameters";
-import { changeProperties, Decimal, named } from "../schemas";
+import { changeProperties, Decimal, named, optionalText } from "../schemas";
 import type { ApiServices } from "../../service/services";
 import { timeText } from "../times";
 import { codedKey, plainKey } from "./kv";
@@ -24,9 +24,7 @@ const query = {
 
 const WriterShape = named("Writer", {
   user: Type.String({ description: "Empty if authentication was disabled." }),
-  subject: Type.Optional(
-    Type.String({ description: "Who acted as the user, if an identity provider authenticated the client." }),
-  ),
+  subject: optionalText("Who acted as the user, if an identity provider authenticated the client."),
   address: Type.String({
     description: 'The IP address of the client, or "unix". Empty for internal writes.',
   }),

@@ -25,10 +25,17 @@ import { byteField } from "../../api/http/byte-fields";
 import { listSlots } from "../../transport/http/list-slots";
 import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
-import { operation, type Operation, rawOperation, type Read, type RestRequest } from "../operation";
+import {
+  jsonAnswer,
+  operation,
+  type Operation,
+  rawOperation,
+  type Read,
+  type RestRequest,
+} from "../operation";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { rangeOf, rangeParameters } from "../ranges";
-import { Decimal, named, oneOf } from "../schemas";
+import { Decimal, named, oneOf, optionalText } from "../schemas";
 import { readPointParameter, revisionOf } from "../times";
 import { searchDescription, searchOf } from "./browse";
 import { KeyList, KeyListLine } from "./keys";
@@ -40,7 +47,6 @@ const importPool = new SharedPool("jobs", 4);
 const importers: string[] = [];
 
 const count = (description: string) => Type.Integer({ description });
-const optionalText = (description: string) => Type.Optional(Type.String({ description }));
 
 const ImportedKeyShape = named("ImportedKey", {
   key: optionalText("The key, if it is valid UTF-8."),
@@ -216,10 +222,7 @@ export const importExportOperations: readonly Operation[] = [
       streamed: true,
     },
     answers: {
-      200: {
-        description: "The request was a dry run, or there is nothing to write.",
-        content: [{ kind: "json", schema: ImportShape }],
-      },
+      200: jsonAnswer("The request was a dry run, or there is nothing to write.", ImportShape),
       202: {
         description: "The import has started.",
         headers: { Location: { description: "The URL of the job." } },

@@ -22,7 +22,7 @@ import { type Answer, type BodyWriter, json, jsonHeaders, jsonText } from "../..
 import type { PlainCall } from "../../api/plain-call";
 import { type Cursor, decodeCursor, encodeCursor } from "../cursor";
 import { keyValueJson, metadataJson } from "../../api/http/key-json";
-import { operation, type Operation, type Read, type RestRequest } from "../operation";
+import { jsonAnswer, operation, type Operation, type Read, type RestRequest } from "../operation";
 import { confirmHeader } from "./protection";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { Problem } from "../../api/http/problem";
@@ -30,7 +30,7 @@ import { listSlots } from "../../transport/http/list-slots";
 import { pacer } from "../../api/pacer";
 import { PullStream } from "../../api/pull-stream";
 import { type KeyRangeBounds, rangeOf, rangeParameters } from "../ranges";
-import { Decimal, Key, named } from "../schemas";
+import { Decimal, Key, named, optionalText } from "../schemas";
 import type { ApiServices } from "../../service/services";
 import { revisionOf, readPointParameter } from "../times";
 import { DeleteResult } from "./kv";
@@ -86,7 +86,7 @@ const pageEnd = {
   revision: Decimal,
   count: Decimal,
   more: Type.Boolean({ description: "True if more pages follow." }),
-  cursor: Type.Optional(Type.String({ description: "The cursor for the next page." })),
+  cursor: optionalText("The cursor for the next page."),
 };
 export const KeyList = named("KeyList", { keys: Type.Array(Key), ...pageEnd });
 export const KeyListLine = Type.Union([Key, named("KeyListEnd", { end: Type.Literal(true), ...pageEnd })]);
@@ -424,12 +424,7 @@ export const keysOperations: readonly Operation[] = [
     write: "replicated",
     query: deleteQuery,
     headers: confirmHeader,
-    answers: {
-      200: {
-        description: "The keys were deleted.",
-        content: [{ kind: "json", schema: DeleteResult }],
-      },
-    },
+    answers: { 200: jsonAnswer("The keys were deleted.", DeleteResult) },
     problems: ["bad-parameter", "protected", "corrupt"],
     examples: [{ summary: "Delete all keys with a prefix", target: "/keys?prefix=folder/", status: 200 }],
     async handle(request, { kv }) {

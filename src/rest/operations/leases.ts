@@ -24,7 +24,7 @@ import { json, jsonHeaders, jsonText } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { pacer } from "../../api/pacer";
 import { hex16, int64Max } from "../../base/ids";
-import { operation, type Operation, type RestRequest } from "../operation";
+import { jsonAnswer, operation, type Operation, type RestRequest } from "../operation";
 import { leaseSorts } from "../../service/browse/lease-browser";
 import { searchOf } from "./browse";
 import { choice, flag, idOf, integer, textParameter } from "../parameters";
@@ -194,19 +194,14 @@ export const leaseOperations: readonly Operation[] = [
       order: choice(["asc", "desc"], "The sort order. Default: asc."),
     },
     answers: {
-      200: {
-        description: "The leases.",
-        content: [
-          {
-            kind: "json",
-            schema: named("LeaseList", {
-              leases: Type.Array(LeaseShape),
-              count: Decimal,
-              more: Type.Boolean(),
-            }),
-          },
-        ],
-      },
+      200: jsonAnswer(
+        "The leases.",
+        named("LeaseList", {
+          leases: Type.Array(LeaseShape),
+          count: Decimal,
+          more: Type.Boolean(),
+        }),
+      ),
     },
     problems: ["bad-parameter"],
     examples: [{ summary: "List all leases", target: "/leases", status: 200 }],
@@ -231,7 +226,7 @@ export const leaseOperations: readonly Operation[] = [
     rules: rulesOf(Lease.method.leaseTimeToLive),
     write: "no",
     pathParameters: { id },
-    answers: { 200: { description: "The lease.", content: [{ kind: "json", schema: LeaseShape }] } },
+    answers: { 200: jsonAnswer("The lease.", LeaseShape) },
     problems: ["bad-parameter", "lease-not-found"],
     examples: [
       {
@@ -258,10 +253,7 @@ export const leaseOperations: readonly Operation[] = [
     write: "local",
     pathParameters: { id },
     answers: {
-      200: {
-        description: "The lease was renewed.",
-        content: [{ kind: "json", schema: named("RenewedLease", { id: HexId, ttl: Decimal }) }],
-      },
+      200: jsonAnswer("The lease was renewed.", named("RenewedLease", { id: HexId, ttl: Decimal })),
     },
     problems: ["bad-parameter", "lease-not-found"],
     examples: [
@@ -288,12 +280,7 @@ export const leaseOperations: readonly Operation[] = [
     rules: rulesOf(Lease.method.leaseRevoke),
     write: "replicated",
     pathParameters: { id },
-    answers: {
-      200: {
-        description: "The lease was revoked.",
-        content: [{ kind: "json", schema: named("RevokedLease", { revision: Decimal }) }],
-      },
-    },
+    answers: { 200: jsonAnswer("The lease was revoked.", named("RevokedLease", { revision: Decimal })) },
     problems: ["bad-parameter", "lease-not-found", "corrupt"],
     examples: [
       { summary: "Revoke a lease", target: "/leases/694d71ddacfda227", status: 200, after: ["grantLease"] },
@@ -345,20 +332,15 @@ export const lockOperations: readonly Operation[] = [
       }),
     },
     answers: {
-      200: {
-        description: "The caller holds the lock.",
-        content: [
-          {
-            kind: "json",
-            schema: named("HeldLock", {
-              ...bytesProperties("key", "The holder's key"),
-              lease: HexId,
-              fencingRevision: Decimal,
-              revision: Decimal,
-            }),
-          },
-        ],
-      },
+      200: jsonAnswer(
+        "The caller holds the lock.",
+        named("HeldLock", {
+          ...bytesProperties("key", "The holder's key"),
+          lease: HexId,
+          fencingRevision: Decimal,
+          revision: Decimal,
+        }),
+      ),
     },
     problems: ["bad-parameter", "conflict", "locked", "lease-not-found", "no-space", "corrupt"],
     examples: [
@@ -381,19 +363,14 @@ export const lockOperations: readonly Operation[] = [
     write: "no",
     tail: lockName,
     answers: {
-      200: {
-        description: "The holder (null if the lock is free) and the waiters in queue order.",
-        content: [
-          {
-            kind: "json",
-            schema: named("Lock", {
-              revision: Decimal,
-              holder: Type.Union([LockHolder, Type.Null()]),
-              waiting: Type.Array(LockHolder),
-            }),
-          },
-        ],
-      },
+      200: jsonAnswer(
+        "The holder (null if the lock is free) and the waiters in queue order.",
+        named("Lock", {
+          revision: Decimal,
+          holder: Type.Union([LockHolder, Type.Null()]),
+          waiting: Type.Array(LockHolder),
+        }),
+      ),
     },
     problems: [],
     examples: [{ summary: "Get the state of a lock", target: "/locks/nightly-job", status: 200 }],
@@ -437,12 +414,10 @@ export const lockOperations: readonly Operation[] = [
       revoke: flag("Also revoke the lease."),
     },
     answers: {
-      200: {
-        description: "The lock was released, or was not held.",
-        content: [
-          { kind: "json", schema: named("ReleasedLock", { released: Type.Boolean(), revision: Decimal }) },
-        ],
-      },
+      200: jsonAnswer(
+        "The lock was released, or was not held.",
+        named("ReleasedLock", { released: Type.Boolean(), revision: Decimal }),
+      ),
     },
     problems: ["bad-parameter", "lease-not-found", "corrupt"],
     examples: [

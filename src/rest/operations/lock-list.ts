@@ -5,9 +5,9 @@ import { hex16 } from "../../base/ids";
 import type { Contender } from "../../service/browse/lock-browser";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
-import { operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import { base64Parameter, integer } from "../parameters";
-import { bytesProperties, Decimal, HexId, named, oneOf } from "../schemas";
+import { bytesProperties, Decimal, HexId, named, oneOf, optionalText } from "../schemas";
 
 const ContenderShape = named("LockContender", {
   lease: HexId,
@@ -25,7 +25,7 @@ const LockList = named("LockList", {
     }),
   ),
   more: Type.Boolean({ description: "True if more pages follow." }),
-  cursor: Type.Optional(Type.String({ description: "The cursor for the next page." })),
+  cursor: optionalText("The cursor for the next page."),
 });
 export type LockListJson = Static<typeof LockList>;
 
@@ -52,9 +52,7 @@ export const listLocks = operation({
     limit: integer("Maximum number of locks per page. Default: 100.", 1, 100),
     cursor: base64Parameter("The cursor from the previous page."),
   },
-  answers: {
-    200: { description: "The locks, sorted by name.", content: [{ kind: "json", schema: LockList }] },
-  },
+  answers: { 200: jsonAnswer("The locks, sorted by name.", LockList) },
   problems: ["bad-parameter"],
   examples: [{ summary: "List all locks", target: "/locks", status: 200 }],
   async handle(request, { browser, history }) {

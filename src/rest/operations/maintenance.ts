@@ -14,11 +14,11 @@ import type { JobView } from "../../service/jobs";
 import type { OtherMember } from "../../service/relay";
 import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
 import { type Answer, json, jsonBody, jsonHeaders } from "../../api/http/answer";
-import { operation, type Operation, type RestRequest } from "../operation";
+import { jsonAnswer, operation, type Operation, type RestRequest } from "../operation";
 import { decimal, textParameter, word } from "../parameters";
 import { Problem } from "../../api/http/problem";
 import { basePath } from "../../api/paths";
-import { Decimal, HexId, named } from "../schemas";
+import { Decimal, HexId, named, optionalBoolean } from "../schemas";
 import { atField, revisionInBody } from "../times";
 import { memberIdOf } from "./member-parameter";
 import type { ApiServices } from "../../service/services";
@@ -278,12 +278,7 @@ export const maintenanceOperations: readonly Operation[] = [
     summary: "List this member's jobs",
     rules: { permission: "root", learner: "serve" },
     write: "no",
-    answers: {
-      200: {
-        description: "Newest first.",
-        content: [{ kind: "json", schema: named("JobList", { jobs: Type.Array(JobShape) }) }],
-      },
-    },
+    answers: { 200: jsonAnswer("Newest first.", named("JobList", { jobs: Type.Array(JobShape) })) },
     problems: [],
     examples: [{ summary: "Jobs", target: "/jobs", status: 200 }],
     handle: (_request, { jobs }) => json(200, { jobs: jobs.list().map(jobJson) }),
@@ -297,7 +292,7 @@ export const maintenanceOperations: readonly Operation[] = [
     rules: { permission: "user", learner: "serve" },
     write: "no",
     pathParameters: { id: jobId },
-    answers: { 200: { description: "The job.", content: [{ kind: "json", schema: JobShape }] } },
+    answers: { 200: jsonAnswer("The job.", JobShape) },
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "Job status", target: "/jobs/{id}", status: 200, ...startedJob }],
     handle(request, services) {
@@ -321,7 +316,7 @@ export const maintenanceOperations: readonly Operation[] = [
     write: "local",
     audited: true,
     pathParameters: { id: jobId },
-    answers: { 200: { description: "The job.", content: [{ kind: "json", schema: JobShape }] } },
+    answers: { 200: jsonAnswer("The job.", JobShape) },
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "Cancel a job", target: "/jobs/{id}", status: 200, ...startedJob }],
     handle(request, services) {
@@ -376,13 +371,10 @@ export const maintenanceOperations: readonly Operation[] = [
       optional: true,
       schema: named("SnapshotRequest", {
         member: Type.Optional(Type.String({ minLength: 1, description: "Member name or ID." })),
-        keep: Type.Optional(
-          Type.Boolean({
-            description:
-              "If false, the snapshot is temporary and can only be downloaded. A temporary snapshot uses no disk " +
-              "space on the member, is not listed, and expires if it is not read for one minute. Defaults to " +
-              "true.",
-          }),
+        keep: optionalBoolean(
+          "If false, the snapshot is temporary and can only be downloaded. A temporary snapshot uses no disk " +
+            "space on the member, is not listed, and expires if it is not read for one minute. Defaults to " +
+            "true.",
         ),
       }),
     },
@@ -412,18 +404,13 @@ export const maintenanceOperations: readonly Operation[] = [
     rules: rulesOf(Maintenance.method.snapshot),
     write: "no",
     answers: {
-      200: {
-        description: "The snapshots, newest first. `silent` lists the members that did not respond.",
-        content: [
-          {
-            kind: "json",
-            schema: named("SnapshotList", {
-              snapshots: Type.Array(SnapshotShape),
-              silent: Type.Array(HexId),
-            }),
-          },
-        ],
-      },
+      200: jsonAnswer(
+        "The snapshots, newest first. `silent` lists the members that did not respond.",
+        named("SnapshotList", {
+          snapshots: Type.Array(SnapshotShape),
+          silent: Type.Array(HexId),
+        }),
+      ),
     },
     problems: [],
     examples: [{ summary: "Snapshots", target: "/snapshots", status: 200 }],
@@ -441,7 +428,7 @@ export const maintenanceOperations: readonly Operation[] = [
     rules: rulesOf(Maintenance.method.snapshot),
     write: "no",
     pathParameters: { name: snapshotName },
-    answers: { 200: { description: "The snapshot.", content: [{ kind: "json", schema: SnapshotShape }] } },
+    answers: { 200: jsonAnswer("The snapshot.", SnapshotShape) },
     problems: ["bad-parameter", "not-found", "member-not-found"],
     examples: [
       { summary: "The newest snapshot", target: "/snapshots/{name}", status: 200, ...newestSnapshot },
@@ -551,10 +538,7 @@ export const maintenanceOperations: readonly Operation[] = [
     worksWithoutQuorum: true,
     pathParameters: { name: snapshotName },
     answers: {
-      200: {
-        description: "The snapshot was deleted.",
-        content: [{ kind: "json", schema: named("DeletedSnapshot", { deleted: Type.Boolean() }) }],
-      },
+      200: jsonAnswer("The snapshot was deleted.", named("DeletedSnapshot", { deleted: Type.Boolean() })),
     },
     problems: ["bad-parameter", "not-found", "member-not-found"],
     examples: [

@@ -8,17 +8,17 @@ import { json } from "../../api/http/answer";
 import { byteField, optionalBytes } from "../../api/http/byte-fields";
 import { keyValueJson, metadataJson } from "../../api/http/key-json";
 import { Problem } from "../../api/http/problem";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { base64Parameter, either, flag, integer, type Parameter, textParameter } from "../parameters";
 import { rangeOf, rangeParameters } from "../ranges";
-import { bytesProperties, Decimal, Key, named } from "../schemas";
+import { bytesProperties, Decimal, Key, named, optionalText } from "../schemas";
 import { atField, revisionInBody } from "../times";
 
 const MomentShape = named("Moment", {
   name: Type.String(),
   revision: Decimal,
   ...bytesProperties("prefix", "The key prefix that the moment covers"),
-  user: Type.Optional(Type.String({ description: "The user who created the moment." })),
+  user: optionalText("The user who created the moment."),
   namedAt: Type.String({ format: "date-time", description: "When the moment was created." }),
   until: Type.String({ format: "date-time", description: "When the moment expires." }),
   keptBytes: Decimal,
@@ -120,12 +120,7 @@ export const momentOperations: readonly Operation[] = [
     summary: "List moments",
     rules: { permission: "user", learner: "refuse" },
     write: "no",
-    answers: {
-      200: {
-        description: "The moments, newest revision first.",
-        content: [{ kind: "json", schema: Moments }],
-      },
-    },
+    answers: { 200: jsonAnswer("The moments, newest revision first.", Moments) },
     problems: [],
     examples: [{ summary: "List all moments", target: "/moments", status: 200 }],
     async handle(request, { moments, history }) {
@@ -159,12 +154,7 @@ export const momentOperations: readonly Operation[] = [
       limit: integer("The maximum number of keys. Default: 100.", 1, 1_000),
       keysOnly: flag("Omit the values."),
     },
-    answers: {
-      200: {
-        description: "The keys, in key order.",
-        content: [{ kind: "json", schema: MomentKeys }],
-      },
-    },
+    answers: { 200: jsonAnswer("The keys, in key order.", MomentKeys) },
     problems: ["bad-parameter", "bad-base64", "not-found", "conflict", "corrupt"],
     examples: [
       {

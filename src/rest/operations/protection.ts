@@ -5,7 +5,7 @@ import { confirmationOf } from "../../service/safeguards/protection";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { bytesProperties, named } from "../schemas";
 import { codedKey, plainKey } from "./kv";
 
@@ -53,12 +53,7 @@ export const protectionOperations: readonly Operation[] = [
     summary: "List protected prefixes",
     rules,
     write: "no",
-    answers: {
-      200: {
-        description: "The protected prefixes, in key order.",
-        content: [{ kind: "json", schema: ProtectedPrefixes }],
-      },
-    },
+    answers: { 200: jsonAnswer("The protected prefixes, in key order.", ProtectedPrefixes) },
     problems: [],
     examples: [{ summary: "List all protected prefixes", target: "/protected", status: 200 }],
     async handle(request, { protection, history, space }) {

@@ -8,9 +8,9 @@ import type { QuotaView } from "../../service/quotas/quotas";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
-import { operation, type Operation, type Read } from "../operation";
+import { jsonAnswer, operation, type Operation, type Read } from "../operation";
 import { base64Parameter, either, flag, textParameter } from "../parameters";
-import { bytesProperties, named, oneOf } from "../schemas";
+import { bytesProperties, named, oneOf, optionalText } from "../schemas";
 
 const amount = (description: string) => Type.Optional(Type.Number({ description }));
 const amounts = {
@@ -24,7 +24,7 @@ const amounts = {
 
 const QuotaShape = named("Quota", {
   ...bytesProperties("prefix", "The prefix that the quota applies to"),
-  user: Type.Optional(Type.String({ description: "The user that the quota applies to." })),
+  user: optionalText("The user that the quota applies to."),
   limits: named("QuotaLimits", {
     ...amounts,
     weight: amount("The weight in fair scheduling. Default: 1."),
@@ -96,12 +96,7 @@ export const quotaOperations: readonly Operation[] = [
       "prefixes that they can read.",
     rules: { permission: "user", learner: "refuse" },
     write: "no",
-    answers: {
-      200: {
-        description: "The prefix quotas, followed by the user quotas.",
-        content: [{ kind: "json", schema: ListShape }],
-      },
-    },
+    answers: { 200: jsonAnswer("The prefix quotas, followed by the user quotas.", ListShape) },
     problems: [],
     examples: [{ summary: "List all quotas", target: "/quotas", status: 200 }],
     async handle(request, services) {

@@ -12,10 +12,10 @@ import { type Answer, json, jsonBody, jsonHeaders } from "../../api/http/answer"
 import { byteField, optionalBytes } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
 import { openPoint } from "../../transport/http/restore-point";
-import { operation, type Operation, rawOperation } from "../operation";
+import { jsonAnswer, operation, type Operation, rawOperation } from "../operation";
 import { base64Parameter, either, flag, integer, textParameter, word } from "../parameters";
 import { rangeParameters } from "../ranges";
-import { bytesProperties, Decimal, HexId, named, oneOf } from "../schemas";
+import { bytesProperties, Decimal, HexId, named, oneOf, optionalBoolean, optionalText } from "../schemas";
 import { identitiesIn, identityHeader } from "./identity-header";
 import { accepted, acceptedAnswer } from "./maintenance";
 
@@ -78,12 +78,10 @@ const ForecastShape = named("PreviewCopyForecast", {
   firstExpired: Type.Array(named("ExpiredKey", bytesProperties("key", "The key")), {
     description: "The first 1,000 keys that would be skipped.",
   }),
-  withoutLease: Type.Optional(
-    Type.Boolean({
-      description: "True if a single key would be restored without a lease because its lease has expired.",
-    }),
+  withoutLease: optionalBoolean(
+    "True if a single key would be restored without a lease because its lease has expired.",
   ),
-  rejection: Type.Optional(Type.String({ description: "The reason why the request would be rejected." })),
+  rejection: optionalText("The reason why the request would be rejected."),
 });
 const RestoreShape = named("Restore", {
   id: HexId,
@@ -183,7 +181,7 @@ export const restoreOperations: readonly Operation[] = [
       kind: "json",
       optional: true,
       schema: named("PreviewRequest", {
-        snapshot: Type.Optional(Type.String({ description: "The name of a stored snapshot." })),
+        snapshot: optionalText("The name of a stored snapshot."),
         before: Type.Optional(
           Type.String({
             pattern: "^[0-9a-f]{16}$",
@@ -200,11 +198,7 @@ export const restoreOperations: readonly Operation[] = [
           }),
         ),
         ...bytesProperties("prefix", "With `at`, the prefix to read from retained history"),
-        destination: Type.Optional(
-          Type.String({
-            description: "With `at`, use this backup destination instead of the retained history.",
-          }),
-        ),
+        destination: optionalText("With `at`, use this backup destination instead of the retained history."),
         series: Type.Optional(
           Type.String({
             pattern: "^[0-9a-f]{8}$",
@@ -282,10 +276,7 @@ export const restoreOperations: readonly Operation[] = [
     summary: "List the open previews on this member",
     write: "no",
     answers: {
-      200: {
-        description: "Newest first.",
-        content: [{ kind: "json", schema: named("PreviewList", { previews: Type.Array(PreviewShape) }) }],
-      },
+      200: jsonAnswer("Newest first.", named("PreviewList", { previews: Type.Array(PreviewShape) })),
     },
     problems: [],
     examples: [{ summary: "Previews", target: "/previews", status: 200 }],
@@ -327,9 +318,7 @@ export const restoreOperations: readonly Operation[] = [
       differing: flag("Return only rows with differences."),
       limit: integer("The maximum number of rows. Defaults to 100.", 0, 1_000),
     },
-    answers: {
-      200: { description: "The rows, in key order.", content: [{ kind: "json", schema: LevelShape }] },
-    },
+    answers: { 200: jsonAnswer("The rows, in key order.", LevelShape) },
     examples: [
       {
         summary: "Top-level prefixes",
@@ -415,9 +404,7 @@ export const restoreOperations: readonly Operation[] = [
       schema: named("PreviewCopyRequest", {
         ...bytesProperties("key", "The key to restore"),
         ...bytesProperties("prefix", "The prefix to restore"),
-        deleteAdded: Type.Optional(
-          Type.Boolean({ description: "Also delete keys that are not in the snapshot." }),
-        ),
+        deleteAdded: optionalBoolean("Also delete keys that are not in the snapshot."),
         revision: Type.Optional(
           Type.String({
             pattern: "^[0-9]{1,16}$",
@@ -425,17 +412,10 @@ export const restoreOperations: readonly Operation[] = [
               "The revision returned by the comparison. Keys modified after this revision are skipped.",
           }),
         ),
-        dryRun: Type.Optional(
-          Type.Boolean({
-            description: "If true, report skipped keys and any rejection without changing the store.",
-          }),
-        ),
+        dryRun: optionalBoolean("If true, report skipped keys and any rejection without changing the store."),
       }),
     },
-    answers: {
-      200: { description: "The result of a dry run.", content: [{ kind: "json", schema: ForecastShape }] },
-      202: acceptedAnswer,
-    },
+    answers: { 200: jsonAnswer("The result of a dry run.", ForecastShape), 202: acceptedAnswer },
     examples: [
       {
         summary: "One key",
@@ -506,10 +486,7 @@ export const restoreOperations: readonly Operation[] = [
     write: "local",
     worksWithoutQuorum: true,
     answers: {
-      200: {
-        description: "The preview was closed.",
-        content: [{ kind: "json", schema: named("DeletedPreview", { deleted: Type.Boolean() }) }],
-      },
+      200: jsonAnswer("The preview was closed.", named("DeletedPreview", { deleted: Type.Boolean() })),
     },
     examples: [
       { summary: "Close the newest preview", target: "/previews/{id}", status: 200, ...newestPreview },
@@ -535,9 +512,7 @@ export const restoreOperations: readonly Operation[] = [
     headers: identityHeader,
     query: { withUsers: flag("Also restore users, roles, issuers and the authentication setting.") },
     body: { kind: "raw", description: "The file.", mayBeEmpty: false, streamed: true },
-    answers: {
-      200: { description: "The store was replaced.", content: [{ kind: "json", schema: RestoreShape }] },
-    },
+    answers: { 200: jsonAnswer("The store was replaced.", RestoreShape) },
     problems: ["bad-parameter", "bad-request", "conflict"],
     examples: [
       { summary: "Keys and leases", target: "/restores", body: "the bytes of the file", status: 200 },
@@ -559,10 +534,7 @@ export const restoreOperations: readonly Operation[] = [
       "Lists the restores that this member has applied. Those whose previous state was discarded are eventually removed from the list.",
     write: "no",
     answers: {
-      200: {
-        description: "Newest first.",
-        content: [{ kind: "json", schema: named("RestoreList", { restores: Type.Array(RestoreShape) }) }],
-      },
+      200: jsonAnswer("Newest first.", named("RestoreList", { restores: Type.Array(RestoreShape) })),
     },
     problems: [],
     examples: [{ summary: "Restores", target: "/restores", status: 200 }],
@@ -579,9 +551,7 @@ export const restoreOperations: readonly Operation[] = [
       "preview and restore from that preview.",
     write: "local",
     pathParameters: idOf("The restore ID."),
-    answers: {
-      200: { description: "The restore.", content: [{ kind: "json", schema: RestoreShape }] },
-    },
+    answers: { 200: jsonAnswer("The restore.", RestoreShape) },
     examples: [
       {
         summary: "Discard the state before the latest restore",

@@ -3,8 +3,8 @@ import { type Static, Type } from "@sinclair/typebox";
 import { json } from "../../api/http/answer";
 import { resolvePoint } from "../../service/browse/history-point";
 import { Problem } from "../../api/http/problem";
-import { operation } from "../operation";
-import { Decimal, named } from "../schemas";
+import { jsonAnswer, operation } from "../operation";
+import { Decimal, named, optionalText } from "../schemas";
 import { pointParameter, timeText } from "../times";
 
 const Revision = named("ResolvedRevision", {
@@ -15,7 +15,7 @@ const Revision = named("ResolvedRevision", {
   time: Type.Optional(
     Type.String({ format: "date-time", description: "The requested time, if `at` is a time." }),
   ),
-  moment: Type.Optional(Type.String({ description: "The name of the moment, if `at` is a moment." })),
+  moment: optionalText("The name of the moment, if `at` is a moment."),
   writtenAt: Type.Optional(
     Type.String({ format: "date-time", description: "When the revision was written." }),
   ),
@@ -31,7 +31,7 @@ export const getRevision = operation({
   rules: { permission: "user", learner: "refuse" },
   write: "no",
   query: { at: pointParameter("Defaults to now.") },
-  answers: { 200: { description: "The revision.", content: [{ kind: "json", schema: Revision }] } },
+  answers: { 200: jsonAnswer("The revision.", Revision) },
   problems: ["bad-parameter", "compacted", "conflict", "corrupt"],
   examples: [{ summary: "Get the current revision", target: "/revision?at=now", status: 200 }],
   async handle(request, services) {

@@ -15,8 +15,8 @@ import { confirmationOf, confirmedBy } from "../../service/safeguards/protection
 import { type Answer, json } from "../../api/http/answer";
 import { byteField, optionalBytes, requiredBytes, requiredKey } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
-import { operation, type Operation } from "../operation";
-import { bytesProperties, Decimal, named, oneOf } from "../schemas";
+import { jsonAnswer, operation, type Operation } from "../operation";
+import { bytesProperties, Decimal, named, oneOf, optionalText } from "../schemas";
 import { searchDescription, searchOf, sidesOf } from "./browse";
 import { accepted, acceptedAnswer } from "./maintenance";
 import { confirmHeader } from "./protection";
@@ -39,15 +39,10 @@ const RewriteResult = named("RewriteResult", {
     description: "The number of keys written or deleted. 0 for a dry run.",
   }),
   atomic: Type.Boolean({ description: "True if all changes fit into one transaction." }),
-  confirm: Type.Optional(
-    Type.String({
-      description:
-        "The required value of the Keelson-Confirm header. Returned by a dry run that would delete keys under protected prefixes.",
-    }),
+  confirm: optionalText(
+    "The required value of the Keelson-Confirm header. Returned by a dry run that would delete keys under protected prefixes.",
   ),
-  rejection: Type.Optional(
-    Type.String({ description: "Returned by a dry run whose writes would exceed a quota." }),
-  ),
+  rejection: optionalText("Returned by a dry run whose writes would exceed a quota."),
   firstKeys: Type.Array(
     named("PlannedKey", {
       type: oneOf(["added", "changed", "deleted"]),
@@ -71,10 +66,7 @@ const rewrite = {
   rules: rulesOf(KV.method.put),
   write: "local",
   headers: confirmHeader,
-  answers: {
-    200: { description: "The result.", content: [{ kind: "json", schema: RewriteResult }] },
-    202: acceptedAnswer,
-  },
+  answers: { 200: jsonAnswer("The result.", RewriteResult), 202: acceptedAnswer },
   problems: [
     "bad-parameter",
     "bad-base64",
@@ -131,9 +123,7 @@ const CopyRequest = named("CopyRequest", {
   ...bytesProperties("key", "The source key"),
   ...bytesProperties("prefix", "The source prefix"),
   ...bytesProperties("to", "The destination key or prefix"),
-  search: Type.Optional(
-    Type.String({ description: `Select only the matching keys under the prefix. ${searchDescription}` }),
-  ),
+  search: optionalText(`Select only the matching keys under the prefix. ${searchDescription}`),
   values: option("Search values as well as keys."),
   caseSensitive: option("Make the search case-sensitive."),
   overwrite: option("Overwrite existing keys that have a different value. By default, they are skipped."),

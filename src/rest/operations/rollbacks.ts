@@ -7,7 +7,7 @@ import { KV, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rollbackSecondsDefault, rollbackSecondsMax } from "../../service/safeguards/rollbacks";
 import { json } from "../../api/http/answer";
 import { byteField, requiredBytes, requiredKey } from "../../api/http/byte-fields";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { decimal } from "../parameters";
 import { bytesProperties, Decimal, HexIdIn, named } from "../schemas";
 import { secondsField } from "../seconds";
@@ -117,10 +117,7 @@ export const rollbackOperations: readonly Operation[] = [
     rules: { permission: "user", learner: "refuse" },
     write: "no",
     answers: {
-      200: {
-        description: "The pending rollbacks of keys that the caller can read, earliest first.",
-        content: [{ kind: "json", schema: Rollbacks }],
-      },
+      200: jsonAnswer("The pending rollbacks of keys that the caller can read, earliest first.", Rollbacks),
     },
     problems: [],
     examples: [

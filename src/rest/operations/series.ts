@@ -6,7 +6,7 @@ import { type WindowName, windowsMs } from "../../service/status/activity/window
 import { rings, seriesNames } from "../../service/status/series";
 import { json } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { HexId, named, orNull, Time } from "../schemas";
 import { timeParameter, windowParameter } from "../times";
 import { memberIdOf, memberParameter } from "./member-parameter";
@@ -84,7 +84,7 @@ export const getSeries: Operation = operation({
     },
     member: memberParameter("Name or ID of the member to report on. Default: all members."),
   },
-  answers: { 200: { description: "The time series.", content: [{ kind: "json", schema: SeriesShape }] } },
+  answers: { 200: jsonAnswer("The time series.", SeriesShape) },
   problems: ["bad-parameter", "member-not-found"],
   examples: [{ summary: "Last five minutes", target: "/series?window=5m", status: 200 }],
   async handle(request, services) {

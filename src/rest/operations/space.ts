@@ -5,7 +5,7 @@ import type { Group, RankedKey } from "../../service/browse/space";
 import { fullIn } from "../../service/status/growth";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { either } from "../parameters";
 import { rangeParameters } from "../ranges";
 import { bytesProperties, Decimal, named } from "../schemas";
@@ -115,7 +115,7 @@ export const spaceOperations: readonly Operation[] = [
       prefix64: rangeParameters.prefix64,
       compactAt: pointParameter("The compaction point for `compactable`. Default: now."),
     },
-    answers: { 200: { description: "The space usage.", content: [{ kind: "json", schema: Space }] } },
+    answers: { 200: jsonAnswer("The space usage.", Space) },
     problems: ["bad-parameter", "bad-base64", "compacted"],
     examples: [
       { summary: "Get the usage of the whole store", target: "/space", status: 200, after: ["putKey"] },
@@ -178,7 +178,7 @@ export const spaceOperations: readonly Operation[] = [
     rules: { permission: "root", learner: "refuse" },
     write: "no",
     query: { at: pointParameter("The compaction point. Default: now.") },
-    answers: { 200: { description: "The preview.", content: [{ kind: "json", schema: CompactionPreview }] } },
+    answers: { 200: jsonAnswer("The preview.", CompactionPreview) },
     problems: ["bad-parameter", "compacted", "conflict"],
     examples: [
       { summary: "Preview a full compaction", target: "/space/compaction", status: 200, after: ["putKey"] },

@@ -25,7 +25,7 @@ import type { LargeResponses } from "../../service/kv/large-responses";
 import { type Answer, json, jsonHeaders, jsonText } from "../../api/http/answer";
 import { optionalBytes, requiredBytes, requiredKey } from "../../api/http/byte-fields";
 import { keyValueJson } from "../../api/http/key-json";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { confirmHeader } from "./protection";
 import { Problem } from "../../api/http/problem";
 import { keysOfBody, keysProperties, keysRules } from "../ranges";
@@ -36,6 +36,7 @@ import {
   HexIdIn,
   Key,
   named,
+  optionalBoolean,
   PreviousKey,
   strict,
 } from "../schemas";
@@ -63,9 +64,7 @@ const CompareShape = named(
         { description: "The comparison operator. Defaults to =." },
       ),
     ),
-    exists: Type.Optional(
-      Type.Boolean({ description: "For the `exists` target: whether the key must exist." }),
-    ),
+    exists: optionalBoolean("For the `exists` target: whether the key must exist."),
     ...bytesProperties("value", "For the `value` target: the value to compare with"),
     number: Type.Optional(
       Type.String({
@@ -89,9 +88,7 @@ const GetShape = named(
   {
     ...keysProperties,
     limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 10_000 })),
-    keysOnly: Type.Optional(
-      Type.Boolean({ description: 'Do not return values. Each key is returned with "value": "".' }),
-    ),
+    keysOnly: optionalBoolean('Do not return values. Each key is returned with "value": "".'),
   },
   keysRules,
 );
@@ -395,9 +392,7 @@ export const txnOperations: readonly Operation[] = [
     write: "replicated",
     body: { kind: "json", schema: TxnShape },
     headers: confirmHeader,
-    answers: {
-      200: { description: "The transaction was executed.", content: [{ kind: "json", schema: ResultShape }] },
-    },
+    answers: { 200: jsonAnswer("The transaction was executed.", ResultShape) },
     problems: [
       "bad-base64",
       "empty-key",

@@ -1,7 +1,7 @@
 /** REST operations that list the clients watching a key. */
 import { type Static, Type } from "@sinclair/typebox";
 import { json } from "../../api/http/answer";
-import { operation, type Operation } from "../operation";
+import { jsonAnswer, operation, type Operation } from "../operation";
 import { named } from "../schemas";
 import { codedKey, plainKey } from "./kv";
 
@@ -40,7 +40,7 @@ export const watcherOperations: readonly Operation[] = [
     rules: { permission: "read", learner: "serve" },
     write: "no",
     tail,
-    answers: { 200: { description: "The watches.", content: [{ kind: "json", schema: Watchers }] } },
+    answers: { 200: jsonAnswer("The watches.", Watchers) },
     problems: ["bad-base64"],
     examples: [
       {

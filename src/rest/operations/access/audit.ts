@@ -3,7 +3,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { pageEntriesMax } from "../../../service/audit/audit-reader";
 import { auditKinds, auditResults } from "../../../service/audit/entry";
 import { json } from "../../../api/http/answer";
-import { operation } from "../../operation";
+import { jsonAnswer, operation } from "../../operation";
 import { choice, integer } from "../../parameters";
 import { named, oneOf, Time } from "../../schemas";
 import { timeParameter } from "../../times";
@@ -83,9 +83,7 @@ export const listAudit = operation({
       pageEntriesMax,
     ),
   },
-  answers: {
-    200: { description: "A page of audit log entries.", content: [{ kind: "json", schema: AuditPage }] },
-  },
+  answers: { 200: jsonAnswer("A page of audit log entries.", AuditPage) },
   problems: ["bad-parameter"],
   examples: [
     { summary: "List the changes of the last hour", target: "/audit?kind=change&since=1h", status: 200 },

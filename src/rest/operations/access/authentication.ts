@@ -4,8 +4,8 @@ import { Type } from "@sinclair/typebox";
 import { rulesOf } from "../../../api/methods";
 import { Auth, AuthDisableRequestSchema, AuthEnableRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { json } from "../../../api/http/answer";
-import { operation, type Operation } from "../../operation";
-import { Decimal, named } from "../../schemas";
+import { jsonAnswer, operation, type Operation } from "../../operation";
+import { Decimal, named, optionalText } from "../../schemas";
 import { explained, noContent } from "./shared";
 
 const tag = "access";
@@ -19,22 +19,15 @@ const getAuth = operation({
   rules: rulesOf(Auth.method.authStatus),
   write: "no",
   answers: {
-    200: {
-      description: "The authentication status.",
-      content: [
-        {
-          kind: "json",
-          schema: named("AuthStatus", {
-            enabled: Type.Boolean(),
-            authRevision: { ...Decimal, description: "Increases with every change to users and roles." },
-            user: Type.Optional(Type.String({ description: "The authenticated user of this request." })),
-            subject: Type.Optional(
-              Type.String({ description: "Who acts as the user, if an identity provider issued the token." }),
-            ),
-          }),
-        },
-      ],
-    },
+    200: jsonAnswer(
+      "The authentication status.",
+      named("AuthStatus", {
+        enabled: Type.Boolean(),
+        authRevision: { ...Decimal, description: "Increases with every change to users and roles." },
+        user: optionalText("The authenticated user of this request."),
+        subject: optionalText("Who acts as the user, if an identity provider issued the token."),
+      }),
+    ),
   },
   problems: [],
   examples: [{ summary: "Check whether authentication is enabled", target: "/auth", status: 200 }],

@@ -4,7 +4,7 @@ import { json } from "../../../api/http/answer";
 import { rulesOf } from "../../../api/methods";
 import { Auth } from "../../../proto/gen/etcd/rpc_pb";
 import { remainingAccessKinds } from "../../../service/auth/revocation";
-import { operation } from "../../operation";
+import { jsonAnswer, operation } from "../../operation";
 import { named } from "../../schemas";
 import { explained, nameParameter } from "./shared";
 
@@ -35,9 +35,7 @@ export const revokeCredentials = operation({
   rules: rulesOf(Auth.method.userChangePassword),
   write: "local",
   pathParameters: { user: nameParameter("The user name.", "alice") },
-  answers: {
-    200: { description: "The credentials were revoked.", content: [{ kind: "json", schema: Revocation }] },
-  },
+  answers: { 200: jsonAnswer("The credentials were revoked.", Revocation) },
   problems: ["bad-parameter", "not-found", "conflict"],
   examples: [
     {

@@ -16,7 +16,7 @@ import { grantPermission } from "../../../service/auth/grant-permission";
 import { accessNames } from "../../../service/auth/permission-scope";
 import type { RoleView } from "../../../service/auth/rights";
 import { json } from "../../../api/http/answer";
-import { operation, type Operation } from "../../operation";
+import { jsonAnswer, operation, type Operation } from "../../operation";
 import {
   checkNotEmpty,
   keysOfBody,
@@ -25,7 +25,7 @@ import {
   keysProperties,
   keysRules,
 } from "../../ranges";
-import { named, oneOf } from "../../schemas";
+import { named, oneOf, optionalText } from "../../schemas";
 import {
   checkField,
   explain,
@@ -58,10 +58,10 @@ export const roleOperations: readonly Operation[] = [
     rules: rulesOf(Auth.method.roleList),
     write: "no",
     answers: {
-      200: {
-        description: "All roles with their permissions, sorted by name. The built-in root role is last.",
-        content: [{ kind: "json", schema: named("RoleList", { roles: Type.Array(Role) }) }],
-      },
+      200: jsonAnswer(
+        "All roles with their permissions, sorted by name. The built-in root role is last.",
+        named("RoleList", { roles: Type.Array(Role) }),
+      ),
     },
     problems: [],
     examples: [{ summary: "List all roles", target: "/roles", status: 200 }],
@@ -114,9 +114,7 @@ export const roleOperations: readonly Operation[] = [
     rules: rulesOf(Auth.method.roleGet),
     write: "no",
     pathParameters,
-    answers: {
-      200: { description: "The role and its permissions.", content: [{ kind: "json", schema: Role }] },
-    },
+    answers: { 200: jsonAnswer("The role and its permissions.", Role) },
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "Get a role", target: "/roles/readers", status: 200, after: ["addRole"] }],
     async handle(request, { auth }) {
@@ -169,23 +167,15 @@ export const roleOperations: readonly Operation[] = [
       schema: named("NewPermission", { access: oneOf(accessNames), ...keysProperties }, keysRules),
     },
     answers: {
-      200: {
-        description: "The permission was granted.",
-        content: [
-          {
-            kind: "json",
-            schema: named("GrantedPermission", {
-              permission: PermissionShape,
-              warning: Type.Optional(
-                Type.String({
-                  description:
-                    'A warning. Present if the key or prefix ends in "*", or if the prefix matches no keys.',
-                }),
-              ),
-            }),
-          },
-        ],
-      },
+      200: jsonAnswer(
+        "The permission was granted.",
+        named("GrantedPermission", {
+          permission: PermissionShape,
+          warning: optionalText(
+            'A warning. Present if the key or prefix ends in "*", or if the prefix matches no keys.',
+          ),
+        }),
+      ),
     },
     problems: ["bad-parameter", "bad-base64", "empty-key", "not-found", "conflict"],
     examples: [

@@ -21,10 +21,10 @@ import type { UserView } from "../../../service/auth/rights";
 import type { ApiServices } from "../../../service/services";
 import { json } from "../../../api/http/answer";
 import { Problem } from "../../../api/http/problem";
-import { operation, type Operation } from "../../operation";
+import { jsonAnswer, operation, type Operation } from "../../operation";
 import { choice } from "../../parameters";
 import { checkNotEmpty, keysOfQuery, keysParameters } from "../../ranges";
-import { alternativeFields, named } from "../../schemas";
+import { alternativeFields, named, optionalBoolean, optionalText } from "../../schemas";
 import {
   checkField,
   explain,
@@ -60,7 +60,7 @@ const userProperties = {
 };
 const User = named("User", {
   ...userProperties,
-  warning: Type.Optional(Type.String({ description: "On creation, if single sign-on rules name the user." })),
+  warning: optionalText("On creation, if single sign-on rules name the user."),
 });
 const UserDetails = named("UserDetails", {
   ...userProperties,
@@ -107,9 +107,7 @@ const addUser = operation({
       {
         name: NewName,
         password: Type.Optional(Password),
-        noPassword: Type.Optional(
-          Type.Boolean({ description: "Create a user that authenticates only with a client certificate." }),
-        ),
+        noPassword: optionalBoolean("Create a user that authenticates only with a client certificate."),
         roles: Type.Optional(
           Type.Array(Type.String({ minLength: 1 }), {
             maxItems: newRolesMax,
@@ -186,23 +184,18 @@ const testPermission = operation({
   pathParameters: { user },
   query: { access: choice(["read", "write"], "The type of access. Defaults to `read`."), ...keysParameters },
   answers: {
-    200: {
-      description: "The result of the test.",
-      content: [
-        {
-          kind: "json",
-          schema: named("PermissionTest", {
-            allowed: Type.Boolean({ description: "True if the access is allowed for all of the keys." }),
-            roles: Type.Array(Type.String(), {
-              description: "The roles that grant the access. Empty if access is denied.",
-            }),
-            permissions: Type.Array(GrantShape, {
-              description: "The user's permissions of this type that cover at least some of the keys.",
-            }),
-          }),
-        },
-      ],
-    },
+    200: jsonAnswer(
+      "The result of the test.",
+      named("PermissionTest", {
+        allowed: Type.Boolean({ description: "True if the access is allowed for all of the keys." }),
+        roles: Type.Array(Type.String(), {
+          description: "The roles that grant the access. Empty if access is denied.",
+        }),
+        permissions: Type.Array(GrantShape, {
+          description: "The user's permissions of this type that cover at least some of the keys.",
+        }),
+      }),
+    ),
   },
   problems: ["bad-parameter", "empty-key", "not-found"],
   examples: [
@@ -246,12 +239,7 @@ export const userOperations: readonly Operation[] = [
     summary: "List users",
     rules: rulesOf(Auth.method.userList),
     write: "no",
-    answers: {
-      200: {
-        description: "All users, sorted by name.",
-        content: [{ kind: "json", schema: UserList }],
-      },
-    },
+    answers: { 200: jsonAnswer("All users, sorted by name.", UserList) },
     problems: [],
     examples: [{ summary: "List all users", target: "/users", status: 200 }],
     async handle(request, { auth, rights, revocation }) {
@@ -273,12 +261,11 @@ export const userOperations: readonly Operation[] = [
     write: "no",
     pathParameters: { user },
     answers: {
-      200: {
-        description:
-          "The user and the permissions of their roles. The root role allows everything, so no permissions " +
+      200: jsonAnswer(
+        "The user and the permissions of their roles. The root role allows everything, so no permissions " +
           "are listed for it.",
-        content: [{ kind: "json", schema: UserDetails }],
-      },
+        UserDetails,
+      ),
     },
     problems: ["bad-parameter", "not-found"],
     examples: [{ summary: "Get a user", target: "/users/alice", status: 200, after: ["addUser"] }],
