@@ -161,7 +161,7 @@ test("a person gets exactly the permissions of the mapped user, until the rule i
   await apply([{ group: "other", user: "root" }, ...rules]);
   await page.reload();
   expect(await page.locator(".account-subject").innerText()).toBe(subject);
-  await apply(rules.slice(1));
+  await apply(rules.slice(0, 1));
   await page.reload();
   expect(await page.locator("h1").innerText()).toBe("Sign in");
   await apply(rules);
