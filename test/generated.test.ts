@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
-import { topics } from "../src/console/manual";
+import { topicGroups } from "../src/console/manual";
 import { repositoryDir, runToEnd } from "./tools/install";
 import { scratchDir } from "./tools/server";
 
@@ -14,7 +14,7 @@ test("the generated code and manual pages are current; otherwise run npm run gen
   symlinkSync(join(repositoryDir, "node_modules"), join(copy, "node_modules"));
   const generated = [...new Glob("src/proto/gen/**/*.ts").scanSync(repositoryDir)];
   expect(generated.length).toBeGreaterThan(5);
-  const reference = topics.filter(({ group }) => group === "Reference").map(({ name }) => name);
+  const reference = topicGroups["Reference"]!.map(({ name }) => name);
   generated.push(...["README", ...reference].map((name) => `web/docs/${name}.md`));
   for (const path of generated) await Bun.write(join(copy, path), "");
   runToEnd(["npm", "run", "generate"], { cwd: copy });

@@ -6,7 +6,7 @@ import { expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { slugOf } from "../src/console/components/markdown";
-import { topics } from "../src/console/manual";
+import { topicGroups, topics } from "../src/console/manual";
 import { repositoryDir } from "./tools/install";
 import { pageText } from "./tools/manual";
 
@@ -61,7 +61,7 @@ function hasTest(source: string, title: string): boolean {
 }
 
 const pages = topics
-  .filter(({ group }) => group !== "Reference")
+  .filter((topic) => !topicGroups["Reference"]!.includes(topic))
   .map(({ name, text }) => ({ name, text: text.source }));
 const guarantees = pageText("web/docs/guarantees.md");
 

@@ -71,9 +71,11 @@ test("every link from the program into the manual leads to an existing page and 
   const links = [...new Glob("src/**/*.{ts,tsx,yaml,yml,json,txt,tpl}").scanSync(repositoryDir)]
     .filter((path) => !/\.test\.tsx?$/.test(path))
     .flatMap((path) =>
-      [...pageText(path).matchAll(/(?:\/ui\/help|web\/docs)\/([a-z][a-z-]*)(?:\.md)?(?:#([\w-]+))?/g)].map(
-        ([link, name, anchor]) => ({ path, link, page: `web/docs/${name}.md`, anchor }),
-      ),
+      [
+        ...pageText(path).matchAll(
+          /(?:\/ui\/help|web\/docs)\/(?!images\/)([a-z][a-z-]*)(?:\.md)?(?:#([\w-]+))?/g,
+        ),
+      ].map(([link, name, anchor]) => ({ path, link, page: `web/docs/${name}.md`, anchor })),
     );
   expect(links.length).toBeGreaterThan(40);
   const broken = links.filter(

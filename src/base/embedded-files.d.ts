@@ -30,6 +30,10 @@ declare module "*.woff2" {
   const path: string;
   export default path;
 }
+declare module "*.png" {
+  const path: string;
+  export default path;
+}
 declare module "*.gz" {
   const path: string;
   export default path;

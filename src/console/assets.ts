@@ -1,6 +1,6 @@
 /**
- * Style sheet, scripts, icons and fonts of the console. They are embedded in the executable. Their names
- * contain a hash of the content, so that browsers can cache them for ever. Each file is compressed once, in
+ * Style sheet, scripts, icons, fonts and pictures of the console. They are embedded in the executable. Their
+ * names contain a hash of the content, so that browsers can cache them for ever. Each text file is compressed once, in
  * another thread.
  */
 import { createHash } from "node:crypto";
@@ -26,6 +26,9 @@ import plotsScript from "../../web/plots.client.js" with { type: "text" };
 import plotsSheet from "../../web/plots.css" with { type: "text" };
 import iconSprite from "../../web/icons.svg" with { type: "text" };
 import mark from "../../web/mark.svg" with { type: "text" };
+import keysPicture from "../../web/docs/images/keys.png" with { type: "file" };
+import overviewPicture from "../../web/docs/images/overview.png" with { type: "file" };
+import restorePicture from "../../web/docs/images/restore.png" with { type: "file" };
 import { acceptedEncodings } from "../transport/http/accept-encoding";
 import type { Answer } from "../api/http/answer";
 import { securityHeaders } from "./headers";
@@ -45,12 +48,13 @@ const types = {
   js: "text/javascript; charset=utf-8",
   svg: "image/svg+xml; charset=utf-8",
   woff2: "font/woff2",
+  png: "image/png",
 } as const;
 
 interface Asset {
   readonly type: (typeof types)[keyof typeof types];
   readonly content: Buffer;
-  /** A cache of the compressed content. Absent for fonts, whose format is already compressed. */
+  /** A cache of the compressed content. Absent for fonts and pictures, which are already compressed. */
   readonly compressed?: { gzip?: Promise<Buffer>; br?: Promise<Buffer> };
 }
 
@@ -63,7 +67,7 @@ function embed(name: string, extension: keyof typeof types, content: Buffer): st
   files.set(path, {
     type: types[extension],
     content,
-    ...(extension === "woff2" ? {} : { compressed: {} }),
+    ...(extension === "woff2" || extension === "png" ? {} : { compressed: {} }),
   });
   return path;
 }
@@ -90,6 +94,13 @@ export const assetPaths = {
   monoFont: fonts["geist-mono.woff2"],
 } as const;
 
+/** The path of each picture of the manual, by the link that its page uses. */
+export const picturePaths: ReadonlyMap<string, string> = new Map([
+  ["images/keys.png", embed("keys", "png", readFileSync(keysPicture))],
+  ["images/overview.png", embed("overview", "png", readFileSync(overviewPicture))],
+  ["images/restore.png", embed("restore", "png", readFileSync(restorePicture))],
+]);
+
 const gzipped = promisify(gzip);
 const brotli = promisify(brotliCompress);
 
@@ -100,17 +111,6 @@ function gzipOf(asset: Required<Asset>): Promise<Buffer> {
 function brotliOf(asset: Required<Asset>): Promise<Buffer> {
   const params = { [constants.BROTLI_PARAM_SIZE_HINT]: asset.content.length };
   return (asset.compressed.br ??= brotli(asset.content, { params }));
-}
-
-/** Total size of the text files, compressed with gzip, and of the fonts. */
-export async function assetSizes(): Promise<{ readonly gzipBytes: number; readonly fontBytes: number }> {
-  let gzipBytes = 0;
-  let fontBytes = 0;
-  for (const asset of files.values()) {
-    if (asset.compressed === undefined) fontBytes += asset.content.length;
-    else gzipBytes += (await gzipOf(asset as Required<Asset>)).length;
-  }
-  return { gzipBytes, fontBytes };
 }
 
 /** The file at this path, in an encoding that the client accepts. Undefined when there is no such file. */

@@ -1,9 +1,9 @@
 /** Generates the manual's index for readers of the repository. `npm run generate` runs this file. */
 import { join } from "node:path";
-import { topics } from "./manual";
+import { topicGroups } from "./manual";
 
 export function manualIndex(): string {
-  const groups = [...Map.groupBy(topics, ({ group }) => group)].flatMap(([group, pages]) => [
+  const groups = Object.entries(topicGroups).flatMap(([group, pages]) => [
     `## ${group}`,
     pages.map(({ name, text, summary }) => `- [${text.title}](${name}.md): ${summary}`).join("\n"),
   ]);

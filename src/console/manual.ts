@@ -37,7 +37,6 @@ import upgradesText from "../../web/docs/upgrades.md" with { type: "text" };
 import { markdown, type MarkdownText } from "./components/markdown";
 
 export interface Topic {
-  readonly group: "Getting started" | "Developing" | "Operating" | "Concepts" | "Reference";
   /** The file name in `web/docs/` without its extension. The page is served at /ui/help/NAME. */
   readonly name: string;
   readonly text: MarkdownText;
@@ -49,270 +48,247 @@ export interface Topic {
   readonly formerNames?: readonly string[];
 }
 
-/** In display order. */
-export const topics: readonly Topic[] = [
-  {
-    group: "Getting started",
-    name: "quick-start",
-    text: markdown(quickStartText),
-    summary: "Start a demo cluster, watch a failover, and learn the everyday commands.",
-    keywords: "demo, tutorial, getting started, quickstart",
-  },
-  {
-    group: "Getting started",
-    name: "console",
-    text: markdown(consoleText),
-    summary: "Sign in, check the cluster, edit keys and undo a mistake in the web console.",
-    keywords: "console, web UI, shortcuts, cluster name",
-    formerNames: ["keys"],
-  },
-  {
-    group: "Getting started",
-    name: "install",
-    text: markdown(installText),
-    summary: "Install the executable, or run Keelson in a container.",
-    keywords: "install, build, Docker, container",
-  },
-  {
-    group: "Getting started",
-    name: "production",
-    text: markdown(productionText),
-    summary: "Run a secure cluster on three machines, under systemd or with Docker Compose.",
-    keywords: "deployment, secure cluster, systemd, unit file, Docker Compose",
-    formerNames: ["service"],
-  },
-  {
-    group: "Getting started",
-    name: "helm",
-    text: markdown(helmText),
-    summary: "Install, scale and upgrade a cluster with Helm, or migrate from the Bitnami chart.",
-    keywords: "Helm, StatefulSet, Argo CD, Bitnami",
-  },
-  {
-    group: "Getting started",
-    name: "kubernetes",
-    text: markdown(kubernetesText),
-    summary: "Use Keelson as the storage backend of the API server, and migrate a kubeadm cluster.",
-    keywords: "k8s, kube-apiserver, kubeadm, Kubernetes control plane",
-    formerNames: ["kubeadm"],
-  },
-  {
-    group: "Getting started",
-    name: "migration",
-    text: markdown(migrationText),
-    summary: "Migrate from a running or stopped etcd cluster, and migrate back.",
-    keywords: "migration, migrate, cutover, runbook",
-    formerNames: ["moving", "runbooks"],
-  },
-  {
-    group: "Developing",
-    name: "rest",
-    text: markdown(restText),
-    summary: "Read, write, watch and lock keys, and administer a cluster, with curl.",
-    keywords: "REST, REST API, HTTP API, curl, OpenAPI",
-  },
-  {
-    group: "Developing",
-    name: "clients",
-    text: markdown(clientsText),
-    summary: "Connect, read, write, watch and lock in Go, Python, JavaScript and Java.",
-    keywords: "client, SDK, Go, Python, JavaScript, Java, jetcd, clientv3, integration tests",
-  },
-  {
-    group: "Developing",
-    name: "applications",
-    text: markdown(applicationsText),
-    summary: "Settings for Patroni, etcd3gw, Traefik and APISIX.",
-    keywords: "Patroni, PostgreSQL, etcd3gw, OpenStack, Traefik, APISIX",
-  },
-  {
-    group: "Developing",
-    name: "command-line",
-    text: markdown(commandLineText),
-    summary: "Connect to a cluster, work with keys, and import and export files.",
-    keywords: "CLI, etcdctl, import, export, durations",
-    formerNames: ["terminal", "import-export"],
-  },
-  {
-    group: "Operating",
-    name: "configuration",
-    text: markdown(configurationText),
-    summary: "Configure a member with flags, environment variables or a file.",
-    keywords: "settings, config, YAML",
-  },
-  {
-    group: "Operating",
-    name: "members",
-    text: markdown(membersText),
-    summary: "Add, remove, replace and restart members.",
-    keywords:
-      "cluster, membership, managed mode, scale, add a member, replace a member, rolling restart, leader priority, quorum, failover, high availability, Raft, replication",
-    formerNames: ["clusters", "first-cluster", "managed", "replication"],
-  },
-  {
-    group: "Operating",
-    name: "upgrades",
-    text: markdown(upgradesText),
-    summary: "Upgrade without downtime, roll back, and find the steps for your release.",
-    keywords: "update, downgrade, version, release notes",
-  },
-  {
-    group: "Operating",
-    name: "tls",
-    text: markdown(tlsText),
-    summary: "Secure connections with the cluster secret or with your own certificates.",
-    keywords: "TLS, SSL, mTLS, certificate, CA, HTTPS, cluster secret",
-  },
-  {
-    group: "Operating",
-    name: "access",
-    text: markdown(accessText),
-    summary: "Manage users and roles with a setup file, and configure the audit log and proxies.",
-    keywords:
-      "RBAC, authentication, authorization, access control, security, users, roles, permissions, password, login, audit log, apply, setup file, GitOps",
-    formerNames: ["apply"],
-  },
-  {
-    group: "Operating",
-    name: "encryption",
-    text: markdown(encryptionText),
-    summary: "Encrypt data directories and backups, and rotate their keys.",
-    keywords: "encryption, KMS, key rotation, master key, age",
-  },
-  {
-    group: "Operating",
-    name: "backups",
-    text: markdown(backupsText),
-    summary: "Schedule and verify backups in directories and S3, and save snapshots.",
-    keywords: "backup, S3, snapshot, snapshot save",
-    formerNames: ["snapshots"],
-  },
-  {
-    group: "Operating",
-    name: "restore",
-    text: markdown(restoreText),
-    summary: "Restore to a point in time, or recover from the loss of members.",
-    keywords:
-      "point-in-time, point-in-time restore, point-in-time recovery, PITR, disaster recovery, quorum loss, snapshot restore, undo",
-  },
-  {
-    group: "Operating",
-    name: "safeguards",
-    text: markdown(safeguardsText),
-    summary: "Guard against mistakes with protected prefixes, moments and automatic rollbacks.",
-    keywords: "moment, protected prefix, automatic rollback",
-  },
-  {
-    group: "Operating",
-    name: "space",
-    text: markdown(spaceText),
-    summary: "Compact the history, recover from NOSPACE, and limit prefixes and users.",
-    keywords:
-      "space, NOSPACE, database space exceeded, compaction, defrag, disk full, ENOSPC, compression, quota, rate limit, multi-tenancy",
-    formerNames: ["alarms", "full-disks", "quotas"],
-  },
-  {
-    group: "Operating",
-    name: "monitoring",
-    text: markdown(monitoringText),
-    summary: "Set up Prometheus, Grafana, health checks and logging.",
-    keywords: "Grafana, Prometheus, dashboard, health check, probe, logs, logging",
-  },
-  {
-    group: "Operating",
-    name: "troubleshooting",
-    text: markdown(troubleshootingText),
-    summary: "Find the cause and the fix for common problems, by symptom.",
-    keywords: "troubleshoot, debugging, status, top, doctor, slow, latency, alarm, CORRUPT, corruption",
-    formerNames: ["diagnosis", "diagnostics"],
-  },
-  {
-    group: "Concepts",
-    name: "glossary",
-    text: markdown(glossaryText),
-    summary: "The terms that Keelson shares with etcd, and those that it adds.",
-    keywords: "terminology, definitions",
-  },
-  {
-    group: "Concepts",
-    name: "guarantees",
-    text: markdown(guaranteesText),
-    summary: "What you can rely on for durability, consistency, access and secrecy.",
-    keywords: "linearizability, consistency, durability, clock skew",
-  },
-  {
-    group: "Concepts",
-    name: "etcd",
-    text: markdown(etcdText),
-    summary: "Compatibility, differences and performance.",
-    keywords: "compatibility, JSON gateway, performance, benchmark, throughput",
-    formerNames: ["performance"],
-  },
-  {
-    group: "Reference",
-    name: "commands",
-    text: markdown(commandsText),
-    summary: "All commands, with their flags and examples.",
-    keywords: "CLI reference",
-  },
-  {
-    group: "Reference",
-    name: "flags",
-    text: markdown(flagsText),
-    summary: "All server flags and their defaults.",
-    keywords: "options, environment variables",
-  },
-  {
-    group: "Reference",
-    name: "helm-values",
-    text: markdown(helmValuesText),
-    summary: "All values of the Helm chart and their defaults.",
-    keywords: "values.yaml",
-  },
-  {
-    group: "Reference",
-    name: "metrics",
-    text: markdown(metricsText),
-    summary: "All Prometheus metrics, with their types and labels.",
-    keywords: "metrics",
-  },
-  {
-    group: "Reference",
-    name: "alerts",
-    text: markdown(alertsText),
-    summary: "The Prometheus alerts and how to respond to them.",
-    keywords: "alerting, Alertmanager",
-  },
-  {
-    group: "Reference",
-    name: "states",
-    text: markdown(statesText),
-    summary: "Verdicts, member states, wait reasons and the checks of keelson doctor.",
-    keywords: "verdict, wait reasons",
-  },
-  {
-    group: "Reference",
-    name: "errors",
-    text: markdown(errorsText),
-    summary: "Startup errors, REST problem types and gRPC errors.",
-    keywords: "startup errors, crash loop, problem types",
-    formerNames: ["startup-errors", "does-not-start"],
-  },
-  {
-    group: "Reference",
-    name: "limits",
-    text: markdown(limitsText),
-    summary: "Size and concurrency limits of the server, imports and the console.",
-    keywords: "maximum, capacity",
-  },
-  {
-    group: "Reference",
-    name: "formats",
-    text: markdown(formatsText),
-    summary: "The setup file, import files, audit log entries and SQL views.",
-    keywords: "schema, SQL",
-  },
-];
+/** By heading, in display order. */
+export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
+  "Getting started": [
+    {
+      name: "quick-start",
+      text: markdown(quickStartText),
+      summary: "Start a demo cluster, watch a failover, and learn the everyday commands.",
+      keywords: "demo, tutorial, getting started, quickstart",
+    },
+    {
+      name: "console",
+      text: markdown(consoleText),
+      summary: "Sign in, check the cluster, edit keys and undo a mistake in the web console.",
+      keywords: "console, web UI, shortcuts, cluster name",
+      formerNames: ["keys"],
+    },
+    {
+      name: "install",
+      text: markdown(installText),
+      summary: "Install the executable, or run Keelson in a container.",
+      keywords: "install, build, Docker, container",
+    },
+    {
+      name: "production",
+      text: markdown(productionText),
+      summary: "Run a secure cluster on three machines, under systemd or with Docker Compose.",
+      keywords: "deployment, secure cluster, systemd, unit file, Docker Compose",
+      formerNames: ["service"],
+    },
+    {
+      name: "helm",
+      text: markdown(helmText),
+      summary: "Install, scale and upgrade a cluster with Helm, or migrate from the Bitnami chart.",
+      keywords: "Helm, StatefulSet, Argo CD, Bitnami",
+    },
+    {
+      name: "kubernetes",
+      text: markdown(kubernetesText),
+      summary: "Use Keelson as the storage backend of the API server, and migrate a kubeadm cluster.",
+      keywords: "k8s, kube-apiserver, kubeadm, Kubernetes control plane",
+      formerNames: ["kubeadm"],
+    },
+    {
+      name: "migration",
+      text: markdown(migrationText),
+      summary: "Migrate from a running or stopped etcd cluster, and migrate back.",
+      keywords: "migration, migrate, cutover, runbook",
+      formerNames: ["moving", "runbooks"],
+    },
+  ],
+  Developing: [
+    {
+      name: "rest",
+      text: markdown(restText),
+      summary: "Read, write, watch and lock keys, and administer a cluster, with curl.",
+      keywords: "REST, REST API, HTTP API, curl, OpenAPI",
+    },
+    {
+      name: "clients",
+      text: markdown(clientsText),
+      summary: "Connect, read, write, watch and lock in Go, Python, JavaScript and Java.",
+      keywords: "client, SDK, Go, Python, JavaScript, Java, jetcd, clientv3, integration tests",
+    },
+    {
+      name: "applications",
+      text: markdown(applicationsText),
+      summary: "Settings for Patroni, etcd3gw, Traefik and APISIX.",
+      keywords: "Patroni, PostgreSQL, etcd3gw, OpenStack, Traefik, APISIX",
+    },
+    {
+      name: "command-line",
+      text: markdown(commandLineText),
+      summary: "Connect to a cluster, work with keys, and import and export files.",
+      keywords: "CLI, etcdctl, import, export, durations",
+      formerNames: ["terminal", "import-export"],
+    },
+  ],
+  Operating: [
+    {
+      name: "configuration",
+      text: markdown(configurationText),
+      summary: "Configure a member with flags, environment variables or a file.",
+      keywords: "settings, config, YAML",
+    },
+    {
+      name: "members",
+      text: markdown(membersText),
+      summary: "Add, remove, replace and restart members.",
+      keywords:
+        "cluster, membership, managed mode, scale, add a member, replace a member, rolling restart, leader priority, quorum, failover, high availability, Raft, replication",
+      formerNames: ["clusters", "first-cluster", "managed", "replication"],
+    },
+    {
+      name: "upgrades",
+      text: markdown(upgradesText),
+      summary: "Upgrade without downtime, roll back, and find the steps for your release.",
+      keywords: "update, downgrade, version, release notes",
+    },
+    {
+      name: "tls",
+      text: markdown(tlsText),
+      summary: "Secure connections with the cluster secret or with your own certificates.",
+      keywords: "TLS, SSL, mTLS, certificate, CA, HTTPS, cluster secret",
+    },
+    {
+      name: "access",
+      text: markdown(accessText),
+      summary: "Manage users and roles with a setup file, and configure the audit log and proxies.",
+      keywords:
+        "RBAC, authentication, authorization, access control, security, users, roles, permissions, password, login, audit log, apply, setup file, GitOps",
+      formerNames: ["apply"],
+    },
+    {
+      name: "encryption",
+      text: markdown(encryptionText),
+      summary: "Encrypt data directories and backups, and rotate their keys.",
+      keywords: "encryption, KMS, key rotation, master key, age",
+    },
+    {
+      name: "backups",
+      text: markdown(backupsText),
+      summary: "Schedule and verify backups in directories and S3, and save snapshots.",
+      keywords: "backup, S3, snapshot, snapshot save",
+      formerNames: ["snapshots"],
+    },
+    {
+      name: "restore",
+      text: markdown(restoreText),
+      summary: "Restore to a point in time, or recover from the loss of members.",
+      keywords:
+        "point-in-time, point-in-time restore, point-in-time recovery, PITR, disaster recovery, quorum loss, snapshot restore, undo",
+    },
+    {
+      name: "safeguards",
+      text: markdown(safeguardsText),
+      summary: "Guard against mistakes with protected prefixes, moments and automatic rollbacks.",
+      keywords: "moment, protected prefix, automatic rollback",
+    },
+    {
+      name: "space",
+      text: markdown(spaceText),
+      summary: "Compact the history, recover from NOSPACE, and limit prefixes and users.",
+      keywords:
+        "space, NOSPACE, database space exceeded, compaction, defrag, disk full, ENOSPC, compression, quota, rate limit, multi-tenancy",
+      formerNames: ["alarms", "full-disks", "quotas"],
+    },
+    {
+      name: "monitoring",
+      text: markdown(monitoringText),
+      summary: "Set up Prometheus, Grafana, health checks and logging.",
+      keywords: "Grafana, Prometheus, dashboard, health check, probe, logs, logging",
+    },
+    {
+      name: "troubleshooting",
+      text: markdown(troubleshootingText),
+      summary: "Find the cause and the fix for common problems, by symptom.",
+      keywords: "troubleshoot, debugging, status, top, doctor, slow, latency, alarm, CORRUPT, corruption",
+      formerNames: ["diagnosis", "diagnostics"],
+    },
+  ],
+  Concepts: [
+    {
+      name: "glossary",
+      text: markdown(glossaryText),
+      summary: "The terms that Keelson shares with etcd, and those that it adds.",
+      keywords: "terminology, definitions",
+    },
+    {
+      name: "guarantees",
+      text: markdown(guaranteesText),
+      summary: "What you can rely on for durability, consistency, access and secrecy.",
+      keywords: "linearizability, consistency, durability, clock skew",
+    },
+    {
+      name: "etcd",
+      text: markdown(etcdText),
+      summary: "Compatibility, differences and performance.",
+      keywords: "compatibility, JSON gateway, performance, benchmark, throughput",
+      formerNames: ["performance"],
+    },
+  ],
+  Reference: [
+    {
+      name: "commands",
+      text: markdown(commandsText),
+      summary: "All commands, with their flags and examples.",
+      keywords: "CLI reference",
+    },
+    {
+      name: "flags",
+      text: markdown(flagsText),
+      summary: "All server flags and their defaults.",
+      keywords: "options, environment variables",
+    },
+    {
+      name: "helm-values",
+      text: markdown(helmValuesText),
+      summary: "All values of the Helm chart and their defaults.",
+      keywords: "values.yaml",
+    },
+    {
+      name: "metrics",
+      text: markdown(metricsText),
+      summary: "All Prometheus metrics, with their types and labels.",
+      keywords: "metrics",
+    },
+    {
+      name: "alerts",
+      text: markdown(alertsText),
+      summary: "The Prometheus alerts and how to respond to them.",
+      keywords: "alerting, Alertmanager",
+    },
+    {
+      name: "states",
+      text: markdown(statesText),
+      summary: "Verdicts, member states, wait reasons and the checks of keelson doctor.",
+      keywords: "verdict, wait reasons",
+    },
+    {
+      name: "errors",
+      text: markdown(errorsText),
+      summary: "Startup errors, REST problem types and gRPC errors.",
+      keywords: "startup errors, crash loop, problem types",
+      formerNames: ["startup-errors", "does-not-start"],
+    },
+    {
+      name: "limits",
+      text: markdown(limitsText),
+      summary: "Size and concurrency limits of the server, imports and the console.",
+      keywords: "maximum, capacity",
+    },
+    {
+      name: "formats",
+      text: markdown(formatsText),
+      summary: "The setup file, import files, audit log entries and SQL views.",
+      keywords: "schema, SQL",
+    },
+  ],
+};
+
+export const topics: readonly Topic[] = Object.values(topicGroups).flat();
 
 export function topicHref({ name }: Topic): string {
   return `/ui/help/${name}`;

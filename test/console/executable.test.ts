@@ -52,6 +52,12 @@ test("styles, fonts, scripts, the manual and the API explorer are inside the exe
     await page.evaluate<string[]>("document.fonts.ready.then((all) => [...all].map((font) => font.status))"),
   ).toContain("loaded");
   for (const path of Object.values(assetPaths)) expect((await fetch(server.url + path)).status).toBe(200);
+  await visit(page, `${server.url}/ui/help/console`);
+  expect(
+    await page.evaluate<number[]>(
+      "Promise.all([...document.images].map((one) => one.decode().then(() => one.naturalWidth)))",
+    ),
+  ).toContain(1_200);
   await visit(page, `${server.url}/ui/help/limits`);
   expect(await page.innerText("main")).toContain("--max-txn-ops");
   await visit(page, `${server.url}/docs#listKeys`);

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { assetPaths, assetSizes } from "../../src/console/assets";
+import { assetPaths, picturePaths } from "../../src/console/assets";
 import { actions, pages } from "../../src/console/pages";
 import { at, RestHarness } from "../rest/harness";
 import { scratchDir } from "../tools/server";
@@ -82,9 +82,18 @@ test("an unknown URL gets a not-found page", async () => {
 
 describe("assets", () => {
   test("stay within the budget", async () => {
-    const { gzipBytes, fontBytes } = await assetSizes();
+    const sentBytes = async (paths: readonly string[]): Promise<number> => {
+      const options = { headers: { "accept-encoding": "gzip" }, decompress: false };
+      const bodies = await Promise.all(
+        paths.map(async (path) => (await fetch(open.url + path, options)).bytes()),
+      );
+      return bodies.reduce((sum, { length }) => sum + length, 0);
+    };
+    const { font, monoFont, ...texts } = assetPaths;
+    const gzipBytes = await sentBytes(Object.values(texts));
     expect(gzipBytes).toBeLessThanOrEqual(100 * 1024);
-    expect(fontBytes).toBeLessThanOrEqual(60 * 1024);
+    expect(await sentBytes([font, monoFont])).toBeLessThanOrEqual(60 * 1024);
+    expect(await sentBytes([...picturePaths.values()])).toBeLessThanOrEqual(150 * 1024);
     expect(gzipBytes).toBeGreaterThan(10_000);
   });
 

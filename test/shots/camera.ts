@@ -83,17 +83,14 @@ export class Camera {
     await page.setViewportSize({ width: 1_440, height: 900 });
   }
 
-  /** One picture of what a window of this height shows. */
-  async picture(
-    name: string,
-    page: Page,
-    height: number,
-    colorScheme: (typeof themes)[number],
-  ): Promise<void> {
-    await page.setViewportSize({ width: 1_440, height });
-    await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
+  /** A picture for the manual, in the ratio that its style sheet expects. A palette keeps the executable small. */
+  async picture(name: string, page: Page): Promise<void> {
+    await page.setViewportSize({ width: 1_200, height: 720 });
+    await page.emulateMedia({ colorScheme: "light", reducedMotion: "reduce" });
     await page.locator("#connection[data-state=live]").waitFor();
-    await page.screenshot({ path: join(this.directory, `${name}.png`) });
+    await page.locator("#strip-verdict", { hasText: "Healthy" }).waitFor();
+    const image = new Bun.Image(await page.screenshot()).png({ palette: true, compressionLevel: 9 });
+    await Bun.write(join(this.directory, `${name}.png`), await image.bytes());
     this.taken++;
   }
 

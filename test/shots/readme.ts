@@ -1,9 +1,10 @@
 /**
- * The README's picture: the Overview of `keelson demo`, with the manual's host names. Take it on an idle machine,
- * because it shows latencies.
+ * The pictures of the README and of the console tour: `keelson demo`, with the manual's host names. Take them on an idle
+ * machine, because the Overview shows latencies.
  */
 import { DemoCluster } from "../../src/command/demo/cluster";
 import { Workload } from "../../src/command/demo/workload";
+import { RestoreClient } from "../tools/restores";
 import type { Camera } from "./camera";
 
 /** Long enough for the sparklines to fill, and for the slow requests of the startup to leave the figures. */
@@ -19,8 +20,15 @@ export async function readme(camera: Camera): Promise<void> {
     const { url } = cluster.members[0]!;
     const page = await camera.browser.page([url]);
     await page.goto(url);
-    await page.locator(".verdict-word").filter({ hasText: "Healthy" }).waitFor();
-    await camera.picture("overview", page, 900, "light");
+    await camera.picture("overview", page);
+    await page.goto(`${url}/ui/keys?prefix=config/`);
+    await camera.picture("keys", page);
+    const api = new RestoreClient(url);
+    await api.ok("PUT", "/moments/before-deploy", { prefix: "config/" });
+    await api.put({ "config/log-level": "debug", "config/database/port": "5433" });
+    await api.ok("DELETE", "/kv/config/database/host");
+    await page.goto(url + (await api.open({ at: "before-deploy" })).replace("/previews", "/ui/restore"));
+    await camera.picture("restore", page);
     await page.context().close();
   } finally {
     workload.stop();

@@ -4,7 +4,8 @@
  *     bun test/shots/run.ts [--axe] DIRECTORY [PART-OF-A-NAME...]
  *
  * Each state is NAME.WIDTH.THEME.png; names begin with the scene that they are from. A run of all scenes
- * fails if it leaves out a page. --axe also checks accessibility, in the same themes and widths. The README's picture:
+ * fails if it leaves out a page. --axe also checks accessibility, in the same themes and widths. The pictures of the README
+ * and of the console tour:
  *
  *     bun test/shots/run.ts web/docs/images readme
  */

@@ -374,7 +374,17 @@ async function help(camera: Camera): Promise<void> {
   await withCluster({ size: 1, name: () => "n1" }, async (cluster) => {
     const origin = cluster.members[0]!.clientUrl;
     const page = await camera.browser.page([origin]);
-    const names = ["quick-start", "backups", "metrics", "flags", "rest", "limits", "restore", "upgrades"];
+    const names = [
+      "quick-start",
+      "console",
+      "backups",
+      "metrics",
+      "flags",
+      "rest",
+      "limits",
+      "restore",
+      "upgrades",
+    ];
     await camera.visit(page, origin, {
       "help-index": "/ui/help",
       "help-search": "/ui/help?find=certificate",

@@ -2,6 +2,8 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { assetAnswer } from "../assets";
+import { topics } from "../manual";
 import { markdown, slugOf } from "./markdown";
 
 test("Markdown is rendered to the console's markup, and embedded HTML is escaped", () => {
@@ -52,6 +54,15 @@ test("the manual has no broken links", () => {
     }
   }
   expect(links).toBeGreaterThan(50);
+});
+
+test("every picture of the manual is served, and any other is replaced by its description", async () => {
+  const sources = topics.flatMap(({ text }) => text.body.text.match(/(?<=<img src=")[^"]*/g) ?? []);
+  expect(sources).toHaveLength(topics.flatMap(({ text }) => text.source.match(/!\[/g) ?? []).length);
+  expect(sources).not.toEqual([]);
+  for (const source of sources)
+    expect((await assetAnswer(source, "gzip"))?.headers).toMatchObject({ "content-type": "image/png" });
+  expect(markdown("# T\n\n![a <b>](https://elsewhere/x.png)").body.text).toBe("<p>a &lt;b&gt;</p>");
 });
 
 test("a comment is hidden, and other HTML is shown as text", () => {

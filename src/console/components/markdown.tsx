@@ -4,6 +4,7 @@
  * becomes markup.
  */
 import { marked, type Token, type Tokens } from "marked";
+import { picturePaths } from "../assets";
 import type { Child, Html } from "../html";
 import { CopyButton } from "./values";
 
@@ -180,6 +181,10 @@ function inline(tokens: readonly Token[] | undefined): Child {
       }
       case "br":
         return <br />;
+      case "image": {
+        const { href, text } = token as Tokens.Image;
+        return picturePaths.has(href) ? <img src={picturePaths.get(href)} alt={plain(text)} /> : plain(text);
+      }
       case "link": {
         const { href: written, tokens: content } = token as Tokens.Link;
         // The manual's Markdown files link to each other by file name. Turn "access.md" into "/ui/help/access".

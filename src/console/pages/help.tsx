@@ -6,14 +6,14 @@ import { Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { slugOf } from "../components/markdown";
 import type { Html } from "../html";
-import { findTopic, topicHref, topics } from "../manual";
+import { findTopic, topicGroups, topicHref } from "../manual";
 import { movedSectionsOf } from "../moved-sections";
 import type { Page, PageContent } from "../page";
 import { sections } from "../navigation";
 import { redirect } from "../visit";
 import { helpSearch } from "./help-search";
 
-const groups = [...Map.groupBy(topics, ({ group }) => group)];
+const groups = Object.entries(topicGroups);
 
 const shortcuts: readonly { readonly keys: readonly string[]; readonly does: string }[] = [
   { keys: ["Ctrl", "K"], does: "Open the command palette" },
