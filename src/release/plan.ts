@@ -36,7 +36,7 @@ export function releaseNotes(upgradesPage: string, version: string, manualUrl: s
       (_, link: string) => `](${new URL(link, `${manualUrl}/upgrades.md`).href})`,
     )
     .split("\n")
-    .filter((row) => row.startsWith(`| ≤ ${previous} `))
+    .filter((row) => row.startsWith(`| ≤${previous} `))
     .map((row) => row.replace(/^.*?\| (\w+) +\| (.*?) +\|$/, "- $1 the upgrade: $2\n"));
   return `Read [how to upgrade and roll back](${manualUrl}/upgrades.md) first.\n\n${steps.join("")}`;
 }

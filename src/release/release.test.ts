@@ -20,9 +20,9 @@ function script(name: string, ...flags: string[]) {
 
 test("the notes are the steps from the previous release, with links that work outside the manual", () => {
   const page = [
-    "| ≤ 2.0.0 | After  | Newer. |",
-    "| ≤ 1.1.0 | Before | See [TLS](tls.md#ca) and [above](#back).   |",
-    "| ≤ 1.0.0 | After  | Older. |",
+    "| ≤2.0.0 | After  | Newer. |",
+    "| ≤1.1.0 | Before | See [TLS](tls.md#ca) and [above](#back).   |",
+    "| ≤1.0.0 | After  | Older. |",
     "| 1.0.0   | 1 |\n| 1.1.0   | 1 |\n| 2.0.0   | 2 |",
   ].join("\n");
   expect(releaseNotes(page, "2.0.0", "https://example.com/docs")).toEndWith(
