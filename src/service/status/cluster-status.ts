@@ -6,7 +6,6 @@ import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import { ownCall } from "../../api/plain-call";
 import { hex16, type MemberId } from "../../base/ids";
-import { isLoopbackUrl } from "../../base/net/loopback";
 import { RightsService } from "../auth/rights";
 import type { MemberWith } from "../../member/member";
 import { json, noBody, peerMethod } from "../../member/requests/peer-method";
@@ -21,11 +20,12 @@ import {
   OwnStatus,
 } from "./member-status";
 import { type Setting, SettingsShape } from "./settings";
-import { quotaEventsOf, quotaFindingsOf, quotaReasons } from "./quota-findings";
+import { quotaEventsOf, quotaFindingsOf } from "./quota-findings";
 import { mergedEvents, reworded, withNames, withSteps } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
+import { assess } from "./assess";
 import { idOf } from "../../member/managed/facts";
 import { type Deployment, deploymentOf } from "./advice";
 import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
@@ -33,13 +33,10 @@ import { managedStateOf, recordOf, type Wait } from "../managed/state";
 import { freshMs, type MemberView } from "./member-state";
 import type { ClusterView, ViewFacts } from "./cluster-view";
 import { type ClusterCondition, foreignPeersIn } from "./conditions/list";
-import { authDifferences, measuredConditions } from "./conditions/measured";
 import { reportedConditions } from "./conditions/reported";
 import { machineForUsers, statusForUsers } from "./for-users";
 import { RecentMachine } from "./recent-machine";
-import { type Examination, reportedFacts } from "./report";
-import { judge } from "./verdict";
-import type { JudgedMember } from "./verdict-types";
+import type { Examination } from "./report";
 
 type Host = MemberWith<
   | "cluster"
@@ -109,11 +106,6 @@ function waitingOf(members: readonly MemberView[], self: string, leader: string 
     const message = `the leader ${name} was started without --peers, so automatic repair and scaling are disabled; restart it with --peers`;
     return id === leader ? [{ reason: "not-managed", message }] : [];
   });
-}
-
-function judgedMemberOf({ status, ...member }: MemberView): JudgedMember {
-  const isLocal = status?.posture.loopbackOnly === true && member.peerUrls.every(isLoopbackUrl);
-  return { ...status, ...member, isLocal };
 }
 
 export class ClusterStatus {
@@ -302,20 +294,8 @@ export class ClusterStatus {
       managed,
       events: withSteps(events, managed?.steps ?? [], self).slice(0, eventsShown),
     };
-    const machines = new Map([
-      ...members.flatMap(({ id: of, status }) => (status?.machine ? [[of, status.machine] as const] : [])),
-      ...(examination.machines ?? []),
-    ]);
-    const judged = members.map(judgedMemberOf);
-    const conditions = [
-      ...measuredConditions(reportedFacts(facts, wallMs, { ...examination, machines })),
-      ...(state.auth.enabled ? [authDifferences(judged, wallMs)] : []),
-      ...reported,
-    ];
-    const isMigrationTarget = state.migration.isRunning;
-    const verdict = judge({ ...facts, members: judged, conditions, isMigrationTarget }, sight);
-    const reasons = [...verdict.reasons, ...quotaReasons(quotas)];
-    return { ...facts, conditions, verdict: { ...verdict, reasons } };
+    const [isAuthEnabled, isMigrationTarget] = [state.auth.enabled, state.migration.isRunning];
+    return assess(facts, { nowMs: wallMs, examination, sight, isAuthEnabled, isMigrationTarget });
   }
 
   /**

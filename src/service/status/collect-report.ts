@@ -1,7 +1,7 @@
 /** Asks the members for what the report of `report.ts` needs. */
 import type { Call } from "../../api/call";
 import type { ApiServices } from "../services";
-import { type ClusterReport, reportedFacts } from "./report";
+import { type ClusterReport, reportOf } from "./report";
 
 /** Polls all members. A thorough report also has their host details, and for root a new check of the backups. */
 export async function clusterReport(
@@ -14,11 +14,5 @@ export async function clusterReport(
     isThorough ? status.machines(call) : undefined,
   ]);
   const examination = { isBackupChecked, machines };
-  const { verdict, conditions, ...facts } = await status.askedView(call, undefined, examination);
-  const { remedies: _remedies, ...reported } = verdict;
-  return {
-    ...reportedFacts(facts, Date.now(), examination),
-    verdict: { ...reported, reasons: [...verdict.reasons] },
-    conditions: [...conditions],
-  };
+  return reportOf(await status.askedView(call, undefined, examination), Date.now(), examination);
 }

@@ -181,3 +181,12 @@ export function reportedFacts(
     })),
   };
 }
+
+export function reportOf(view: ClusterView, nowMs: number, examination: Examination): ClusterReport {
+  const { remedies: _remedies, reasons, ...verdict } = view.verdict;
+  return {
+    ...reportedFacts(view, nowMs, examination),
+    verdict: { ...verdict, reasons: [...reasons] },
+    conditions: [...view.conditions],
+  };
+}
