@@ -18,6 +18,7 @@ test("the generated code and manual pages are current; otherwise run npm run gen
   generated.push(...["README", ...reference].map((name) => `web/docs/${name}.md`));
   for (const path of generated) await Bun.write(join(copy, path), "");
   runToEnd(["npm", "run", "generate"], { cwd: copy });
+  generated.push("src/deploy/monitoring/alerts.yaml");
   for (const path of generated) {
     // The first line of the code names the generator's version.
     const [made, kept] = await Promise.all(

@@ -12,17 +12,9 @@ import { isTestFile } from "./tools/suites";
 /** Files that still break the rule. */
 const unfinished = new Set<string>([
   "src/bootstrap/managed/node.ts",
-  "src/command/inspect/doctor/directory.ts",
   "src/console/pages/keys/import.tsx",
   "src/console/pages/restore/from-backups.tsx",
   "src/server/process/exit-reason.ts",
-  "src/service/status/conditions/measured.ts",
-  "src/service/status/doctor/encryption.ts",
-  "src/service/status/doctor/findings.ts",
-  "src/service/status/encryption-summary.ts",
-  "src/service/status/for-users.ts",
-  "src/service/status/managed-verdict.ts",
-  "src/service/status/recent-events.ts",
 ]);
 
 /** Texts that Keelson also writes, but cannot reword, because a format, etcd or a released API defines them. */

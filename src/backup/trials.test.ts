@@ -46,7 +46,7 @@ test.each<[string, Verifications, boolean, string]>([
         : others.get(kind, name),
   };
   const condition = trialCondition(records, nowMs)!;
-  expect([isTrialDue(records, "/secret", nowMs), condition.isOverdue ? "overdue" : condition.state]).toEqual([
+  expect([isTrialDue(records, "/secret", nowMs), condition.overdue ? "overdue" : condition.state]).toEqual([
     isDue,
     state,
   ]);

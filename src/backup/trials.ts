@@ -73,11 +73,7 @@ export function verificationCondition(records: Records): Condition | undefined {
   );
   if (problems.length === 0) return undefined;
   return {
-    ...failed(
-      "backup-verification",
-      "The last verification of the backups failed.",
-      "Run keelson backup now, and then keelson backup verify, with --identity if backups are encrypted.",
-    ),
+    ...failed("backup-verification", "The last verification of the backups failed."),
     forRoot: { text: problems.join(" ") },
   };
 }
@@ -87,7 +83,9 @@ export function trialCondition(records: Records, nowMs: number): Condition | und
   const all = scheduled(records)
     .sort((a, b) => (a.passedAtMs ?? 0) - (b.passedAtMs ?? 0))
     .map((one) => conditionOf(one.destination, one, nowMs));
-  return all.find(({ isOverdue }) => isOverdue) ?? all.find(({ state }) => state !== "verified") ?? all[0];
+  return (
+    all.find(({ overdue: isOverdue }) => isOverdue) ?? all.find(({ state }) => state !== "verified") ?? all[0]
+  );
 }
 
 function conditionOf(destination: string, record: Verifications, nowMs: number): Condition {
@@ -97,18 +95,17 @@ function conditionOf(destination: string, record: Verifications, nowMs: number):
   if (failure !== undefined)
     return { ...notChecked(name, "No trial restore has passed since a verification failed."), ...age };
   const isOld = nowMs - Math.max(passedAtMs ?? firstTriedAtMs ?? nowMs, ruledOutUntilMs) > evidenceMsMax;
-  const remedy = "Run keelson backup verify.";
   if (obstacle !== undefined) {
     const text = `The trial restore cannot run: ${obstacle.reason}.`;
     return {
-      ...(isOld && !obstacle.isConfigured ? overdue(name, text, remedy) : notChecked(name, text)),
+      ...(isOld && !obstacle.isConfigured ? overdue(name, text) : notChecked(name, text)),
       ...age,
       forRoot: {
         text: `The trial restore of ${destination} cannot run: ${obstacle.detail ?? obstacle.reason}.`,
       },
     };
   }
-  if (isOld) return overdue(name, "No trial restore has finished in the last three days.", remedy, ageMs);
+  if (isOld) return overdue(name, "No trial restore has finished in the last three days.", ageMs);
   if (ageMs !== undefined) {
     return ageMs > evidenceMsMax
       ? { ...notChecked(name, "The next trial restore has not finished."), ageMs }

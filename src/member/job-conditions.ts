@@ -13,19 +13,18 @@ export function addJobConditions(conditions: Conditions, parts: StorageParts): v
     ["key-removal", "The removal of old data keys", encryption],
   ] as const;
   // A backup or a long read pauses these jobs in a healthy cluster too, so a pause is only a warning.
-  const remedy = "The job continues automatically once the cause is gone.";
   for (const [name, title, job] of pausable)
     conditions.add(() =>
       job.pauseReason === undefined
         ? verified(name, `${title} is not blocked.`)
-        : warning(name, `${title} is paused: ${job.pauseReason}.`, remedy),
+        : warning(name, `${title} is paused: ${job.pauseReason}.`),
     );
   conditions.add(() => {
-    const [name, job] = ["auto-compaction", housekeeping.autoCompaction];
+    const [name, job] = ["auto-compaction", housekeeping.autoCompaction] as const;
     if (job?.isLeader() !== true) return undefined;
     return job.pauseReason === undefined
       ? verified(name, "Automatic compaction is not blocked.")
-      : warning(name, `The last automatic compaction was rejected: ${job.pauseReason}.`, remedy);
+      : warning(name, `The last automatic compaction was rejected: ${job.pauseReason}.`);
   });
 }
 

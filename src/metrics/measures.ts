@@ -105,7 +105,7 @@ export function consoleMeasures(
         autoCompaction: options.autoCompaction !== undefined,
         syncs: !options.unsafeNoFsync,
         ...(fsyncP99Ms === undefined ? {} : { fsyncP99Ms }),
-        certificates: tls.expiries().map(({ file, atMs }) => ({ file, atMs })),
+        certificates: tls.expiries().map(({ file, atMs, ofClient = false }) => ({ file, atMs, ofClient })),
         ...(sharedCa && { sharedCa }),
         ...(encryptionRisks.length > 0 && { encryptionRisks }),
         settings: comparableSettings(settings),

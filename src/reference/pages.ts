@@ -1,5 +1,6 @@
-/** Writes the reference pages of this folder. `npm run generate` runs this file. */
+/** Writes the reference pages of this folder, and the thresholds of the alert rules. `npm run generate` runs this file. */
 import { pageOf, pagePath } from "../base/text/reference-page";
+import { alertRulesFrom } from "./alert-rules";
 import { alertsPage } from "./alerts";
 import { errorsPage } from "./errors";
 import { formatsPage } from "./formats";
@@ -16,4 +17,6 @@ const pages = {
   states: statesPage,
 };
 
+const rules = Bun.file(`${import.meta.dir}/../deploy/monitoring/alerts.yaml`);
+await rules.write(alertRulesFrom(await rules.text()));
 for (const [name, page] of Object.entries(pages)) await Bun.write(pagePath(`${name}.md`), pageOf(page()));

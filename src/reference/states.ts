@@ -1,6 +1,6 @@
 /** The page of states, from the lists that define them and their comments. */
-import { code, generatedMark, table } from "../base/text/reference-page";
-import { checks } from "../console/pages/doctor";
+import { conditionTable, entryOf } from "../base/domain/condition-table";
+import { code, generatedMark, prose, table } from "../base/text/reference-page";
 import { type MemberState, stateLabels } from "../service/status/member-state";
 import { documentedMembers } from "./source";
 
@@ -40,20 +40,45 @@ export function statesPage(): string[] {
     "A member in managed mode that cannot continue logs a message with the cause, the fix and one of these reasons. The reason `master-key` means that the [KMS or key command](encryption.md#use-a-kms) is unavailable.",
     tableOf(["Reason", "Cause"], "member/managed/protocol.ts", "waitReasons"),
     "## Conditions",
-    "A [condition](monitoring.md#conditions) is the result of one background check. The problems marked as warnings do not change the verdict.",
-    tableOf(
-      ["Condition", "Title", "Detected problems"],
-      "console/pages/conditions.tsx",
-      "conditionChecks",
-      (name) => checks[name]![0],
+    "A [condition](monitoring.md#conditions) is the result of one check. Doctor reports it under the same name. The problems marked as warnings do not change the verdict.",
+    table(
+      ["Condition", "Title", "Detected problems", "Usual fix", "Own alerts"],
+      documentedMembers("base/domain/condition-table.ts", "conditionTable").map(([name, comment]) => {
+        const { title, remedy, alerts = [] } = entryOf(name)!;
+        const links = alerts.map((alert) => `[${alert}](alerts.md#keelson${alert.toLowerCase()})`);
+        return [code(name), title, comment, prose(remedy), links.join(", ")];
+      }),
     ),
-    "## Doctor checks",
-    "Doctor reports each condition as a check of the same name, and adds the following checks.",
-    tableOf(
-      ["Check", "Title", "Detected problems"],
-      "console/pages/doctor.tsx",
-      "checks",
-      (name) => checks[name]![0],
-    ),
+    "## Thresholds",
+    "A condition reports a problem from the warning level on. Its own alert fires at the critical level.",
+    table(["Condition", "Measure", "Warning level", "Critical level"], thresholdRows()),
+  ];
+}
+
+function thresholdRows(): string[][] {
+  const { backup, certificates, clock, compaction, descriptors, disk, space } = conditionTable;
+  const percent = (share: number): string => `${100 * share} %`;
+  const { warningDays, criticalDays, imminentDays } = certificates.levels;
+  const { quotaWarningShare, quotaCriticalShare, freeWarningBytes, freeCriticalShare } = space.levels;
+  return [
+    ["`space`", "Use of the database quota", percent(quotaWarningShare), percent(quotaCriticalShare)],
+    ["`space`", "Free disk space", `${freeWarningBytes / 1024 ** 3} GiB`, percent(freeCriticalShare)],
+    ["`disk`", "p99 fsync latency", `${disk.levels.fsyncWarningMs} ms`, `${disk.levels.fsyncCriticalMs} ms`],
+    [
+      "`certificates`",
+      "Time until expiry",
+      `${warningDays} days`,
+      `${criticalDays} days, and again at ${imminentDays}`,
+    ],
+    [
+      "`backup`",
+      "Age of the last snapshot, without a schedule",
+      `${backup.levels.ageWarningHours} hours`,
+      "",
+    ],
+    ["`clock`", "Difference between two members", `${clock.levels.skewWarningMs} ms`, ""],
+    ["`compaction`", "Age of the oldest revision", `${compaction.levels.ageWarningDays} days`, ""],
+    ["`descriptors`", "Open file limit", `below ${descriptors.levels.limitMin}`, ""],
+    ["`descriptors`", "Use of that limit", percent(descriptors.levels.usedWarningShare), ""],
   ];
 }

@@ -17,7 +17,7 @@ import { followTokenFile } from "../command/token-file";
 import { Lock } from "../proto/gen/etcd/lock_pb";
 import { Auth, KV, Lease, Watch } from "../proto/gen/etcd/rpc_pb";
 import { Issuers } from "../service/auth/oidc/issuers";
-import { examineCluster } from "../service/status/doctor/cluster";
+import { examineCluster } from "../service/status/doctor";
 import type { ClusterReport } from "../service/status/report";
 import { TestCa } from "../transport/tls/test-support";
 

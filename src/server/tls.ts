@@ -1,4 +1,5 @@
 /** Loads the server's certificates, warns before they expire, and reports their expiry in metrics. */
+import { conditionTable } from "../base/domain/condition-table";
 import type { ServerOptions, TlsSettings } from "../config/server-options";
 import type { CaSecrets } from "../base/crypto/secret-ca";
 import type { Logger } from "../base/log";
@@ -12,13 +13,17 @@ import { TlsFiles } from "../transport/tls/tls-files";
 
 const dayMs = 86_400_000;
 /** A certificate that expires within this many days is logged as a warning every day. */
-const warningDays = 30;
+const { warningDays } = conditionTable.certificates.levels;
 
 export interface ServerTls {
   readonly client: TlsFiles | undefined;
   readonly peer: TlsFiles | undefined;
   /** When the certificates expire, in milliseconds since 1970. */
-  readonly expiries: () => readonly { readonly file: string; readonly atMs: number }[];
+  readonly expiries: () => readonly {
+    readonly file: string;
+    readonly atMs: number;
+    readonly ofClient: boolean;
+  }[];
   /** Checks the files that are in use now. Undefined if clients cannot pass as members. */
   readonly sharedCa: () => ReturnType<typeof sharedCaWarning>;
   /** Makes the certificates of `--secure` valid for the member's URLs. Managed members may find theirs late. */
@@ -53,8 +58,9 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
   const expiries = () =>
     Object.entries({ client, peer }).flatMap(([endpoint, files]) =>
       [...(files?.current().expiries ?? []), ...(files?.issuedClients?.expiries() ?? [])].map(
-        ({ file, atMs }) => ({
+        ({ file, atMs, ...more }) => ({
           endpoint,
+          ofClient: "ofClient" in more,
           file,
           role: roleOf(file, files!.settings),
           atMs,

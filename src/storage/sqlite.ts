@@ -11,7 +11,11 @@ const applicationId = 0x4b65656c;
 
 /** The database cannot be used; the message says why and what to do. */
 export class StateDatabaseError extends Error {
-  override readonly name = "StateDatabaseError";
+  override readonly name: string = "StateDatabaseError";
+}
+
+class StateVersionError extends StateDatabaseError {
+  override readonly name = "StateVersionError";
 }
 
 /**
@@ -107,7 +111,7 @@ function ownFormat(database: Database, path: string): number {
     throw new StateDatabaseError(`${path} is not a Keelson database; use a different --data-dir`);
   }
   if (format > newestStateFormat) {
-    throw new StateDatabaseError(
+    throw new StateVersionError(
       `the state database ${path} has format ${format}, written by a newer Keelson; this release ` +
         `supports formats up to ${newestStateFormat}: start the newer version again`,
     );

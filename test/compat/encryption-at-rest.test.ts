@@ -271,7 +271,7 @@ test("offline commands read the directory and its snapshots with the key, and re
   const query = `SELECT value FROM keys WHERE key = '${mark("key")}b'`;
   expect(run("sql", data, query).text).toContain("but no key was specified");
   expect(run("sql", data, query, key).text).toContain(mark("value"));
-  expect(run("doctor", data, key).text).toContain("all checksums match");
+  expect(run("doctor", data, key, "-w", "json").text).toContain("all checksums match");
   const newest = readdirSync(join(data, "snapshots"))
     .filter((name) => name.endsWith(".snapshot"))
     .sort()

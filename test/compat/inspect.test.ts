@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Finding } from "../../src/service/status/doctor/findings";
+import type { Finding } from "../../src/service/status/doctor";
 import { Permission_Type } from "../../src/proto/gen/etcd/auth_pb";
 import { KV, Lease, Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import type { ActivityJson } from "../../src/rest/operations/activity";

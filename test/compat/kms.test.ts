@@ -52,7 +52,8 @@ async function shownBy(member: ClusterMember): Promise<string> {
   ];
   const texts = await Promise.all([
     ...paths.map((path) => page(member, path)),
-    ...["status", "doctor"].map((name) => keelson(name, `--endpoints=${member.clientUrl}`)),
+    keelson("status", `--endpoints=${member.clientUrl}`),
+    keelson("doctor", "-w", "json", `--endpoints=${member.clientUrl}`),
   ]);
   return [...texts, member.server!.log(), ringOf(member)].join("\n");
 }
@@ -180,8 +181,8 @@ test("a member changes from a command to a KMS, to another KMS and to a file", a
     await restart("kms:two", toTwo, `--encryption-old-kms-endpoint=${one.endpoint}`);
     await member.stop();
     expect(await keelson("sql", member.dataDir, toTwo, "SELECT key FROM keys")).toContain("app/a");
-    expect(await keelson("doctor", member.dataDir, toTwo)).toMatch(
-      /ok +encryption .*requires master key kms:two/,
+    expect(await keelson("doctor", member.dataDir, toTwo, "-w", "json")).toMatch(
+      /"encryption",\s*"state": ?"ok",\s*"text": ?"[^"]*requires master key kms:two/,
     );
     await restart(keyId, `--encryption-key-file=${keyFile}`, `--encryption-old-kms-endpoint=${two.endpoint}`);
   } finally {

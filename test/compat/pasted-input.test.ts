@@ -62,7 +62,7 @@ test("a member that runs with such a setting shows the secret nowhere", async ()
     expect([path, response.status]).toEqual([path, 200]);
     texts.push(await response.text());
   }
-  texts.push((await ask("doctor", asAdmin)).text);
+  texts.push((await ask("doctor", "-w", "json", asAdmin)).text);
   texts.push(
     (await run(["ctl", "endpoint", "health", `--endpoints=me:${secret}@127.0.0.1:${server.port}`])).text,
   );

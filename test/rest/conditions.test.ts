@@ -8,19 +8,21 @@ import {
   verified,
   warning,
 } from "../../src/base/domain/condition";
+import { type ConditionName, conditionTable } from "../../src/base/domain/condition-table";
 import { plainScreen } from "../../src/command/framework/screen";
 import { statusLines } from "../../src/command/inspect/status";
-import { conditionChecks } from "../../src/console/pages/conditions";
 import { Permission_Type } from "../../src/proto/gen/etcd/auth_pb";
 import type { OverviewJson } from "../../src/rest/operations/overview";
 import { outcomeLabels, worstOutcomes } from "../../src/service/status/conditions/list";
-import { examineCluster } from "../../src/service/status/doctor/cluster";
+import { examineCluster } from "../../src/service/status/doctor";
 import { Visitor } from "../console/visitor";
 import { GrpcClient } from "../tools/grpc-client";
 import { until } from "../tools/until";
 import { enableUsers, passwordOf } from "../tools/users";
 import { at, RestHarness } from "./harness";
 
+/** A name that this release does not know, as a newer member may report it. */
+const newer = "planted" as ConditionName;
 let members: RestHarness[];
 /** What m1 reports. */
 let planted: Condition | undefined;
@@ -46,11 +48,11 @@ beforeAll(async () => {
 afterAll(() => Promise.all(members.map((member) => member.stop())));
 
 test.each([
-  ["verified", verified("planted", "Result."), "healthy", "ok"],
-  ["not-checked", notChecked("planted", "Result."), "healthy", "unknown"],
-  ["warning", warning("planted", "Result.", "Remedy."), "healthy", "warn"],
-  ["overdue", overdue("planted", "Result.", "Remedy."), "at-risk", "warn"],
-  ["failed", failed("planted", "Result.", "Remedy."), "at-risk", "warn"],
+  ["verified", verified(newer, "Result."), "healthy", "ok"],
+  ["not-checked", notChecked(newer, "Result."), "healthy", "unknown"],
+  ["warning", warning(newer, "Result.", "Remedy."), "healthy", "warn"],
+  ["overdue", overdue(newer, "Result.", undefined, "Remedy."), "at-risk", "warn"],
+  ["failed", failed(newer, "Result.", "Remedy."), "at-risk", "warn"],
 ] as const)(
   "all interfaces agree on a condition in the state %s",
   async (outcome, condition, kind, state) => {
@@ -81,7 +83,7 @@ test("the built-in conditions are documented, and the same in the status, doctor
   planted = undefined;
   await until("no condition changes between the requests", async () => {
     const listed = worstOutcomes((await overviewOf()).conditions!);
-    expect(listed.filter(({ name }) => !(name in conditionChecks))).toEqual([]);
+    expect(listed.filter(({ name }) => !(name in conditionTable))).toEqual([]);
     const findings = examineCluster({ overview: await overviewOf("?machines=true") });
     const metrics = (await Promise.all(members.map((_, member) => get(member, "/metrics")))).join();
     return listed.every(
@@ -112,7 +114,7 @@ test("safe-to-stop has the members check again whether they could restart", asyn
 });
 
 test("only root sees the details of a condition", async () => {
-  planted = { ...failed("planted", "Result.", "Remedy."), forRoot: { text: "User carol." } };
+  planted = { ...failed(newer, "Result.", "Remedy."), forRoot: { text: "User carol." } };
   const client = new GrpcClient(members[0]!.url);
   await enableUsers(client, { ann: [Permission_Type.READ, "ann/"] }).finally(() => client.close());
   for (const path of ["/api/v1/overview", "/api/v1/doctor"]) {

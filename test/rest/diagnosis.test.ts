@@ -1,17 +1,17 @@
 /** Doctor, member details and metric history, in REST, in the console and on the command line. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { conditionTable, entryOf } from "../../src/base/domain/condition-table";
 import { hex16 } from "../../src/base/ids";
 import { plainScreen } from "../../src/command/framework/screen";
 import { memberLines } from "../../src/command/inspect/member-details";
 import { statusLines } from "../../src/command/inspect/status";
 import { summaryLines } from "../../src/command/inspect/top/panel";
-import { checks } from "../../src/console/pages/doctor";
 import { Permission_Type } from "../../src/proto/gen/etcd/auth_pb";
 import type { ActivityJson } from "../../src/rest/operations/activity";
 import type { MemberDetailsJson } from "../../src/rest/operations/member";
 import type { OverviewJson } from "../../src/rest/operations/overview";
 import type { SeriesJson } from "../../src/rest/operations/series";
-import type { Finding } from "../../src/service/status/doctor/findings";
+import type { Finding } from "../../src/service/status/doctor";
 import { freshMs } from "../../src/service/status/member-state";
 import { Visitor } from "../console/visitor";
 import { GrpcClient } from "../tools/grpc-client";
@@ -65,7 +65,12 @@ describe("a single local member", () => {
     const findings = await findingsOf(member);
     const { out, code } = await keelson(member, "doctor");
     const page = await new Visitor(member.url).get("/ui/doctor");
-    expect([code, out.split("\n", 1)[0]]).toEqual([2, expect.stringMatching(/^info +quorum/)]);
+    expect(code).toBe(2);
+    // The worst come first, and the passes share one line.
+    expect(out.match(/^\S+/gm)!.join(" ")).toMatch(/^(?:fail )+(?:warn )+info (?:\? )+ok \d+$/);
+    expect(out).toMatch(/^info +quorum[^]*^ok +\d\d checks passed/m);
+    expect(page.html).toMatch(/Failed[^]*<details[^>]*>[^]*?\d\d checks passed/);
+    expect(page.html.split("checks passed")[0]).not.toContain("Passed");
     // Warnings about latency come and go with the load of the machine.
     const lasting = findings.filter(
       ({ check, text }) => check !== "speed" && !text.includes("fsync latency"),
@@ -73,9 +78,9 @@ describe("a single local member", () => {
     for (const { check, text, fix } of lasting.filter(({ state }) => state !== "ok")) {
       for (const shown of [out, page.text])
         expect(shown).toContain(check === "space" ? "The database" : text);
-      if (fix !== undefined) expect(page.links).toContain(checks[check]![2]);
+      if (fix !== undefined) expect(page.links).toContain(entryOf(check)!.page[1]);
     }
-    for (const href of new Set(Object.values(checks).map(([, , target]) => target)))
+    for (const href of new Set(Object.values(conditionTable).map(({ page: [, target] }) => target)))
       expect([href, (await new Visitor(member.url).get(href)).status]).toEqual([href, 200]);
   });
 

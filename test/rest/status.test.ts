@@ -2,7 +2,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { afterEach, expect, test } from "bun:test";
 import { GrpcClient } from "../../src/client/grpc-client";
-import { examineCluster } from "../../src/service/status/doctor/cluster";
+import { examineCluster } from "../../src/service/status/doctor";
 import { canWrite } from "../../src/service/status/verdict-types";
 import { screenFor } from "../../src/command/framework/screen";
 import { statusLines } from "../../src/command/inspect/status";

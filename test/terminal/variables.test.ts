@@ -26,7 +26,7 @@ test.each([
   "keelson ctl put app/a 1; etcdctl get app/a; keelson ctl history app/a; keelson ctl ls app/",
   "keelson ctl endpoint status --cluster; keelson ctl defrag --cluster; keelson ctl lock a -- true",
   "keelson health; keelson top --once; keelson audit; keelson space; keelson job list",
-  "keelson status | grep Leader; keelson doctor | grep -i backup",
+  "keelson status | grep Leader; keelson doctor -w json | grep -i backup",
   "keelson managed status; keelson scale 3; keelson label set production",
   "echo 'users: [{name: ada, passwordEnv: ADA}]' > apply.yaml; ADA=secret keelson apply -f apply.yaml",
   "keelson export > keys.ndjson; keelson import keys.ndjson --yes",

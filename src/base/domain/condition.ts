@@ -1,48 +1,69 @@
 /**
- * A condition is what one background job or standing assumption reports about itself. Status, doctor, the console and
- * the alerts all derive from the list of conditions.
+ * A condition is the result of one check of `condition-table.ts`. Status, doctor, the console and the metric all show
+ * the same list of conditions.
  */
-import { type Static, Type } from "@sinclair/typebox";
+import { type ConditionName, conditionTable } from "./condition-table";
 
-export const ConditionShape = Type.Object({
-  /** A stable identifier, such as "trial-restore". */
-  name: Type.String(),
-  state: Type.Union([Type.Literal("verified"), Type.Literal("failed"), Type.Literal("not-checked")]),
+/** REST returns this, without `ageMs` and `forRoot`. */
+export interface Condition {
+  readonly name: string;
+  /** The id of the member that has reported it. Absent if it concerns the whole cluster. */
+  readonly member?: string;
+  readonly memberName?: string;
+  readonly state: "verified" | "failed" | "not-checked";
   /** One sentence: what was verified, what has failed, or why there is no evidence. */
-  text: Type.String(),
-  remedy: Type.Optional(Type.String()),
-  /** The age of the last successful check. It is not a time, because the members' clocks may differ. */
-  ageMs: Type.Optional(Type.Number()),
+  readonly text: string;
+  readonly remedy?: string;
+  /** Replaces the text and the remedy in the verdict. */
+  readonly summary?: string;
+  /** The cause for programs, if the state does not say enough. */
+  readonly reason?: string;
+  /** The master keys that the condition concerns. */
+  readonly keyIds?: string[];
+  /** The age of the last successful check. Members report this instead of a time, because their clocks may differ. */
+  readonly ageMs?: number;
+  readonly verifiedAt?: string;
   /** Set if a check should have produced evidence by now. Otherwise "not-checked" does not change the verdict. */
-  isOverdue: Type.Optional(Type.Boolean()),
+  readonly overdue?: boolean;
   /** Set if a failure is only a warning: it is listed everywhere, but does not change the verdict. */
-  isAdvisory: Type.Optional(Type.Boolean()),
-  /** What root sees instead. Only these texts may name users, roles, issuers, keys or backup destinations. */
-  forRoot: Type.Optional(Type.Object({ text: Type.String(), remedy: Type.Optional(Type.String()) })),
-});
-export type Condition = Readonly<Static<typeof ConditionShape>>;
+  readonly advisory?: boolean;
+  /** Set if doctor reports a failure rather than a warning. */
+  readonly critical?: boolean;
+  /** What root sees instead. Only this may name users, roles, issuers, keys or backup destinations. */
+  readonly forRoot?: Pick<Condition, "text" | "remedy" | "keyIds">;
+}
 
-export function verified(name: string, text: string, ageMs = 0): Condition {
+export function verified(name: ConditionName, text: string, ageMs = 0): Condition {
   return { name, state: "verified", text, ageMs };
 }
 
-export function failed(name: string, text: string, remedy: string): Condition {
-  return { name, state: "failed", text, remedy };
+export function failed(name: ConditionName, text: string, remedy?: string): Condition {
+  return { name, state: "failed", text, remedy: remedy ?? conditionTable[name].remedy };
 }
 
 /** For a failure that puts neither data nor availability at risk yet. */
-export function warning(name: string, text: string, remedy: string): Condition {
-  return { ...failed(name, text, remedy), isAdvisory: true };
+export function warning(name: ConditionName, text: string, remedy?: string): Condition {
+  return { ...failed(name, text, remedy), advisory: true };
+}
+
+/** For a failure that makes doctor exit with code 2. */
+export function critical(name: ConditionName, text: string, remedy?: string): Condition {
+  return { ...failed(name, text, remedy), critical: true };
 }
 
 /** For a check that is not due yet, or that the configuration rules out. */
-export function notChecked(name: string, text: string): Condition {
+export function notChecked(name: ConditionName, text: string): Condition {
   return { name, state: "not-checked", text };
 }
 
 /** For a check whose evidence is missing or too old. `ageMs` is the age of that evidence. */
-export function overdue(name: string, text: string, remedy: string, ageMs?: number): Condition {
-  return { name, state: "not-checked", text, remedy, isOverdue: true, ...(ageMs !== undefined && { ageMs }) };
+export function overdue(name: ConditionName, text: string, ageMs?: number, remedy?: string): Condition {
+  return {
+    ...failed(name, text, remedy),
+    state: "not-checked",
+    overdue: true,
+    ...(ageMs !== undefined && { ageMs }),
+  };
 }
 
 /** The conditions of one member. */

@@ -126,13 +126,7 @@ export class ForeignPeers {
     if (this.#foreign.length > 0)
       return failed(conditionName, `The ${finding(namesOf(this.#foreign))}.`, `${remedy}.`);
     const ageMs = this.clock.monotonicMs() - this.#checkedAtMs;
-    if (ageMs > overdueMs)
-      return overdue(
-        conditionName,
-        "The peers have not been checked recently.",
-        "Check the member's log.",
-        ageMs,
-      );
+    if (ageMs > overdueMs) return overdue(conditionName, "The peers have not been checked recently.", ageMs);
     return this.#isComplete
       ? verified(conditionName, "No peer belongs to another cluster.", ageMs)
       : notChecked(conditionName, "Not all addresses in --peers could be checked.");

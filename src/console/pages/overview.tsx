@@ -1,5 +1,6 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
+import { conditionTable } from "../../base/domain/condition-table";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import { replaceAdvice } from "../../service/status/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
@@ -27,9 +28,8 @@ import { ctlCommand, memberCommand } from "./member-commands";
 import { figureColumn, GrowButton, lagColumn, MembersTable, milliseconds, Upgrade } from "./members";
 import { LimitSuspect } from "./quotas/links";
 
-/** When clocks differ by more than this, times in logs are hard to compare, so the page shows their offsets. */
-const skewWarningMs = 500;
-const quotaWarningShare = 0.8;
+const { skewWarningMs } = conditionTable.clock.levels;
+const { quotaWarningShare } = conditionTable.space.levels;
 
 export const overview: Page = {
   path: "/",

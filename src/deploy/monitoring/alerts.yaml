@@ -86,9 +86,16 @@ groups:
 
   - name: keelson-conditions
     rules:
+      # Conditions that have alerts of their own are left to those. The space condition fails before its alerts fire, so
+      # it is reported here until one does.
       - alert: KeelsonConditionFailed
         expr: |
-          max by (namespace, job, name) (keelson_condition{job=~".*keelson.*", state="failed"}) == 1
+          max by (namespace, job, name) (
+            keelson_condition{job=~".*keelson.*", state="failed", name!~"quorum|managed|alarms|clients|speed|scrub|backup|certificates|encryption|quotas|disk"}
+          ) == 1
+          unless on (namespace, job, name) label_replace(
+            ALERTS{job=~".*keelson.*", alertname=~"Keelson(Quota|Disk)AlmostFull", alertstate="firing"}, "name", "space", "", ""
+          )
         for: 5m
         labels: { severity: warning }
         annotations:

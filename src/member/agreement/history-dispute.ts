@@ -158,10 +158,8 @@ export class HistoryDispute {
     const nowMs = clock.monotonicMs();
     const agreedAtMs = this.#agreedAtMs;
     const ageMs = nowMs - (agreedAtMs ?? this.#dueSinceMs ?? nowMs);
-    if (ageMs > overdueTimeouts * electionTimeoutMs) {
-      const remedy = "Check that the member can reach a leader and is in sync.";
-      return overdue(name, "The history has not been compared with the other members recently.", remedy);
-    }
+    if (ageMs > overdueTimeouts * electionTimeoutMs)
+      return overdue(name, "The history has not been compared with the other members recently.");
     return agreedAtMs === undefined
       ? notChecked(name, "The history is being compared with a quorum's.")
       : verified(name, "The applied entries and their outcomes match a quorum's.", ageMs);

@@ -40,7 +40,7 @@ test("evidence expires, and missing evidence is no difference", () => {
   cluster.network.part(...cluster.running().map(({ id }) => [id]));
   cluster.clock.run(20_000);
   for (const member of cluster.running())
-    expect(conditionOf(member)).toMatchObject({ state: "not-checked", isOverdue: true });
+    expect(conditionOf(member)).toMatchObject({ state: "not-checked", overdue: true });
   cluster.network.heal();
   cluster.until(() => cluster.running().every((member) => conditionOf(member).state === "verified"));
 });
@@ -50,7 +50,7 @@ test("below the feature level, messages carry no digest", () => {
   cluster.network.filter = ({ history }) => history === undefined;
   cluster.clock.settle(cluster.followers()[0]!.write(put("k")));
   expect(cluster.leader().state.digest).toBeUndefined();
-  expect(conditionOf(cluster.leader()).isOverdue).toBeUndefined();
+  expect(conditionOf(cluster.leader()).overdue).toBeUndefined();
 });
 
 test("a restarted member holds requests back until its history matches a quorum's", () => {

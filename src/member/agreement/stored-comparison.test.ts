@@ -108,7 +108,7 @@ test("a member that cannot hash its state becomes overdue, but is not fenced", (
     throw new Error("unreadable");
   };
   cluster.clock.run(21_000);
-  expect(conditionOf(followers[0]!)).toMatchObject({ state: "not-checked", isOverdue: true });
+  expect(conditionOf(followers[0]!)).toMatchObject({ state: "not-checked", overdue: true });
   expect([conditionOf(leader).state, fencedIn(cluster)]).toEqual(["verified", []]);
 });
 

@@ -122,15 +122,11 @@ export class StoredEvidence {
   #condition(): Condition {
     const { clock, fence, scans, bounds } = this.#parts;
     const { outcome, parts = [] } = this.#verdict ?? {};
-    if (outcome === "differs") {
-      const remedy =
-        "Keep a copy of its data directory and replace the member, unless managed mode repairs it.";
+    if (outcome === "differs")
       return failed(
         name,
         `The stored state differs from that of a majority of the voters in: ${parts.join(", ")}.`,
-        remedy,
       );
-    }
     if (fence.reason !== undefined)
       return notChecked(name, "The stored state of a fenced member is not compared.");
     const ruledOut = this.#whyRuledOut();
@@ -150,8 +146,8 @@ export class StoredEvidence {
       return overdue(
         name,
         "The comparison of the stored state is overdue.",
-        remedy,
         outcome === "equal" ? ageMs : undefined,
+        remedy,
       );
     }
     if (outcome === "equal")

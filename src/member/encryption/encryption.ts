@@ -315,6 +315,7 @@ export class Encryption {
     const pending = this.#pending();
     const rowsPause = pending.includes("rows") ? this.#parts.housekeeping.conversion.pauseReason : undefined;
     const problem =
+      this.masterKeyProblem ??
       this.#failures.values().next().value?.problem ??
       (rowsPause && `row conversion is paused: ${rowsPause}`);
     const facts = {
@@ -329,6 +330,7 @@ export class Encryption {
       },
       dataKeyCount: ring.keys.all().length,
       problem,
+      masterKeyFailing: this.masterKeyProblem !== undefined,
     };
     if (ring.hasMasterKey && active === undefined) {
       const reason = "encryption starts when all members run release 0.3.0 or later";

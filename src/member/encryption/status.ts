@@ -42,4 +42,6 @@ export interface EncryptionStatus {
   readonly dataKeyCount: number;
   /** Why the last attempt at a step failed, or why rows are not being converted. The step is retried. */
   readonly problem?: string | undefined;
+  /** Whether `problem` is that the master key cannot be used. */
+  readonly masterKeyFailing?: boolean;
 }

@@ -8,8 +8,8 @@ test("evidence expires a day after the check was due, also if the check never st
   const evidence = new Evidence({ monotonicMs: () => nowMs }, 24 * hourMs);
   const after = (hours: number, error?: string): string => {
     nowMs += hours * hourMs;
-    const { state, isOverdue, isAdvisory } = evidence.condition("scrub", "The database", error);
-    return isOverdue ? "overdue" : isAdvisory ? "warning" : state;
+    const { state, overdue, advisory } = evidence.condition("scrub", "The database", error);
+    return overdue ? "overdue" : advisory ? "warning" : state;
   };
   expect([after(23), after(2)]).toEqual(["not-checked", "overdue"]);
   evidence.passed();

@@ -6,7 +6,6 @@ import type { Clock } from "../../base/ports";
 const lateMsMax = 24 * 3_600_000;
 /** A process that was suspended could not check anything, so it gets this long from its first attempt. */
 const attemptMs = 3_600_000;
-const remedy = "Check the disk and the member's log. The member retries automatically.";
 
 export class Evidence {
   readonly #startedAtMs: number;
@@ -30,14 +29,14 @@ export class Evidence {
   }
 
   /** `subject` starts a sentence, such as "The database". `error` is why the last attempt gave no result. */
-  condition(name: string, subject: string, error: string | undefined): Condition {
+  condition(name: "scrub" | "log-scrub", subject: string, error: string | undefined): Condition {
     const nowMs = this.clock.monotonicMs();
     const ageMs = this.#passedAtMs === undefined ? undefined : nowMs - this.#passedAtMs;
     const isLate = (ageMs ?? nowMs - this.#startedAtMs + this.intervalMs) > this.intervalMs + lateMsMax;
     const cause = error === undefined ? "" : `: ${error}`;
     if (isLate && nowMs - (this.#firstAttemptAtMs ?? -Infinity) > attemptMs)
-      return overdue(name, `${subject} has not been verified in time${cause}.`, remedy, ageMs);
-    if (error !== undefined) return warning(name, `${subject} could not be verified${cause}.`, remedy);
+      return overdue(name, `${subject} has not been verified in time${cause}.`, ageMs);
+    if (error !== undefined) return warning(name, `${subject} could not be verified${cause}.`);
     if (ageMs === undefined || isLate) return notChecked(name, `${subject} is still being verified.`);
     return verified(name, `${subject} matches its checksums.`, ageMs);
   }

@@ -107,8 +107,7 @@ export class IndexSaver {
     if (this.#parts.state.fileBytes < this.#bounds.databaseBytesMin)
       return notChecked(name, "The database is too small to need a saved key index.");
     if (this.#failure === undefined) return notChecked(name, "The key index has not been saved yet.");
-    const remedy = "Check the disk. Until the index is saved, a restart takes longer.";
-    return warning(name, `The key index could not be saved: ${this.#failure}.`, remedy);
+    return warning(name, `The key index could not be saved: ${this.#failure}.`);
   }
 
   /**

@@ -88,6 +88,6 @@ test("a hanging disk makes the check overdue and an unreadable one fails it, but
   for (let second = 0; second < 9; second++) files.check();
   const condition = files.condition();
   hang.reject(new Error("EACCES"));
-  expect(condition).toMatchObject({ state: "not-checked", isOverdue: true });
+  expect(condition).toMatchObject({ state: "not-checked", overdue: true });
   expect([await scene.state(), seen.isSuspended]).toEqual(["failed", false]);
 });

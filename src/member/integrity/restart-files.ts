@@ -15,7 +15,6 @@ const intervalSeconds = 2;
 /** Counted in calls of `check`, so that a paused process does not look like a hanging disk. */
 const overdueSeconds = 7;
 
-const putBack = "Restore the file and its permissions before you restart this member.";
 const replaceMember =
   "If the files were moved, move them back. Otherwise replace this member; if no other member has the data, first " +
   "save it with keelson export.";
@@ -78,11 +77,16 @@ export class RestartFiles {
   condition(): Condition {
     const checks = this.#checks;
     const problems = checks.flatMap(({ problem }) => problem ?? []);
-    const failure = problems.find(({ isAdvisory }) => isAdvisory !== true);
+    const failure = problems.find(({ advisory }) => advisory !== true);
     if (failure !== undefined) return failure;
     if (checks.some((check) => check.isOverdue)) {
       const text = "Timed out while checking the files required for a restart.";
-      return overdue(restartFilesName, text, "Check the disks and mounts before you restart this member.");
+      return overdue(
+        restartFilesName,
+        text,
+        undefined,
+        "Check the disks and mounts before you restart this member.",
+      );
     }
     const ageMs = this.#parts.clock.monotonicMs() - Math.min(...checks.map(({ endedAtMs }) => endedAtMs));
     if (ageMs === Infinity) return notChecked(restartFilesName, "The first check is in progress.");
@@ -95,7 +99,7 @@ export class RestartFiles {
     const { disk, keyRing, report } = this.#parts;
     const problem = disk.identify && (await this.#checkOpenFiles());
     // The key ring must not be written into a directory that may now belong to other data.
-    if ((problem === undefined || problem.isAdvisory === true) && (await keyRing.repair()))
+    if ((problem === undefined || problem.advisory === true) && (await keyRing.repair()))
       report("warn", "the key ring file was damaged or missing, and was rewritten");
     return problem;
   }
@@ -176,7 +180,7 @@ class RepeatedCheck {
   async #run(): Promise<void> {
     this.#seconds = 0;
     const problem = await this.attempt().catch((error: unknown) =>
-      failed(restartFilesName, `A file that a restart requires is unusable: ${messageOf(error)}.`, putBack),
+      failed(restartFilesName, `A file that a restart requires is unusable: ${messageOf(error)}.`),
     );
     if (problem !== undefined && problem.text !== this.problem?.text)
       this.parts.report("warn", "this member may be unable to restart", {

@@ -1,7 +1,6 @@
 /** The checks of `keelson doctor` for a running cluster. */
 import { Type } from "@sinclair/typebox";
-import { examineCluster } from "../../service/status/doctor/cluster";
-import { findingStates } from "../../service/status/doctor/findings";
+import { examineCluster, findingStates } from "../../service/status/doctor";
 import { clusterReport } from "../../service/status/collect-report";
 import { json } from "../../api/http/answer";
 import { operation, type Operation } from "../operation";

@@ -38,6 +38,7 @@ const EncryptionShape = named("MemberEncryption", {
   ),
   dataKeyCreatedAt: Type.Optional(Time),
   problem: Type.Optional(Type.String({ description: "The reason why encryption is waiting or failing." })),
+  masterKeyFailing: Type.Optional(Type.Boolean({ description: "True if the problem is the master key." })),
 });
 
 export const OverviewMemberShape = named("OverviewMember", {
@@ -67,6 +68,9 @@ export const OverviewMemberShape = named("OverviewMember", {
       databaseBytes: Type.Number(),
       quotaBytes: orNull(Type.Number()),
       diskFreeBytes: orNull(Type.Number()),
+      diskFreeShare: Type.Optional(
+        Type.Number({ description: "From 0 to 1, for the member's fullest disk." }),
+      ),
       requestsPerSecond: orNull(Type.Number()),
       requestP99Ms: orNull(Type.Number(), "Measured over the last minute."),
       fsyncP99Ms: orNull(Type.Number(), "Measured over the last minute."),
@@ -83,7 +87,13 @@ export const OverviewMemberShape = named("OverviewMember", {
       autoCompaction: Type.Boolean(),
       syncs: Type.Boolean({ description: "False if --unsafe-no-fsync is set." }),
       fsyncP99Ms: orNull(Type.Number(), "Measured since the member started."),
-      certificates: Type.Array(named("CertificateEnd", { file: Type.String(), expiresAt: Time })),
+      certificates: Type.Array(
+        named("CertificateEnd", {
+          file: Type.String(),
+          expiresAt: Time,
+          ofClient: Type.Optional(Type.Boolean()),
+        }),
+      ),
       sharedCa: Type.Optional(
         named("SharedCaWarning", {
           risk: Type.String({
@@ -139,6 +149,10 @@ const ConditionShape = named("Condition", {
   state: oneOf(["verified", "failed", "not-checked"] as const),
   text: Type.String({ description: "The result. Callers with the root role may get more detail." }),
   remedy: Type.Optional(Type.String()),
+  reason: Type.Optional(Type.String({ description: "The cause as a code. More may be added." })),
+  keyIds: Type.Optional(
+    Type.Array(Type.String(), { description: "The master keys that are still required." }),
+  ),
   verifiedAt: Type.Optional(Time),
   overdue: Type.Optional(
     Type.Boolean({ description: "True if the check should have produced a result by now." }),
@@ -243,6 +257,7 @@ const OverviewShape = named("Overview", {
       takenAt: Time,
       revision: Decimal,
       place: Type.String(),
+      inDataDirectory: Type.Optional(Type.Boolean()),
       scheduled: Type.Optional(
         Type.Boolean({ description: "True for a backup; omitted if the newest copy is a snapshot." }),
       ),

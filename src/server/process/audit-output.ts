@@ -22,9 +22,8 @@ export function openAuditOutput(options: ServerOptions): LogOutput | undefined {
 }
 
 export function auditCondition({ isStalled, losses }: LogOutput): Condition {
-  const remedy = "Check the disk or the reader of --audit-log. Requests are not affected.";
   return isStalled === true || losses?.isFailing === true
-    ? warning("audit-log", "Audit log entries are delayed or dropped.", remedy)
+    ? warning("audit-log", "Audit log entries are delayed or dropped.")
     : verified("audit-log", "The audit log is not blocked.");
 }
 

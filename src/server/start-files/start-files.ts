@@ -127,7 +127,7 @@ export class StartFiles {
     const remedy = "Remove --encryption-old-key-file before you restart this member.";
     return {
       ...failure("The old master key file is unusable, but no longer required", problem, remedy),
-      isAdvisory: true,
+      advisory: true,
     };
   }
 }
@@ -143,7 +143,7 @@ async function checkCopies(report: string): Promise<Condition | undefined> {
     );
   if (!outdated) return undefined;
   const remedy = "Run `sudo keelson init systemd --install` on that machine.";
-  return { ...failure("The service uses an outdated copy of a file", outdated, remedy), isAdvisory: true };
+  return { ...failure("The service uses an outdated copy of a file", outdated, remedy), advisory: true };
 }
 
 /** Only root sees the cause, because it may quote a file. */

@@ -21,8 +21,7 @@ export class RecoverySpace {
     if (storedSchedule(this.member.state.namedRecords)?.schedule === undefined) return undefined;
     const { shortage, atMs = -Infinity } = this.#last ?? {};
     const ageMs = this.member.monotonicMs() - atMs;
-    if (shortage !== undefined)
-      return failed(name, `The disk is too small: ${shortage}.`, "Free up disk space, or expand the volume.");
+    if (shortage !== undefined) return failed(name, `The disk is too small: ${shortage}.`);
     return ageMs > evidenceMsMax
       ? notChecked(name, "The free space for restoring a backup has not been measured recently.")
       : verified(name, "There is enough free space to restore a backup.", ageMs);

@@ -80,7 +80,7 @@ export class TrialRestores {
         ? trialCondition(state.namedRecords, member.logTimeMs())
         : undefined;
       if (condition === undefined || state.featureLevel >= digestLevel) return condition;
-      return notChecked(condition.name, "Trial restores start when all members have been upgraded.");
+      return notChecked("trial-restore", "Trial restores start when all members have been upgraded.");
     });
     void this.#repeat(() => this.#space.measure());
     void this.#repeat(() => this.#assignDue());

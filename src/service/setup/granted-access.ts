@@ -126,13 +126,9 @@ export class GrantedAccess {
         : `keelson ctl ${kind} delete ${name.startsWith("-") ? "-- " : ""}${shellQuoted(name)}`,
     );
     return {
-      ...failed(
-        conditionName,
-        `${text}: ${counts.join(", ")}.`,
-        "Run keelson status as root to see how to remove it.",
-      ),
+      ...failed(conditionName, `${text}: ${counts.join(", ")}.`),
       // The file may have been meant only for the first start, or only for another member.
-      ...(!hasFile && { isAdvisory: true }),
+      ...(!hasFile && { advisory: true }),
       forRoot: {
         text: `${text}: ${shown.map(objectText).join(", ")}${more}.`,
         remedy: `To remove it, run: ${[...new Set(commands)].join("; ")}`,

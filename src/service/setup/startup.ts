@@ -202,7 +202,7 @@ export class StartupApply {
     const nowMs = this.#parts.member.monotonicMs();
     return nowMs < (this.#failingSinceMs ??= nowMs) + patienceMs
       ? notChecked(conditionName, text)
-      : overdue(conditionName, text, "Fix the cause. The member retries automatically.");
+      : overdue(conditionName, text);
   }
 
   async #follow(): Promise<void> {

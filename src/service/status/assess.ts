@@ -1,12 +1,14 @@
 /** Derives the conditions and the verdict from what the members have reported. */
+import type { Condition } from "../../base/domain/condition";
 import { isLoopbackUrl } from "../../base/net/loopback";
 import type { Visibility } from "./activity/visibility";
 import type { ClusterView, ViewFacts } from "./cluster-view";
+import { availabilityConditions } from "./conditions/availability";
 import { authDifferences, measuredConditions } from "./conditions/measured";
-import { reportedConditions } from "./conditions/reported";
-import type { MemberView } from "./member-state";
+import { receivedConditions } from "./conditions/reported";
+import { isFresh, type MemberView } from "./member-state";
 import { quotaReasons } from "./quota-findings";
-import { type Examination, reportedFacts } from "./report";
+import { type Examination, reportedFacts, verdictReportOf } from "./report";
 import { judge } from "./verdict";
 import type { JudgedMember } from "./verdict-types";
 
@@ -23,6 +25,30 @@ function judgedMemberOf({ status, ...member }: MemberView): JudgedMember {
   return { ...status, ...member, isLocal };
 }
 
+/** `atMs` is when the condition was determined, by the local clock. */
+function listed({ ageMs, forRoot, ...condition }: Condition, atMs: number, isRoot = false): Condition {
+  return {
+    ...condition,
+    ...(isRoot && forRoot),
+    ...(Number.isFinite(ageMs) && { verifiedAt: new Date(atMs - ageMs!).toISOString() }),
+  };
+}
+
+/** A member that does not answer contributes nothing. The verdict reports it as unreachable. */
+export function reportedConditions(
+  members: readonly MemberView[],
+  nowMs: number,
+  isRoot: boolean,
+): Condition[] {
+  return members
+    .filter(isFresh)
+    .flatMap(({ id, name, status, ageMs }) =>
+      receivedConditions(status!).map((one) =>
+        listed({ ...one, member: id, memberName: name || id }, nowMs - ageMs!, isRoot),
+      ),
+    );
+}
+
 export function assess(
   facts: ViewFacts,
   { nowMs, examination, sight, isAuthEnabled, isMigrationTarget }: Circumstances,
@@ -32,12 +58,14 @@ export function assess(
     ...(examination.machines ?? []),
   ]);
   const members = facts.members.map(judgedMemberOf);
+  const report = reportedFacts(facts, nowMs, { ...examination, machines });
+  const measured = [...measuredConditions(report), ...(isAuthEnabled ? [authDifferences(members)] : [])];
   const conditions = [
-    ...measuredConditions(reportedFacts(facts, nowMs, { ...examination, machines })),
-    ...(isAuthEnabled ? [authDifferences(members, nowMs)] : []),
+    ...measured.map((one) => listed(one, nowMs)),
     ...reportedConditions(facts.members, nowMs, sight.seesAll),
   ];
-  const verdict = judge({ ...facts, members, conditions, isMigrationTarget }, sight);
-  const reasons = [...verdict.reasons, ...quotaReasons(facts.quotas ?? [])];
-  return { ...facts, conditions, verdict: { ...verdict, reasons } };
+  const judged = judge({ ...facts, members, conditions, isMigrationTarget }, sight);
+  const verdict = { ...judged, reasons: [...judged.reasons, ...quotaReasons(facts.quotas ?? [])] };
+  const availability = availabilityConditions({ ...report, conditions, verdict: verdictReportOf(verdict) });
+  return { ...facts, verdict, conditions: [...availability.map((one) => listed(one, nowMs)), ...conditions] };
 }

@@ -5,6 +5,7 @@
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import { ownCall } from "../../api/plain-call";
+import type { Condition } from "../../base/domain/condition";
 import { hex16, type MemberId } from "../../base/ids";
 import { RightsService } from "../auth/rights";
 import type { MemberWith } from "../../member/member";
@@ -25,15 +26,14 @@ import { mergedEvents, reworded, withNames, withSteps } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
-import { assess } from "./assess";
+import { assess, reportedConditions } from "./assess";
 import { idOf } from "../../member/managed/facts";
 import { type Deployment, deploymentOf } from "./advice";
 import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
 import { managedStateOf, recordOf, type Wait } from "../managed/state";
 import { freshMs, type MemberView } from "./member-state";
 import type { ClusterView, ViewFacts } from "./cluster-view";
-import { type ClusterCondition, foreignPeersIn } from "./conditions/list";
-import { reportedConditions } from "./conditions/reported";
+import { foreignPeersIn } from "./conditions/list";
 import { machineForUsers, statusForUsers } from "./for-users";
 import { RecentMachine } from "./recent-machine";
 import type { Examination } from "./report";
@@ -77,6 +77,8 @@ interface Heard {
   status: MemberStatus;
   /** When the status was requested, on the monotonic clock. The peer produced the status at this time or later. */
   atMs: number;
+  /** Set if the status is to count as current, whatever its age. */
+  isAccepted?: true;
   skewMs: number;
   /** The local commit index at the time when the status was requested. */
   commit: number;
@@ -184,14 +186,16 @@ export class ClusterStatus {
    * The conditions of this member and of the whole cluster. A scrape must not wait for other members, so it uses their
    * answers to an earlier one.
    */
-  scrapedConditions(): ClusterCondition[] {
+  scrapedConditions(): Condition[] {
     const nowMs = this.#clock.monotonicMs();
     const statuses = new Map<MemberId, Heard>();
-    for (const id of this.#others().filter((other) => this.#isConnected(other))) {
-      const heard = this.#heard.get(id);
+    for (const id of this.#others()) {
+      const heard = this.#isConnected(id) ? this.#heard.get(id) : undefined;
       const ageMs = nowMs - (heard?.atMs ?? -Infinity);
-      if (ageMs > scrapePollMs) void this.#ask(id);
-      if (heard !== undefined && ageMs <= 10 * scrapePollMs) statuses.set(id, { ...heard, atMs: nowMs });
+      const isSilent = this.#silent.has(id);
+      if (ageMs > scrapePollMs || isSilent) void this.#ask(id);
+      if (heard !== undefined && ageMs <= 10 * scrapePollMs && !isSilent)
+        statuses.set(id, { ...heard, isAccepted: true });
     }
     const { conditions, self } = this.#view(ownCall, statuses);
     return conditions.filter(({ member = self }) => member === self);
@@ -217,7 +221,7 @@ export class ClusterStatus {
     const sight = visibilityOf(state.auth, call.caller);
     const members = records.map((record): MemberView => {
       const own = record.ID === id;
-      const heard = own
+      const heard: Heard | undefined = own
         ? { status: this.#ownStatus(), atMs: nowMs, skewMs: 0, commit: ownCommit }
         : statuses.get(record.ID);
       const silentSinceMs = this.#silent.get(record.ID)?.sinceMs;
@@ -239,7 +243,7 @@ export class ClusterStatus {
         clientUrls: record.clientURLs,
         newestLevel: this.#member.newestLevelOf(record.ID),
         status: heard && (sight.seesAll ? heard.status : statusForUsers(heard.status)),
-        ageMs: heard === undefined ? undefined : nowMs - heard.atMs,
+        ageMs: heard && (heard.isAccepted ? 0 : nowMs - heard.atMs),
         silentMs: own || silentSinceMs === undefined ? undefined : nowMs - silentSinceMs,
         lagEntries: heard === undefined ? undefined : Math.max(0, commit - heard.status.applied),
         lagMs: heard === undefined ? undefined : this.#own.commits.lagMs(heard.status.applied, heard.atMs),

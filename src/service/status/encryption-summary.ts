@@ -1,11 +1,9 @@
 /** Describes the encryption of the members' data directories, for the console and the commands. */
-import type { ClusterCondition } from "./conditions/list";
+import type { Condition } from "../../base/domain/condition";
 import type { EncryptionReport } from "./encryption";
 import type { ReportFacts } from "./report";
 
 type Report = Pick<EncryptionReport, "state" | "progress" | "masterKeyId" | "masterKeyVerified">;
-
-export const notSearched = "The data directory has not been searched recently.";
 
 export interface EncryptedMember<Known = Report> {
   readonly name: string;
@@ -48,7 +46,7 @@ export function statesText(members: readonly EncryptedMember[]): string {
 /** Says which master keys the members need in order to start, and whether the others can be discarded. */
 export function masterKeysText(
   members: readonly EncryptedMember[],
-  conditions?: readonly ClusterCondition[],
+  conditions?: readonly Condition[],
 ): string {
   const holders = members.filter(
     ({ isKnown, encryption }) => isKnown && encryption?.masterKeyId !== undefined,
@@ -60,7 +58,7 @@ export function masterKeysText(
 /** Without `conditions`, nothing is known about kept data, so no key is released. */
 export function otherKeysText(
   members: readonly EncryptedMember[],
-  conditions: readonly ClusterCondition[] | undefined,
+  conditions: readonly Condition[] | undefined,
 ): string {
   const unknown = members.filter(({ isKnown }) => !isKnown).map(({ name }) => name);
   if (unknown.length > 0) return `Do not discard old keys yet: no response from ${unknown.join(", ")}.`;
@@ -70,17 +68,16 @@ export function otherKeysText(
   if (unverified.length > 0)
     return `Do not discard old keys yet: the current key is not verified on ${unverified.join(", ")}.`;
   if (conditions === undefined) return "";
-  const reports = conditions.filter(({ name }) => name === "old-keys");
+  const open = conditions.filter(
+    ({ name, state, reason = "" }) =>
+      name === "old-keys" && state !== "verified" && !["backup-identity", "data-key"].includes(reason),
+  );
+  if (open.length === 0) return "No other master key is required.";
+  // Older members give no reason, and neither does one that has not searched its data directory.
+  const unclear = open.filter(({ reason }) => reason !== "master-key").map(({ memberName }) => memberName);
+  if (unclear.length > 0)
+    return `Do not discard old keys yet: see the old-keys check of ${unclear.join(", ")}.`;
   // Only root sees the ids.
-  const kept = reports.flatMap(({ state, text, memberName }) => {
-    const ids = new Set(text.match(/(?<=requires master key )\S+(?=; |\.$)/g));
-    return state === "failed" && text.includes("master key")
-      ? `${[...ids].join(", ") || "one"} on ${memberName}`
-      : [];
-  });
-  if (kept.length > 0)
-    return `Members start without the old keys, but do not discard them: kept data requires ${kept.join("; ")}.`;
-  return reports.some(({ text }) => text === notSearched)
-    ? "Do not discard old keys yet: a data directory has not been searched for kept data."
-    : "No other master key is required.";
+  const kept = open.map(({ keyIds = ["one"], memberName }) => `${keyIds.join(", ")} on ${memberName}`);
+  return `Members start without the old keys, but do not discard them: kept data requires ${kept.join("; ")}.`;
 }

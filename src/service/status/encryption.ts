@@ -13,6 +13,7 @@ export const EncryptionShape = Type.Object({
   masterKeyVerified: Type.Optional(Type.Boolean()),
   dataKeyCreatedAtMs: Type.Optional(Type.Number()),
   problem: Type.Optional(Type.String()),
+  masterKeyFailing: Type.Optional(Type.Boolean()),
 });
 export type EncryptionReport = Readonly<Static<typeof EncryptionShape>>;
 
@@ -24,6 +25,11 @@ export function encryptionReportOf(status: EncryptionStatus): EncryptionReport {
     pending: pending.map((kind) => ({ kind, message: pendingTexts[kind] })),
     ...(masterKeyId !== undefined && { masterKeyId, masterKeyVerified }),
     ...(dataKey && { dataKeyCreatedAtMs: dataKey.createdAtMs }),
-    ...(problem !== undefined && { problem }),
+    ...(problem !== undefined && { problem, masterKeyFailing: status.masterKeyFailing === true }),
   };
+}
+
+export function isMasterKeyFailing(report: Pick<EncryptionReport, "problem" | "masterKeyFailing">): boolean {
+  // Older members report only the text.
+  return report.masterKeyFailing ?? report.problem?.startsWith("master key") === true;
 }

@@ -1,6 +1,8 @@
 /** Removes text of other programs and of the configuration from what members report, for users without the root role. */
 import { restartFilesName } from "../../member/integrity/restart-files";
 import { publicKeyIdOf } from "../../storage/encryption/master-key";
+import { isOfClient } from "./conditions/rules";
+import { isMasterKeyFailing } from "./encryption";
 import type { Machine, MemberStatus } from "./member-status";
 
 const withheld = "details require the root role";
@@ -10,7 +12,7 @@ export function machineForUsers({ settings: _forRoot, ...machine }: Machine): Ma
   const { certificates, sharedCa, encryptionRisks, issuers } = machine;
   return {
     ...machine,
-    certificates: certificates.map(({ atMs }) => ({ file: "a certificate", atMs })),
+    certificates: certificates.map((one) => ({ ...one, file: "a certificate", ofClient: isOfClient(one) })),
     ...(sharedCa && { sharedCa: hiddenRisk }),
     ...(encryptionRisks && { encryptionRisks: encryptionRisks.map(() => hiddenRisk) }),
     ...(issuers && { issuers: issuers.map((one) => (one.problem ? { ...one, problem: withheld } : one)) }),
@@ -20,7 +22,7 @@ export function machineForUsers({ settings: _forRoot, ...machine }: Machine): Ma
 export function statusForUsers(status: MemberStatus): MemberStatus {
   const { encryption, machine, conditions } = status;
   const { problem, masterKeyId } = encryption ?? {};
-  const step = problem?.startsWith("master key") ? "master key" : "encryption";
+  const step = encryption && isMasterKeyFailing(encryption) ? "master key" : "encryption";
   return {
     ...status,
     ...(machine && { machine: machineForUsers(machine) }),

@@ -4,7 +4,8 @@ import { scratchDir } from "../../../test/tools/server";
 import { checkSchedule } from "../../config/backups/schedule";
 import { healthByDestination } from "../../backup/health";
 import { recordsOf } from "../../backup/test-support";
-import { judgeBackup } from "./doctor/findings";
+import { judgeBackup } from "./conditions/rules";
+import { findingOf } from "./doctor";
 import { lastBackupOf, lastSnapshotIn, noteDownload, placed, scheduledBackups } from "./last-backup";
 
 test("a stored snapshot is a warning until one is downloaded, and a newer one does not hide the download", async () => {
@@ -14,7 +15,10 @@ test("a stored snapshot is a warning until one is downloaded, and a newer one do
       placed(await lastSnapshotIn(first), "m1"),
       placed(await lastSnapshotIn(second), "m2"),
     ])!;
-    return [last.place, judgeBackup({ ageMs: 0, place: last.place }, undefined, "static").state];
+    return [
+      last.place,
+      findingOf(judgeBackup({ ageMs: 0, ...last, place: "reworded" }, undefined, "static")).state,
+    ];
   };
   const store = (directory: string, takenAtMs: number) =>
     Bun.write(
@@ -37,6 +41,7 @@ test.each([
   const records = recordsOf(stored, { series: "s", beganAtMs: 0, newest });
   const found = scheduledBackups(records, healthByDestination(records, 0), "/data")!;
   expect<string>(
-    judgeBackup({ ageMs: 0, place: found.newest!.place }, { overdue: false }, "static").state,
+    findingOf(judgeBackup({ ageMs: 0, ...found.newest!, place: "reworded" }, { overdue: false }, "static"))
+      .state,
   ).toBe(state);
 });

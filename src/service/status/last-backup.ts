@@ -18,29 +18,24 @@ export interface LastBackup extends Taken {
   /** Where the backup is, such as "stored on m1". All users see this text, so it must not name a folder or bucket. */
   readonly place: string;
   readonly scheduled?: boolean;
+  /** Whether it is in a member's data directory, and would be lost with it. */
+  readonly inDataDirectory?: boolean;
 }
+export type BackupPlace = Omit<LastBackup, keyof Taken>;
 
 function newest<Backup extends Taken>(backups: readonly (Backup | undefined)[]): Backup | undefined {
   return backups.filter((backup) => backup !== undefined).sort((a, b) => b.takenAtMs - a.takenAtMs)[0];
 }
 
-const inDataDirectory = "stored on";
-const inDestination = "in a scheduled destination";
-
-/** Only what the schedule has written is called a backup. Older releases report only the place. */
-export function copyKind({
-  place,
-  scheduled,
-}: {
-  readonly place: string;
-  readonly scheduled?: boolean | undefined;
-}): "backup" | "snapshot" {
-  return scheduled === true || place === inDestination ? "backup" : "snapshot";
+/** Only what the schedule has written is called a backup. */
+export function copyKind({ place, scheduled }: BackupPlace): "backup" | "snapshot" {
+  // Older members report only the place.
+  return scheduled === true || place === "in a scheduled destination" ? "backup" : "snapshot";
 }
 
-/** Whether a backup is in a member's data directory, and would be lost with it. */
-export function isInDataDirectory({ place }: Pick<LastBackup, "place">): boolean {
-  return place.startsWith(`${inDataDirectory} `);
+export function isInDataDirectory({ place, inDataDirectory }: BackupPlace): boolean {
+  // Older members report only the place.
+  return inDataDirectory ?? place.startsWith("stored on ");
 }
 
 /** The newest backup. One in a data directory is chosen only if there is no other. */
@@ -90,12 +85,13 @@ export function placed(
   snapshot: (Taken & { readonly name: string }) | undefined,
   member: string,
 ): LastBackup | undefined {
-  return (
-    snapshot && {
-      ...snapshot,
-      place: `${snapshot.name === "" ? "downloaded from" : inDataDirectory} ${member}`,
-    }
-  );
+  if (snapshot === undefined) return undefined;
+  const inDataDirectory = snapshot.name !== "";
+  return {
+    ...snapshot,
+    inDataDirectory,
+    place: `${inDataDirectory ? "stored on" : "downloaded from"} ${member}`,
+  };
 }
 
 /** Returns the newest scheduled backup, and the worst state of any destination. Undefined if there is no schedule. */
@@ -103,9 +99,17 @@ export function scheduledBackups(records: Records, all: readonly DestinationHeal
   if (all.length === 0) return undefined;
   const backup = lastBackupOf(
     all.map(({ destination, newest: last }) => {
-      const isInside = `${destination}/`.startsWith(`${resolve(dataDirectory)}/`);
-      const place = isInside ? `${inDataDirectory} this member` : inDestination;
-      return last && { takenAtMs: last.takenAtMs, revision: last.revision, place, scheduled: true };
+      const inDataDirectory = `${destination}/`.startsWith(`${resolve(dataDirectory)}/`);
+      const place = inDataDirectory ? "stored on this member" : "in a scheduled destination";
+      return (
+        last && {
+          takenAtMs: last.takenAtMs,
+          revision: last.revision,
+          place,
+          scheduled: true,
+          inDataDirectory,
+        }
+      );
     }),
   );
   const problem = backupProblems.find((kind) => all.some((health) => health[kind] === true));

@@ -2,7 +2,6 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
 import type { DestinationHealth } from "../../backup/health";
-import { ConditionShape } from "../../base/domain/condition";
 import { storedRestores } from "../../state/restore/restores";
 import { hex16, type MemberId } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
@@ -10,6 +9,7 @@ import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { etcdLevel, keelsonVersion } from "../../base/version";
 import { WaitShape } from "../managed/state";
 import { CommitTimes } from "./commit-times";
+import { sentCondition, SentConditionShape } from "./conditions/reported";
 import { encryptionReportOf, EncryptionShape } from "./encryption";
 import { type Growth, growthOf, HistoryShare } from "./growth";
 import { oneOf } from "../../member/requests/peer-json";
@@ -64,7 +64,9 @@ export const MachineShape = Type.Object({
   syncs: Type.Boolean(),
   /** The p99 fsync latency since the member started. */
   fsyncP99Ms: Type.Optional(Type.Number()),
-  certificates: Type.Array(Type.Object({ file: Type.String(), atMs: Type.Number() })),
+  certificates: Type.Array(
+    Type.Object({ file: Type.String(), atMs: Type.Number(), ofClient: Type.Optional(Type.Boolean()) }),
+  ),
   /** Present if a client's certificate can also pass on the peer port. */
   sharedCa: Type.Optional(Type.Object({ risk: Type.String(), fix: Type.String() })),
   encryptionRisks: Type.Optional(Type.Array(Type.Object({ risk: Type.String(), fix: Type.String() }))),
@@ -108,6 +110,8 @@ export const MemberStatusShape = Type.Object({
   /** The growth that remains once automatic compaction limits the history, and when that is at the latest. */
   lastingGrowth: Type.Optional(Type.Object({ bytesPerDay: Type.Number(), afterMs: Type.Number() })),
   diskFreeBytes: Type.Optional(Type.Number()),
+  /** Of the fuller one of the disks of the data and of the log. */
+  diskFreeShare: Type.Optional(Type.Number()),
   isDamaged: Type.Optional(Type.Boolean()),
   /** The verification of all rows of the database. Absent on older releases, which verify them at startup. */
   scrub: Type.Optional(
@@ -121,7 +125,7 @@ export const MemberStatusShape = Type.Object({
   /** The background jobs that are not advancing, each with its reason. Absent on older releases. */
   pausedJobs: Type.Optional(Type.Array(Type.String())),
   /** Absent on releases up to 0.4.0. */
-  conditions: Type.Optional(Type.Array(ConditionShape)),
+  conditions: Type.Optional(Type.Array(SentConditionShape)),
   /** Without settings and issuers. Absent on releases up to 0.4.0. */
   machine: Type.Optional(MachineShape),
   /** Set if the member was asked to renew the evidence of its conditions, and could not do so in time. */
@@ -418,6 +422,10 @@ export class OwnStatus {
     const sizes = state.sizes();
     const receiving = transfers.receiver.status;
     const sending = transfers.sender.status;
+    // A disk of unknown size has infinite values.
+    const freeShares = member.space.disks
+      .map((disk) => disk.freeBytes / disk.sizeBytes)
+      .filter(Number.isFinite);
     const present = <Name extends string, Value>(name: Name, value: Value | undefined) =>
       (value === undefined ? {} : { [name]: value }) as { [Key in Name]?: Value };
     return {
@@ -452,13 +460,14 @@ export class OwnStatus {
       ...present("growthSpanMs", this.#growth()?.spanMs),
       ...present("lastingGrowth", this.#historyShare.lastingGrowth(this.#growth(), options.autoCompaction)),
       ...present("diskFreeBytes", measures.diskFreeBytes()),
+      ...present("diskFreeShare", freeShares.length === 0 ? undefined : Math.min(...freeShares)),
       isDamaged: member.health.damage.current !== undefined,
       scrub: {
         ...present("verifiedAtMs", member.storage.scrub.verifiedAtMs),
         ...present("progress", member.storage.scrub.share),
       },
       pausedJobs: member.pausedJobs(),
-      conditions: member.conditions.list(),
+      conditions: member.conditions.list().map(sentCondition),
       ...(member.fence.reason !== undefined && { isFenced: true }),
       ...(member.storage.restartFiles.hasLostData && { hasLostData: true }),
       encryption: encryptionReportOf(member.storage.encryption.status()),

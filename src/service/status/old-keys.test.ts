@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { EncryptionStatus } from "../../member/encryption/status";
 import { type Records, scheduleName } from "../../state/backup-records";
-import { notSearched, otherKeysText } from "./encryption-summary";
+import { otherKeysText } from "./encryption-summary";
 import { judgeOldKeys } from "./old-keys";
 
 const encrypted: EncryptionStatus = {
@@ -33,7 +33,7 @@ test.each<[string, { status?: Partial<EncryptionStatus>; keyId?: string; progres
   const leftover = { path: "set-aside-1-kept", keyId, risk: "", fix: "" };
   const found = judgeOldKeys({ ...encrypted, ...status }, [leftover], { get } as Records);
   expect(`${found.state}: ${(found.forRoot ?? found).text}`).toMatch(new RegExp(expected));
-  expect(found.isAdvisory === true).toBe(found.state === "failed");
+  expect(found.advisory === true).toBe(found.state === "failed");
 });
 
 test.each([
@@ -49,8 +49,11 @@ test.each([
   expect(otherKeysText([], [condition]).includes("do not discard")).toBe(keyId !== "new");
 });
 
-test("the summary releases no key while a data directory has not been searched", () => {
-  expect(otherKeysText([], [{ name: "old-keys", state: "not-checked", text: notSearched }])).toStartWith(
-    "Do not",
-  );
+test.each([
+  ["has not searched its data directory", { state: "not-checked" }, "Do not"],
+  ["is older, and gives no reason", { state: "failed" }, "Do not"],
+  ["keeps a data key", { state: "not-checked", reason: "data-key" }, "No other"],
+  ["has backups for an old identity", { state: "failed", reason: "backup-identity" }, "No other"],
+] as const)("the summary of the master keys while a member %s", (_, result, start) => {
+  expect(otherKeysText([], [{ name: "old-keys", text: "", ...result }])).toStartWith(start);
 });

@@ -7,7 +7,6 @@ import type { EncryptionStatus, Pending } from "../../member/encryption/status";
 import type { MemberWith } from "../../member/member";
 import { type Records, storedProgress, storedSchedule } from "../../state/backup-records";
 import { findLeftovers, type Leftover } from "./encryption-risks";
-import { notSearched } from "./encryption-summary";
 
 const conditionName = "old-keys";
 const intervalMs = 5_000;
@@ -33,7 +32,7 @@ export async function watchOldKeys(
   member.conditions.add(() =>
     member.monotonicMs() < atMs + evidenceMsMax
       ? judgeOldKeys(member.storage.encryption.status(), leftovers, member.state.namedRecords)
-      : notChecked(conditionName, notSearched),
+      : notChecked(conditionName, "The data directory has not been searched recently."),
   );
   for (; !member.stopping; await member.pause(intervalMs)) {
     // An unreadable directory lets the evidence expire, and the check of the restart files names the cause.
@@ -49,28 +48,35 @@ export function judgeOldKeys(
 ): Condition {
   const { state, masterKeyId, masterKeyVerified, dataKey, dataKeyCount, pending } = status;
   const backups = backupsWithOldIdentity(records);
-  const needs = leftovers
-    .filter(({ keyId }) => keyId !== undefined && keyId !== masterKeyId)
-    .map(({ path, keyId }) => `${path} requires master key ${keyId}`);
+  const holders = leftovers.flatMap(({ path, keyId }) =>
+    keyId === undefined || keyId === masterKeyId ? [] : { path, keyId },
+  );
   if (masterKeyId !== undefined && (state === "decrypting" || !masterKeyVerified))
-    needs.push(`the data directory requires master key ${masterKeyId}`);
-  const kind = needs.length > 0 ? "master key" : "key";
+    holders.push({ path: "the data directory", keyId: masterKeyId });
+  const needs = holders.map(({ path, keyId }) => `${path} requires master key ${keyId}`);
   if (backups.count > 0)
     needs.push(`a previous identity is a recipient of ${plural(backups.count, "backup")}`);
   if (needs.length > 0) {
-    const text = `Some data still depends on a previous ${kind}`;
-    const remedy = "Keep that key until the data is converted, has expired or is deleted.";
+    const text = `Some data still depends on a previous ${holders.length > 0 ? "master key" : "key"}`;
     return {
-      ...warning(conditionName, `${text}.`, remedy),
-      forRoot: { text: `${text}: ${needs.join("; ")}.`, remedy },
+      ...warning(conditionName, `${text}.`),
+      reason: holders.length > 0 ? "master-key" : "backup-identity",
+      forRoot: {
+        text: `${text}: ${needs.join("; ")}.`,
+        keyIds: [...new Set(holders.map(({ keyId }) => keyId))],
+      },
     };
   }
   if (!backups.isKnown)
-    return notChecked(conditionName, "Backups may require a previous identity; the next backup checks this.");
+    return {
+      ...notChecked(conditionName, "Backups may require a previous identity; the next backup checks this."),
+      reason: "backup-identity",
+    };
   // The member keeps its old data keys itself, so they need no action.
   if (dataKeyCount > (dataKey === undefined ? 0 : 1)) {
     const users = [...new Set(pending.flatMap((kind) => places[kind] ?? []))].join(", ");
-    return notChecked(conditionName, `A previous data key is still kept${users && ` for ${users}`}.`);
+    const text = `A previous data key is still kept${users && ` for ${users}`}.`;
+    return { ...notChecked(conditionName, text), reason: "data-key" };
   }
   return verified(conditionName, "Nothing requires a previous master key, data key or backup identity.");
 }

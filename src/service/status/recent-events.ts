@@ -167,7 +167,7 @@ export class RecentEvents {
   }
 }
 
-/** The texts of releases up to 0.2.0 for events that all members observe. */
+// Older members, up to release 0.2.0, have these texts for events that all members observe.
 const earlierTexts = [
   [/ leads in term (\d+)$/, " elected leader (term $1)"],
   [/ (added as a|promoted to) voter$/, " $1 voting member"],

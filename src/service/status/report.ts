@@ -1,10 +1,11 @@
-/** The state of the cluster as JSON. REST returns it, and the checks of `doctor/` read it. */
+/** The state of the cluster as JSON. REST returns it, and `conditions/` reads it. */
 import type { ScheduleReport } from "../../backup/health";
+import type { Condition } from "../../base/domain/condition";
 import { type ManagedSummary, managedSummaryOf } from "../managed/state";
 import type { Deployment } from "./advice";
 import type { ClusterView, ViewFacts } from "./cluster-view";
-import type { ClusterCondition } from "./conditions/list";
 import type { EncryptionReport } from "./encryption";
+import { type BackupPlace, isInDataDirectory } from "./last-backup";
 import { isFresh, type MemberRole, type MemberState, type MemberView, roleOf, stateOf } from "./member-state";
 import type { Machine } from "./member-status";
 import type { QuotaReport } from "./quota-findings";
@@ -24,13 +25,13 @@ export interface ClusterReport {
   readonly compactedRevision: string | null;
   readonly compactedAt: string | null;
   readonly verdict: Omit<Verdict, "label" | "reasons" | "remedies"> & { label?: string; reasons: string[] };
-  readonly conditions?: ClusterCondition[];
+  readonly conditions?: Condition[];
   readonly members: MemberReport[];
   readonly alarms: ClusterView["alarms"][number][];
   readonly deployment?: Deployment;
   readonly managed?: ManagedSummary;
   readonly backupSchedule: ScheduleReport | null;
-  readonly lastBackup: { takenAt: string; revision: string; place: string; scheduled?: boolean } | null;
+  readonly lastBackup: (BackupPlace & { takenAt: string; revision: string }) | null;
   readonly quotas?: QuotaReport[];
   readonly events?: (Pick<ClusterEvent, "seenBy" | "text"> & { time: string; level: EventLevel })[];
 }
@@ -51,7 +52,7 @@ export interface MemberReport {
   readonly figures: Figures | null;
   readonly machine?: Omit<Machine, "fsyncP99Ms" | "certificates"> & {
     fsyncP99Ms: number | null;
-    certificates: { file: string; expiresAt: string }[];
+    certificates: { file: string; expiresAt: string; ofClient?: boolean }[];
   };
 }
 
@@ -66,6 +67,7 @@ interface Figures {
   readonly databaseBytes: number;
   readonly quotaBytes: number | null;
   readonly diskFreeBytes: number | null;
+  readonly diskFreeShare?: number;
   readonly requestsPerSecond: number | null;
   readonly requestP99Ms: number | null;
   readonly fsyncP99Ms: number | null;
@@ -99,6 +101,7 @@ function figuresOf(member: MemberView): Figures | null {
     databaseBytes: status.databaseBytes,
     quotaBytes: status.quotaBytes ?? null,
     diskFreeBytes: status.diskFreeBytes ?? null,
+    ...(status.diskFreeShare !== undefined && { diskFreeShare: status.diskFreeShare }),
     requestsPerSecond: rounded(status.requestsPerSecond),
     requestP99Ms: rounded(status.requestP99Ms),
     fsyncP99Ms: rounded(status.fsyncP99Ms),
@@ -124,7 +127,7 @@ export function memberReportOf(member: MemberView, view: ViewFacts, machine?: Ma
       machine: {
         ...machine,
         fsyncP99Ms: rounded(machine.fsyncP99Ms),
-        certificates: machine.certificates.map(({ file, atMs }) => ({ file, expiresAt: iso(atMs) })),
+        certificates: machine.certificates.map(({ atMs, ...one }) => ({ ...one, expiresAt: iso(atMs) })),
       },
     }),
   };
@@ -170,6 +173,7 @@ export function reportedFacts(
             takenAt: iso(lastBackup.takenAtMs),
             revision: String(lastBackup.revision),
             place: lastBackup.place,
+            inDataDirectory: isInDataDirectory(lastBackup),
             ...(lastBackup.scheduled && { scheduled: true }),
           },
     ...(view.quotas && { quotas: [...view.quotas] }),
@@ -182,11 +186,11 @@ export function reportedFacts(
   };
 }
 
+export function verdictReportOf({ remedies: _remedies, ...verdict }: Verdict): ClusterReport["verdict"] {
+  return { ...verdict, reasons: [...verdict.reasons] };
+}
+
 export function reportOf(view: ClusterView, nowMs: number, examination: Examination): ClusterReport {
-  const { remedies: _remedies, reasons, ...verdict } = view.verdict;
-  return {
-    ...reportedFacts(view, nowMs, examination),
-    verdict: { ...verdict, reasons: [...reasons] },
-    conditions: [...view.conditions],
-  };
+  const verdict = verdictReportOf(view.verdict);
+  return { ...reportedFacts(view, nowMs, examination), verdict, conditions: [...view.conditions] };
 }

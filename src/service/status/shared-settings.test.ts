@@ -11,7 +11,7 @@ test.each([
     "another flag",
     "a",
     "2",
-    { isAdvisory: true, forRoot: { text: expect.stringContaining(": --max-txn-ops.") } },
+    { advisory: true, forRoot: { text: expect.stringContaining(": --max-txn-ops.") } },
   ],
 ])("a member with %s is judged once it answers", (_name, key, value, expected) => {
   const cluster = new Cluster(3).start();

@@ -65,12 +65,9 @@ export function judgeShared(answers: readonly Answer[]): Condition {
     .filter((flag) => groupsBy(({ settings }) => settings[flag]).length > 1)
     .map((flag) => `--${flag}`);
   if (flags.length > 0) {
-    const [text, remedy] = ["Settings differ between members", "Use the same values on all members."];
+    const text = "Settings differ between members";
     // This is only a warning, because settings differ during every rolling change of a flag.
-    return {
-      ...warning(conditionName, `${text}.`, remedy),
-      forRoot: { text: `${text}: ${flags.join(", ")}.`, remedy },
-    };
+    return { ...warning(conditionName, `${text}.`), forRoot: { text: `${text}: ${flags.join(", ")}.` } };
   }
   return known.length === answers.length && known.length > 0
     ? verified(conditionName, "All members have the same settings and accept each other's tokens.")

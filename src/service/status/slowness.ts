@@ -1,6 +1,7 @@
 /** Pure functions that decide from a member's metrics whether it is slow, and why. */
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString, utf8Text } from "../../base/bytes";
+import { conditionTable } from "../../base/domain/condition-table";
 import { countOf, millisecondsOf, written } from "../../base/text/format";
 import { type Row, RowShape } from "./activity/report";
 import type { Visibility } from "./activity/visibility";
@@ -27,7 +28,7 @@ export const PaceShape = Type.Object({
 export type Pace = Readonly<Static<typeof PaceShape>>;
 
 export const slowRequestMs = 100;
-export const slowFsyncMs = 100;
+export const slowFsyncMs = conditionTable.disk.levels.fsyncCriticalMs;
 export const slowStallMs = 500;
 export const slowRoundTripMs = 50;
 const busyCpuPercent = 80;

@@ -9,6 +9,8 @@ import {
   obstacleOf,
   type Witness,
 } from "../../member/membership/quorum-guard";
+import { outcomeOf } from "./conditions/list";
+import { receivedConditions } from "./conditions/reported";
 import { hasDisputedData } from "./member-state";
 import type { MemberStatus } from "./member-status";
 import { type QuorumView, quorumView } from "./overview";
@@ -37,15 +39,15 @@ interface Obstacle {
 }
 
 /** Whether the member would start again with its data. Releases up to 0.4.0 do not report this. */
-function restartObstacleOf({ conditions = [], isUnconfirmed }: VoterReport): Obstacle | undefined {
+function restartObstacleOf(report: VoterReport): Obstacle | undefined {
+  const conditions = receivedConditions(report);
   const failure = conditions.find(
-    ({ name, state, isAdvisory }) =>
-      ["restart-files", "log-scrub"].includes(name) && state === "failed" && isAdvisory !== true,
+    (one) => ["restart-files", "log-scrub"].includes(one.name) && outcomeOf(one) === "failed",
   );
   if (failure !== undefined) return { text: `could not restart (${failure.text.replace(/\.$/, "")})` };
   if (
-    isUnconfirmed === true ||
-    conditions.some(({ name, isOverdue }) => name === "restart-files" && isOverdue)
+    report.isUnconfirmed === true ||
+    conditions.some(({ name, overdue }) => name === "restart-files" && overdue)
   )
     return { text: "has not confirmed that it could restart", isUnknown: true };
   return undefined;

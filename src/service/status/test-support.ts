@@ -51,6 +51,7 @@ function memberOf(number: number, numbers: readonly number[], situation: Situati
     databaseBytes: gibibyte,
     quotaBytes: 10 * gibibyte,
     diskFreeBytes: 100 * gibibyte,
+    diskFreeShare: 0.5,
     isDiskFull: false,
     acceptsCertificates: true,
     fsyncP99Ms: 1,

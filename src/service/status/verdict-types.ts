@@ -1,7 +1,6 @@
 /** The input and the output of the verdict, shared by the files that contribute to it. */
-import type { Stall } from "../../member/stall-detector";
-import type { RecentOutcomes } from "./activity/outcomes";
-import type { Pace } from "./slowness";
+import type { MemberView } from "./member-state";
+import type { MemberStatus } from "./member-status";
 
 /**
  * Why clients cannot work. The kind of a verdict says only how severe that is, because programs depend on the list of
@@ -48,37 +47,13 @@ export interface Remedies {
 }
 
 /** What the verdict needs to know about one member. A value is undefined if the member has not reported it. */
-export interface JudgedMember {
-  readonly id: string;
-  readonly name: string;
-  readonly expectedName?: string | undefined;
-  readonly learner: boolean;
-  /** The age of the member's latest status report. Undefined if the member has never answered. */
-  readonly ageMs: number | undefined;
-  /** How long the member has been failing to answer status polls. Undefined unless the latest poll failed. */
-  readonly silentMs: number | undefined;
-  readonly uptimeMs?: number | undefined;
-  /** Has the ids of the members that it is connected to. */
-  readonly roundTripsMs?: Readonly<Record<string, number>> | undefined;
-  readonly leader?: string | undefined;
-  readonly term?: number | undefined;
-  /** The age of the oldest committed entry that the member has not applied yet. */
-  readonly lagMs?: number | undefined;
-  readonly diskFreeBytes?: number | undefined;
-  readonly isDamaged?: boolean | undefined;
-  readonly scrub?: { readonly verifiedAtMs?: number; readonly progress?: number } | undefined;
-  readonly isFenced?: boolean | undefined;
-  readonly hasLostData?: boolean | undefined;
-  readonly isDiskFull?: boolean | undefined;
-  readonly acceptsCertificates?: boolean | undefined;
-  /** Whether its client and peer URLs work only on its own machine. */
-  readonly isLocal?: boolean | undefined;
-  readonly databaseBytes?: number | undefined;
-  readonly quotaBytes?: number | undefined;
-  readonly pace?: Pace | undefined;
-  readonly stall?: Stall | undefined;
-  readonly recent?: RecentOutcomes | undefined;
-}
+export type JudgedMember = Pick<MemberView, "id" | "name" | "learner" | "ageMs" | "silentMs"> &
+  Partial<Pick<MemberView, "expectedName" | "lagMs">> & {
+    readonly [Field in Exclude<keyof MemberStatus, "id">]?: MemberStatus[Field] | undefined;
+  } & {
+    /** Whether its client and peer URLs work only on its own machine. */
+    readonly isLocal?: boolean;
+  };
 
 export interface JudgedAlarm {
   readonly type: string;

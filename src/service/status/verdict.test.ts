@@ -84,7 +84,7 @@ test("members that differ in certificate authentication put the cluster at risk"
     member("2", { acceptsCertificates: false }),
     member("3"),
   ];
-  expect(judge({ self: "1", members, alarms: [], conditions: [authDifferences(members, 0)] })).toMatchObject({
+  expect(judge({ self: "1", members, alarms: [], conditions: [authDifferences(members)] })).toMatchObject({
     kind: "at-risk",
     sentence: expect.stringContaining("fails on n2: set --client-cert-auth"),
   });

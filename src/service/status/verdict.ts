@@ -2,6 +2,7 @@
  * Sums up the state of the cluster in one word and one sentence. The result depends only on the members' status reports
  * and the other arguments. A report that is older than three seconds counts as missing.
  */
+import type { Condition } from "../../base/domain/condition";
 import { majorityOf } from "../../base/domain/majority";
 import { plural, spanOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
@@ -9,14 +10,7 @@ import type { ManagedState } from "../managed/state";
 import { fullVisibility, type Visibility } from "./activity/visibility";
 import { type Deployment, growAdvice, replaceAdvice, totalLossAdvice } from "./advice";
 import { blockedWrites, stallOf } from "./blocked-writes";
-import {
-  type ClusterCondition,
-  foreignPeersIn,
-  isProblem,
-  isUnhealthy,
-  outcomeOf,
-  reasonsOf,
-} from "./conditions/list";
+import { foreignPeersIn, isProblem, isUnhealthy, outcomeOf, reasonsOf } from "./conditions/list";
 import { failingRequests } from "./failing-requests";
 import { downAdvice, lostQuorumRemedies, managedFindings } from "./managed-verdict";
 import { isFresh, lagWarningMs } from "./member-state";
@@ -84,7 +78,7 @@ interface Judged {
   /** The id of the member that makes the verdict. */
   readonly self: string;
   readonly members: readonly JudgedMember[];
-  readonly conditions?: readonly ClusterCondition[];
+  readonly conditions?: readonly Condition[];
   readonly alarms: readonly JudgedAlarm[];
   readonly isMigrationTarget?: boolean;
   /** Undefined outside managed mode. */
@@ -176,7 +170,7 @@ function scrubNotes(member: JudgedMember): string[] {
 function withLostFiles(
   found: Verdict,
   members: readonly JudgedMember[],
-  conditions: readonly ClusterCondition[],
+  conditions: readonly Condition[],
 ): Verdict {
   const lost = new Set<string | undefined>(
     members.filter(({ hasLostData }) => hasLostData).map(({ id }) => id),
@@ -228,62 +222,85 @@ function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]):
   return { ...worstOf([besides, verdict("slow", slowness.sentence, reasons)]), slowness };
 }
 
+/** What the verdicts below are derived from. */
+interface Cluster extends Required<Judged> {
+  readonly own: JudgedMember;
+  readonly voters: readonly JudgedMember[];
+  readonly silent: readonly JudgedMember[];
+  readonly fenced: readonly JudgedMember[];
+  readonly serving: readonly JudgedMember[];
+  /** The voters that are serving. */
+  readonly answering: readonly JudgedMember[];
+  readonly spare: number;
+  /** The broken connection that lowers `spare`. */
+  readonly cut: string | undefined;
+  /** One sentence for each member that is out of service, and the remaining ones about the leader and connections. */
+  readonly absences: readonly string[];
+  readonly notes: readonly string[];
+  /** What the failed and overdue conditions say. */
+  readonly dangers: readonly string[];
+}
+
 /** Yields every verdict that applies. */
-function* candidatesOf({
-  self,
-  members,
-  alarms,
-  conditions = [],
-  isMigrationTarget = false,
-  managed: enabled,
-  deployment = enabled === undefined ? "static" : "managed",
-}: Judged): Generator<Verdict> {
-  const managed = enabled?.size === undefined ? undefined : enabled;
+function* candidatesOf(judged: Judged): Generator<Verdict> {
+  const { self, members, conditions = [], isMigrationTarget = false, managed } = judged;
+  const { deployment = managed === undefined ? "static" : "managed" } = judged;
   const own = members.find(({ id }) => id === self);
   if (own === undefined) return yield verdict("isolated", "This member is not in the cluster's member list.");
   if (!isFresh(own)) return yield verdict("unknown", "This member has not collected its status yet.");
-  const corrupt = alarms.filter((alarm) => alarm.type === "corrupt" && !isFreezeAlarm(alarm));
-  if (corrupt.length > 0) {
-    const who = members.filter(({ id }) => corrupt.some(({ member }) => member === id));
-    // etcd raises the alarm with the id 0 if it cannot tell which member differs.
-    if (who.length === 0 && corrupt.every(({ member }) => !/^0+$/.test(member))) {
-      yield verdict(
-        "corrupt",
-        "Writes are rejected because of a CORRUPT alarm for a member that is not in the cluster.",
-        ["If keelson ctl endpoint hashkv --cluster shows equal hashes, run: keelson ctl alarm disarm"],
-      );
-    }
-    yield verdict(
-      "corrupt",
-      `The data on ${who.length === 0 ? "one member" : named(who)} differs from the other members; writes are rejected.`,
-      [
-        `Compare the members' data. ${replaceAdvice(deployment, who.length === 1 ? named(who) : "the member that differs")}`,
-      ],
-    );
-  }
-  // Find members whose status is stale although no status poll has failed. This happens just after polling resumes.
-  const asked = members.filter((member) => !isFresh(member) && member.silentMs === undefined);
+  const silent = members.filter((member) => !isFresh(member));
+  // A status can be stale although no poll has failed. This happens just after polling resumes.
+  const asked = silent.filter(({ silentMs }) => silentMs === undefined);
   if (asked.length > 0) yield verdict("unknown", `Waiting for ${named(asked)} to respond.`);
   const voters = members.filter(({ learner }) => !learner);
   const fenced = members.filter((member) => isFresh(member) && member.isFenced === true);
   const serving = members.filter((member) => isFresh(member) && member.isFenced !== true);
   const answering = serving.filter(({ learner }) => !learner);
-  // Members that run in another cluster must be neither started nor given up as lost. The condition has the remedy.
-  const hasForeignPeers = foreignPeersIn(conditions) !== undefined;
-  const silent = members.filter((member) => !isFresh(member));
-  const quorum = majorityOf(voters.length);
   const { spare, cause: cut } = toleranceOf(answering, voters.length);
   const absences = silent.map((member) => `${unreachable([member])}.`);
   if (fenced.length > 0) absences.unshift(`${outOfService([], fenced)}.`);
-  const reasons = [...absences];
-  if (spare < 0) {
+  const notes = cut === undefined ? [] : [cut];
+  if (own.leader === undefined && own.isFenced !== true)
+    notes.unshift("This member has no leader, but other members do.");
+  const dangers = reasonsOf(conditions.filter(isUnhealthy));
+  const groups = { own, voters, silent, fenced, serving, answering };
+  const findings = { spare, cut, absences, notes, dangers };
+  const cluster = { ...judged, conditions, isMigrationTarget, managed, deployment, ...groups, ...findings };
+  for (const part of [corruption, outages, degradations, risks]) yield* part(cluster);
+}
+
+function* corruption({ members, alarms, deployment }: Cluster): Generator<Verdict> {
+  const corrupt = alarms.filter((alarm) => alarm.type === "corrupt" && !isFreezeAlarm(alarm));
+  if (corrupt.length === 0) return;
+  const who = members.filter(({ id }) => corrupt.some(({ member }) => member === id));
+  // etcd raises the alarm with the id 0 if it cannot tell which member differs.
+  if (who.length === 0 && corrupt.every(({ member }) => !/^0+$/.test(member))) {
+    yield verdict(
+      "corrupt",
+      "Writes are rejected because of a CORRUPT alarm for a member that is not in the cluster.",
+      ["If keelson ctl endpoint hashkv --cluster shows equal hashes, run: keelson ctl alarm disarm"],
+    );
+  }
+  const fix = replaceAdvice(deployment, who.length === 1 ? named(who) : "the member that differs");
+  yield verdict(
+    "corrupt",
+    `The data on ${who.length === 0 ? "one member" : named(who)} differs from the other members; writes are rejected.`,
+    [`Compare the members' data. ${fix}`],
+  );
+}
+
+/** The states in which no write succeeds. */
+function* outages(cluster: Cluster): Generator<Verdict> {
+  const { own, voters, fenced, answering, absences, managed, deployment } = cluster;
+  if (cluster.spare < 0) {
     const down = voters.filter((voter) => !isFresh(voter));
-    const remedies: Remedies = hasForeignPeers
+    // Members that run in another cluster must be neither started nor given up as lost. The condition has the remedy.
+    const remedies: Remedies = foreignPeersIn(cluster.conditions)
       ? { safe: [] }
-      : lostQuorumRemedies(enabled, deployment, down, own.name);
+      : lostQuorumRemedies(managed, deployment, down, own.name);
     const lost = verdict(
       "no-quorum",
-      `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can ${fenced.length === 0 ? "be reached" : "vote"}; quorum is ${quorum}.`,
+      `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can ${fenced.length === 0 ? "be reached" : "vote"}; quorum is ${majorityOf(voters.length)}.`,
       [
         ...(fenced.length === 0 ? [] : absences),
         ...remedies.safe,
@@ -293,80 +310,75 @@ function* candidatesOf({
     );
     yield { ...lost, remedies };
   }
-  // The members reach each other but none of them knows a leader, so an election is in progress.
-  if (own.leader === undefined && !answering.some(({ leader }) => leader !== undefined)) {
-    yield verdict("no-quorum", "There is no leader; an election is in progress.", reasons);
-  }
-  if (own.leader === undefined && own.isFenced !== true)
-    reasons.push("This member has no leader, but other members do.");
-  if (cut !== undefined) reasons.push(cut);
-  const blocked = blockedWrites(serving, alarms, isMigrationTarget, deployment);
-  if (blocked !== undefined) yield obstructed("read-only", blocked, reasons);
-  const dangers = reasonsOf(conditions.filter(isUnhealthy));
+  if ([own, ...answering].every(({ leader }) => leader === undefined))
+    yield verdict("no-quorum", "There is no leader; an election is in progress.", absences);
+  const blocked = blockedWrites(cluster.serving, cluster.alarms, cluster.isMigrationTarget, deployment);
+  if (blocked !== undefined) yield obstructed("read-only", blocked, [...absences, ...cluster.notes]);
+}
+
+function* degradations(cluster: Cluster): Generator<Verdict> {
+  const { members, voters, silent, fenced, spare, notes, dangers, deployment } = cluster;
+  const managed = cluster.managed?.size === undefined ? undefined : cluster.managed;
+  const reasons = [...cluster.absences, ...notes, ...dangers];
   const damaged = members.filter((member) => isFresh(member) && member.isDamaged === true);
   if (damaged.length > 0) {
     const sentence = `The database of ${named(damaged)} is damaged.`;
     const fix =
-      managed !== undefined && voters.length - damaged.length >= quorum
+      managed !== undefined && voters.length - damaged.length >= majorityOf(voters.length)
         ? "Check the disk. The member is repaired automatically as long as the remaining members have a quorum."
         : members.length > damaged.length
           ? `Check the disk. ${replaceAdvice(deployment, "the member")}`
           : `A member with a damaged database cannot be restarted. Check the disk, ${totalLossAdvice(deployment)}.`;
-    const obstacle = { cause: "damaged", word: words.degraded, sentence, reasons: [fix] } as const;
-    yield obstructed("degraded", obstacle, [...reasons, ...dangers]);
+    yield obstructed(
+      "degraded",
+      { cause: "damaged", word: words.degraded, sentence, reasons: [fix] },
+      reasons,
+    );
   }
-  const stall = stallOf(answering);
-  if (stall !== undefined)
-    yield obstructed("degraded", { ...stall, word: words.degraded }, [...reasons, ...dangers]);
+  const stall = stallOf(cluster.answering);
+  if (stall !== undefined) yield obstructed("degraded", { ...stall, word: words.degraded }, reasons);
   if (silent.length + fenced.length > 0) {
     const left =
       spare === 0
         ? "one more failure will stop writes"
         : `the cluster can lose ${plural(spare, "more member")}`;
-    yield verdict("degraded", `${outOfService(silent, fenced)}; ${left}.`, [
-      ...(managed === undefined || hasForeignPeers ? [] : downAdvice(managed, deployment, silent)),
-      ...reasons.filter((reason) => !absences.includes(reason)),
-      ...dangers,
-    ]);
+    const advice =
+      managed && !foreignPeersIn(cluster.conditions) ? downAdvice(managed, deployment, silent) : [];
+    yield verdict("degraded", `${outOfService(silent, fenced)}; ${left}.`, [...advice, ...notes, ...dangers]);
   }
-  const behind = members.filter(({ lagMs, learner }) => !learner && (lagMs ?? 0) >= lagWarningMs);
+  const behind = voters.filter(({ lagMs = 0 }) => lagMs >= lagWarningMs);
   if (behind.length > 0) {
-    yield verdict(
-      "degraded",
-      `${named(behind)} ${behind.length === 1 ? "is" : "are"} lagging by ${written(spanOf(behind[0]!.lagMs!))}.`,
-      [...reasons, ...dangers],
-    );
+    const sentence = `${named(behind)} ${behind.length === 1 ? "is" : "are"} lagging by ${written(spanOf(behind[0]!.lagMs!))}.`;
+    yield verdict("degraded", sentence, reasons);
   }
+}
+
+/** Always ends with a verdict, which is "healthy" if the cluster has no risk. */
+function* risks(cluster: Cluster): Generator<Verdict> {
+  const { own, members, voters, spare, cut, dangers, managed, deployment } = cluster;
+  const reasons = [...cluster.absences, ...cluster.notes];
   if (own.leader === undefined || dangers.length > 0) {
     const [first, ...further] = [...dangers, ...reasons];
     yield verdict("at-risk", first!, further);
   }
-  // If the intended size is larger, managed mode has its own advice.
-  const growth = (advice: string): string[] =>
-    managed === undefined
-      ? [advice]
-      : managed.size! < 3
-        ? [`${advice} ${growAdvice(deployment, voters.length)}`]
-        : [];
-  if (members.length === 1 && own.isLocal === true && enabled === undefined) {
+  if (members.length === 1 && own.isLocal === true && managed === undefined) {
     const local = verdict("at-risk", "Running on loopback only, without redundancy.");
     return yield { ...local, label: "Single member", singleMember: true };
   }
+  // If the intended size is larger, managed mode has its own advice.
+  const growth = (advice: string): string[] => {
+    if (managed?.size === undefined) return [advice];
+    return managed.size < 3 ? [`${advice} ${growAdvice(deployment, voters.length)}`] : [];
+  };
   if (voters.length === 1) {
-    yield verdict(
-      "at-risk",
-      "The cluster has a single voting member and no redundancy.",
-      growth("Add two members to tolerate one failure."),
-    );
+    const sentence = "The cluster has a single voting member and no redundancy.";
+    yield verdict("at-risk", sentence, growth("Add two members to tolerate one failure."));
   }
   if (spare === 0 && cut !== undefined)
     yield verdict("at-risk", cut, ["One failure can stop writes. Check the network and the peer ports."]);
   if (spare === 0) {
-    yield verdict(
-      "at-risk",
-      "The cluster cannot tolerate a failure: both voting members are required for quorum.",
-      growth("Add a third member to tolerate one failure."),
-    );
+    const sentence = "The cluster cannot tolerate a failure: both voting members are required for quorum.";
+    yield verdict("at-risk", sentence, growth("Add a third member to tolerate one failure."));
   }
   yield verdict("healthy", `Can lose ${spare} of ${voters.length} voting members.`, reasons);
 }

@@ -1,11 +1,12 @@
 /** Watches the certificates of `keelson credentials` that are in use. No list of the issued ones exists anywhere. */
+import { conditionTable } from "../../base/domain/condition-table";
 import type { EventEmitter } from "node:events";
 import { isCommandCertificate } from "../../base/crypto/client-certificate";
 import { type Logger, OncePerMinute } from "../../base/log";
 import type { Certificate } from "../../client/x509/parse";
 
 const dayMs = 86_400_000;
-const warningMs = 30 * dayMs;
+const warningMs = conditionTable.certificates.levels.warningDays * dayMs;
 /** A certificate still counts as in use for this long after its last connection has closed. */
 const lingerMs = 3_600_000;
 const certificatesMax = 1_000;
@@ -65,7 +66,7 @@ export class IssuedClients {
    * For each user, the certificate in use that expires first, if it expires soon. The others share one entry, so that
    * the metrics do not list all users.
    */
-  expiries(): { readonly file: string; readonly atMs: number }[] {
+  expiries(): { readonly file: string; readonly atMs: number; readonly ofClient: true }[] {
     const nameOf = ({ user, untilMs }: Use): string =>
       untilMs - Date.now() < warningMs ? `client certificate of ${user}` : "a client certificate in use";
     const valid = this.#inUse()
@@ -73,6 +74,7 @@ export class IssuedClients {
       .filter(({ certificate }) => !this.isRevoked(certificate));
     return Array.from(Map.groupBy(valid, nameOf), ([file, uses]) => ({
       file,
+      ofClient: true,
       atMs: Math.min(...uses.map(({ untilMs }) => untilMs)),
     }));
   }

@@ -1,14 +1,11 @@
 /** `promtool` unit tests: each case changes some series of a healthy cluster, and lists all alerts that then fire. */
 import { expect, test } from "bun:test";
-import { alertRules, firing, runRuleTests, type SeriesValues } from "./monitoring-files";
-
-/** Values by metric, or undefined to remove it. A number is constant. */
-type Member = Readonly<Record<string, number | string | undefined>>;
+import { alertRules, firing, type Member, runRuleTests, seriesOf } from "./monitoring-files";
 
 const fastSyncs = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.008"}';
 const repairs = 'keelson_managed_steps_total{step="repair-started"}';
 const usage = (limit: string) => `keelson_quota_usage_ratio_max{limit="${limit}"}`;
-const condition = (state: string) => `keelson_condition{name="scrub",state="${state}"}`;
+const condition = (state: string) => `keelson_condition{name="log-scrub",state="${state}"}`;
 const refused = 'keelson_quota_refused_requests_total{limit="bytes"}';
 const certificate = 'keelson_certificate_expiry_days{endpoint="peer",file="peer.crt"}';
 const [overdue, failing, age, ageMax] = [
@@ -59,19 +56,6 @@ const sized = (voters: number, reachable = voters, intended = voters): Member[] 
     keelson_cluster_reachable_voters: reachable,
     keelson_managed_intended_size: intended,
   });
-
-function seriesOf(members: readonly Member[], target = 'job="keelson",namespace="a"'): SeriesValues {
-  return Object.fromEntries(
-    members.flatMap((member, index) =>
-      Object.entries(member).flatMap(([metric, value]) => {
-        const [name, own] = metric.split(/[{}]/);
-        const labels = [target, `instance="m${index}"`, ...(own === undefined ? [] : [own])].join();
-        const values = typeof value === "number" ? `${value}+0x250` : value;
-        return values === undefined ? [] : [[`${name}{${labels}}`, values]];
-      }),
-    ),
-  );
-}
 
 /** The name, the members, and by minute the alerts that fire, without "Keelson". */
 const cases: readonly (readonly [string, readonly Member[], Readonly<Record<number, string>>])[] = [

@@ -50,6 +50,26 @@ export const dashboardQueries = [
 /** Values in promtool's notation, one for each minute, by series. */
 export type SeriesValues = Readonly<Record<string, string>>;
 
+/** Values by metric, or undefined to remove it. A number is constant. */
+export type Member = Readonly<Record<string, number | string | undefined>>;
+
+export function seriesOf(
+  members: readonly Member[],
+  target = 'job="keelson",namespace="a"',
+  minutes = 250,
+): SeriesValues {
+  return Object.fromEntries(
+    members.flatMap((member, index) =>
+      Object.entries(member).flatMap(([metric, value]) => {
+        const [name, own] = metric.split(/[{}]/);
+        const labels = [target, `instance="m${index}"`, ...(own === undefined ? [] : [own])].join();
+        const values = typeof value === "number" ? `${value}+0x${minutes}` : value;
+        return values === undefined ? [] : [[`${name}{${labels}}`, values]];
+      }),
+    ),
+  );
+}
+
 export interface RuleTest {
   readonly name: string;
   readonly series: SeriesValues;
@@ -72,11 +92,11 @@ export function firing(minute: number, alerts: readonly string[]): Check {
 }
 
 /** Runs `promtool test rules`. Throws with its report if a check fails. */
-export function runRuleTests(tests: readonly RuleTest[]): string {
+export function runRuleTests(tests: readonly RuleTest[], evaluationInterval = "1m"): string {
   const folder = scratchDir("promtool");
   const document = {
     rule_files: ["alerts.yaml"],
-    evaluation_interval: "1m",
+    evaluation_interval: evaluationInterval,
     tests: tests.map(({ name, series, checks }) => ({
       name,
       interval: "1m",

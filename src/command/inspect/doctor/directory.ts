@@ -4,6 +4,7 @@ import { accessSync, constants as modes, existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { DataKeys } from "../../../base/crypto/data-keys";
+import { type Condition, critical, notChecked, verified, warning } from "../../../base/domain/condition";
 import { messageOf } from "../../../base/errors";
 import { newestLevel } from "../../../base/feature-level";
 import { hex16 } from "../../../base/ids";
@@ -15,7 +16,7 @@ import {
   judgeRisks,
   notEncrypted,
   type Schedule,
-} from "../../../service/status/doctor/encryption";
+} from "../../../service/status/conditions/encryption";
 import { findLeftovers, keyFileRisks, masterKeyOf } from "../../../service/status/encryption-risks";
 import { healthByDestination } from "../../../backup/health";
 import type { Records } from "../../../state/backup-records";
@@ -35,22 +36,16 @@ import { complain, isTerminal } from "../../framework/output";
 import { keysToRead } from "../../key-flags";
 import { counted, span } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
+import { problemsOr } from "../../../service/status/conditions/list";
 import {
   autoCompacting,
-  clockFix,
-  fail,
-  type Finding,
   judgeAlarm,
   judgeBackup,
   judgeHistory,
   judgeSpace,
   judgeVoters,
   noAlarms,
-  ok,
-  problemsOr,
-  unknown,
-  warn,
-} from "../../../service/status/doctor/findings";
+} from "../../../service/status/conditions/rules";
 import { examineCertificates, examineDisk, examineOpenFiles, examinePorts } from "./machine";
 
 const replaceFix =
@@ -60,12 +55,12 @@ const repairFix =
 const newerFix = "Use the newer Keelson version that wrote this directory.";
 
 /** Reports corrupt data or a too new format as a finding. Rethrows other errors, such as a full TMPDIR. */
-function damage(check: string, error: unknown, fix: string): Finding {
+function damage(check: "database" | "log", error: unknown, fix: string): Condition {
   const { name, code, cause } = error as Error & { code?: string; cause?: { code?: string } };
   const text = `${messageOf(error).split(/\. |; /, 1)[0]}.`;
-  if (name === "LogVersionError" || text.includes("newer Keelson")) return fail("versions", text, newerFix);
+  if (name === "LogVersionError" || name === "StateVersionError") return critical("versions", text, newerFix);
   if (name.includes("Damaged") || /^SQLITE_(?:CORRUPT|NOTADB)/.test(code ?? cause?.code ?? ""))
-    return fail(check, text, fix);
+    return critical(check, text, fix);
   throw error;
 }
 
@@ -105,14 +100,14 @@ const isManaged = (directory: string): boolean => existsSync(join(directory, vol
 async function readData(directory: string, logDirectory: string, keys: DataKeys) {
   const fix = isManaged(directory) ? repairFix : replaceFix;
   const paths = databasesIn(directory);
-  const findings: Finding[] = [];
+  const findings: Condition[] = [];
   let scan: Scan | undefined;
   let state: StateMachine | undefined;
   try {
     if (logExists(logDirectory, systemDisk())) scan = scanLog(logDirectory, systemDisk());
     else
       findings.push(
-        fail(
+        critical(
           "log",
           `No Raft log found in ${logDirectory}.`,
           `If the log is in another directory, pass --wal-dir. ${fix}`,
@@ -125,7 +120,7 @@ async function readData(directory: string, logDirectory: string, keys: DataKeys)
   try {
     state = await openState(paths, scan, keys);
     findings.push(
-      ok(
+      verified(
         "database",
         `${counted(state.sizes().keys, "key")} at revision ${state.revision}; all checksums match.`,
       ),
@@ -134,7 +129,7 @@ async function readData(directory: string, logDirectory: string, keys: DataKeys)
       checkReach(scan, state.appliedIndex);
       const { lastIndex } = scan.index;
       findings.push(
-        ok("log", `Intact up to index ${lastIndex}; the database is at index ${state.appliedIndex}.`),
+        verified("log", `Intact up to index ${lastIndex}; the database is at index ${state.appliedIndex}.`),
       );
     }
   } catch (error) {
@@ -148,7 +143,7 @@ async function examineState(
   self: bigint | undefined,
   options: ServerOptions,
   hasSettings: boolean,
-): Promise<Finding[]> {
+): Promise<Condition[]> {
   const { dataDirectory, autoCompaction, quotaBytes = 0, settingOrigins } = options;
   const { revision, compactedRevision, featureLevel, timeMs } = state;
   const nowMs = Date.now();
@@ -160,9 +155,14 @@ async function examineState(
   const last = lastBackupOf([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
   const deployment = isManaged(dataDirectory) ? "managed" : "static";
   const voters = state.cluster.configuration().voters.length;
+  const sizes = {
+    databaseBytes: state.sizes().totalBytes,
+    quotaBytes: knowsQuota ? quotaBytes : null,
+    diskFreeBytes: systemDisk().freeBytes(dataDirectory),
+  };
   return [
     self !== undefined && state.cluster.isRemoved(self)
-      ? fail(
+      ? critical(
           "quorum",
           "This member was removed from its cluster.",
           isManaged(dataDirectory)
@@ -171,7 +171,7 @@ async function examineState(
             : "Rejoin with --join and an empty data directory.",
         )
       : voters === 0
-        ? unknown("quorum", "The database does not list any members yet.")
+        ? notChecked("quorum", "The database does not list any members yet.")
         : judgeVoters(voters, deployment),
     ...problemsOr(
       state.cluster
@@ -181,27 +181,23 @@ async function examineState(
         ),
       noAlarms,
     ),
-    judgeSpace(
-      "in this directory",
-      state.sizes().totalBytes,
-      knowsQuota ? quotaBytes : null,
-      systemDisk().freeBytes(dataDirectory),
-      deployment,
-    ),
+    judgeSpace(undefined, sizes, deployment),
     timeMs > nowMs + 1_000
-      ? warn(
+      ? warning(
           "clock",
           `The timestamp of the last write is ${span(timeMs - nowMs)} ahead of the local clock.`,
-          clockFix,
         )
-      : ok("clock", "No write has a timestamp in the future."),
+      : verified("clock", "No write has a timestamp in the future."),
     featureLevel > newestLevel
-      ? fail(
+      ? critical(
           "versions",
           `The cluster is at feature level ${featureLevel}, but this version supports only levels up to ${newestLevel}.`,
           newerFix,
         )
-      : ok("versions", `Keelson ${keelsonVersion} can open this directory (feature level ${featureLevel}).`),
+      : verified(
+          "versions",
+          `Keelson ${keelsonVersion} can open this directory (feature level ${featureLevel}).`,
+        ),
     autoCompaction === undefined
       ? judgeHistory(
           hasSettings ? "Automatic compaction is disabled. " : "",
@@ -236,7 +232,7 @@ function checkStopped(directory: string): void {
 export async function examineDirectory(
   serverFlags: readonly string[],
   hasSettings: boolean,
-): Promise<Finding[]> {
+): Promise<Condition[]> {
   // Two kinds of environment variables must be ignored. One that repeats a flag in `serverFlags` makes the parser fail.
   // CONFIG_FILE overrides the directory that the user asked to examine.
   const replaced = new RegExp(
@@ -283,13 +279,15 @@ export async function examineDirectory(
 }
 
 /** Does not check whether all existing data has been encrypted, because only a running member knows that. */
-async function examineStoredEncryption(options: ServerOptions, schedule: Schedule): Promise<Finding[]> {
+async function examineStoredEncryption(options: ServerOptions, schedule: Schedule): Promise<Condition[]> {
   const keyId = masterKeyOf(options.dataDirectory);
   const leftovers = (await findLeftovers(options)).filter((one) => (keyId ?? one.keyId) !== undefined);
   const risks = [...keyFileRisks(options), ...leftovers];
   return problemsOr(
     [...judgeRisks("", risks), ...judgeBackupEncryption(keyId !== undefined, schedule)],
-    keyId === undefined ? notEncrypted : ok("encryption", `The data directory requires master key ${keyId}.`),
+    keyId === undefined
+      ? notEncrypted
+      : verified("encryption", `The data directory requires master key ${keyId}.`),
   );
 }
 

@@ -9,9 +9,8 @@ import { exitCodes, formOf, inspectConventions } from "../conventions";
 import { Remote, remoteFlags } from "../remote";
 import { printPainted } from "../../framework/output";
 import { hanging, type Screen, screenFor } from "../../framework/screen";
-import { safe } from "../screen";
-import { examineCluster } from "../../../service/status/doctor/cluster";
-import { type Finding, findingCounts, severityOf } from "../../../service/status/doctor/findings";
+import { counted, safe } from "../screen";
+import { examineCluster, type Finding, findingOf, severityOf, triaged } from "../../../service/status/doctor";
 
 const doctorFlags = {
   "data-dir": flag(directory, "data directory of a stopped member (alternative to the positional argument)"),
@@ -24,8 +23,10 @@ const doctorFlags = {
 const styles = { ok: "green", warn: "yellow", fail: "red", info: "cyan", unknown: "dim" } as const;
 
 function reportLines(findings: readonly Finding[], screen: Screen): string[] {
-  const width = Math.max(12, ...findings.map(({ check }) => safe(check).length));
-  const lines = findings.flatMap((finding) => {
+  const { counts, problems, unchecked, passed } = triaged(findings);
+  const shown = [...problems, ...unchecked];
+  const width = Math.max(12, ...shown.map(({ check }) => safe(check).length));
+  const lines = shown.flatMap((finding) => {
     const { check, text, fix } = finding;
     const state = severityOf(finding);
     const label = state === "info" ? "Tip: " : "Fix: ";
@@ -37,7 +38,8 @@ function reportLines(findings: readonly Finding[], screen: Screen): string[] {
       ...hanging(screen.paint("cyan", label.padStart(width + 13)), safe(fix), screen),
     ];
   });
-  return [...lines, screen.paint("bold", `${findingCounts(findings)}.`)];
+  const passes = `${screen.paint("green", "ok  ")}  ${counted(passed.length, "check")} passed; -w json lists them.`;
+  return [...lines, passes, screen.paint("bold", `${counts}.`)];
 }
 
 async function examine(flags: ValuesOf<typeof doctorFlags>, folder = flags.dataDir): Promise<Finding[]> {
@@ -54,7 +56,8 @@ async function examine(flags: ValuesOf<typeof doctorFlags>, folder = flags.dataD
       throw new BadUsage("--config-file cannot be combined with a data directory or --wal-dir");
     for (const source of Object.values(masterKeysOf(flags)))
       if (source !== undefined) serverFlags.push(`${source.flag}=${source.value}`);
-    return (await import("./directory")).examineDirectory(serverFlags, flags.configFile !== undefined);
+    const { examineDirectory } = await import("./directory");
+    return (await examineDirectory(serverFlags, flags.configFile !== undefined)).map(findingOf);
   }
   const remote = await Remote.of(flags);
   const survey = await remote.survey("?machines=true").catch(({ message, exitCode }: Failure) => {

@@ -12,23 +12,19 @@ import {
 } from "node:fs";
 import { createServer, isIP } from "node:net";
 import { join } from "node:path";
+import { type Condition, critical, notChecked, verified, warning } from "../../../base/domain/condition";
 import { messageOf } from "../../../base/errors";
 import { silentLogger } from "../../../base/log";
 import { withoutBrackets } from "../../../base/net/loopback";
 import type { ServerOptions } from "../../../config/server-options";
 import { TlsFiles } from "../../../transport/tls/tls-files";
+import { problemsOr } from "../../../service/status/conditions/list";
 import {
-  fail,
-  type Finding,
   judgeCertificates,
   judgeFsync,
   judgeOpenFiles,
   noCertificates,
-  ok,
-  problemsOr,
-  unknown,
-  warn,
-} from "../../../service/status/doctor/findings";
+} from "../../../service/status/conditions/rules";
 
 const syncsMax = 200;
 const syncsMsMax = 2_000;
@@ -36,11 +32,11 @@ const syncsMsMax = 2_000;
 const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 
 /** Measures fsync latency by writing and syncing a temporary file in the way the Raft log does. */
-export function examineDisk(directory: string): Finding {
+export function examineDisk(directory: string): Condition {
   let file: number | undefined;
   try {
     if (inMemory.has(statfsSync(directory).type))
-      return warn(
+      return warning(
         "disk",
         `${directory} is on an in-memory file system, so its data is lost on reboot.`,
         "Move the directory to persistent storage.",
@@ -66,7 +62,7 @@ export function examineDisk(directory: string): Finding {
       timesMs.sort((a, b) => a - b)[Math.ceil(0.99 * timesMs.length) - 1]!,
     );
   } catch (error) {
-    return fail(
+    return critical(
       "disk",
       `Cannot write to ${directory}: ${messageOf(error)}.`,
       "Run the command as the user that runs the member. Check the mount and its free space.",
@@ -91,15 +87,15 @@ function bindProblem(url: string): Promise<string | undefined> {
   });
 }
 
-export async function examinePorts(all: readonly string[]): Promise<Finding[]> {
+export async function examinePorts(all: readonly string[]): Promise<Condition[]> {
   const urls = all.filter((url) => url.startsWith("http"));
-  if (urls.length === 0) return [unknown("ports", "No TCP ports are known for this member.")];
-  const findings: Finding[] = [];
+  if (urls.length === 0) return [notChecked("ports", "No TCP ports are known for this member.")];
+  const findings: Condition[] = [];
   for (const url of urls) {
     const code = await bindProblem(url);
     if (code === "EADDRINUSE") {
       findings.push(
-        fail(
+        critical(
           "ports",
           `Another process is listening on ${url}.`,
           "Find the process with ss -ltnp and stop it, or configure a different port.",
@@ -108,7 +104,7 @@ export async function examinePorts(all: readonly string[]): Promise<Finding[]> {
     } else if (code !== undefined) {
       const why = code === "EADDRNOTAVAIL" ? "the address is not assigned to this host" : code;
       findings.push(
-        warn(
+        warning(
           "ports",
           `Cannot listen on ${url}: ${why}.`,
           "Change the member's URLs, unless that address is forwarded to this host.",
@@ -116,14 +112,14 @@ export async function examinePorts(all: readonly string[]): Promise<Finding[]> {
       );
     }
   }
-  return problemsOr(findings, ok("ports", `Available: ${urls.join(", ")}.`));
+  return problemsOr(findings, verified("ports", `Available: ${urls.join(", ")}.`));
 }
 
 /** Checks when the TLS certificates expire. Their paths come from the settings, not from the data directory. */
 export function examineCertificates(
   { clientTls, peerTls }: ServerOptions,
   urls: readonly string[],
-): Finding[] {
+): Condition[] {
   try {
     const ends = [clientTls, peerTls]
       // Skip self-signed certificates, which the member renews itself.
@@ -131,12 +127,11 @@ export function examineCertificates(
         tls === undefined || tls.selfSigned !== undefined
           ? []
           : new TlsFiles(tls, silentLogger).current().expiries,
-      )
-      .map(({ file, atMs }) => ({ name: file, atMs }));
+      );
     if (ends.length === 0 && clientTls?.secure !== undefined)
-      return [ok("certificates", "The member issues and renews its own certificates.")];
+      return [verified("certificates", "The member issues and renews its own certificates.")];
     const none = urls.some((url) => /^\w+s:/.test(url))
-      ? unknown(
+      ? notChecked(
           "certificates",
           "No certificate file is specified. Pass --config-file, or set the member's ETCD_ environment variables.",
         )
@@ -144,7 +139,7 @@ export function examineCertificates(
     return problemsOr(judgeCertificates(ends, Date.now()), none);
   } catch (error) {
     return [
-      fail(
+      critical(
         "certificates",
         messageOf(error),
         "Correct the setting, or create new certificates with keelson certs.",
@@ -153,12 +148,12 @@ export function examineCertificates(
   }
 }
 
-export function examineOpenFiles(): Finding {
+export function examineOpenFiles(): Condition {
   const limits = "/proc/self/limits";
   const limit = existsSync(limits)
     ? /^Max open files\s+(\d+)/m.exec(readFileSync(limits, "utf8"))?.[1]
     : undefined;
   return limit === undefined
-    ? unknown("descriptors", "Cannot read the open file limit.")
+    ? notChecked("descriptors", "Cannot read the open file limit.")
     : judgeOpenFiles("A member started from this shell", undefined, Number(limit));
 }

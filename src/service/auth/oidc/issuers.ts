@@ -232,8 +232,7 @@ export class Issuers {
     );
     if (problems.length > 0) {
       const text = "The signing keys of an issuer cannot be fetched";
-      const remedy = "Check the identity provider. Cached keys and passwords keep working.";
-      return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${problems.join("; ")}.` } };
+      return { ...warning(name, `${text}.`), forRoot: { text: `${text}: ${problems.join("; ")}.` } };
     }
     const ageMs = Math.max(...providers.map((provider) => provider.ageMs));
     return ageMs === Infinity

@@ -3,20 +3,6 @@ import type { Condition } from "../../../base/domain/condition";
 import { plural } from "../../../base/text/format";
 import { named } from "../verdict-types";
 
-/** A condition as REST returns it. */
-export interface ClusterCondition extends Pick<Condition, "name" | "state" | "text" | "remedy"> {
-  /** The id of the member that it concerns. Absent if it concerns the whole cluster. */
-  readonly member?: string;
-  readonly memberName?: string;
-  readonly verifiedAt?: string;
-  readonly overdue?: boolean;
-  readonly advisory?: boolean;
-  /** Set if doctor reports a failure rather than a warning. */
-  readonly critical?: boolean;
-  /** Replaces the text and the remedy in the verdict. */
-  readonly summary?: string;
-}
-
 /** From worst to best. */
 export const outcomeLabels = {
   failed: "Failed",
@@ -28,35 +14,41 @@ export const outcomeLabels = {
 export type Outcome = keyof typeof outcomeLabels;
 export const outcomes = Object.keys(outcomeLabels) as Outcome[];
 
-export function outcomeOf({ state, overdue, advisory }: ClusterCondition): Outcome {
+export function outcomeOf({ state, overdue, advisory }: Condition): Outcome {
   if (state !== "failed" && overdue !== true) return state;
   return advisory === true ? "warning" : state === "failed" ? "failed" : "overdue";
 }
 
 /** Whether the condition keeps the cluster from being healthy. */
-export function isUnhealthy(condition: ClusterCondition): boolean {
+export function isUnhealthy(condition: Condition): boolean {
   return ["failed", "overdue"].includes(outcomeOf(condition));
 }
 
 /** Whether the condition has failed, is overdue, or is a warning. */
-export function isProblem({ state, overdue }: ClusterCondition): boolean {
+export function isProblem({ state, overdue }: Condition): boolean {
   return state === "failed" || overdue === true;
 }
 
+/** Returns the conditions that are not verified, or else the first one, or else `otherwise`. */
+export function problemsOr(conditions: readonly Condition[], otherwise: Condition): Condition[] {
+  const problems = conditions.filter(({ state }) => state !== "verified");
+  return problems.length > 0 ? problems : [conditions[0] ?? otherwise];
+}
+
 /** The finding that members which seem to be down or missing are running in another cluster. */
-export function foreignPeersIn(conditions: readonly ClusterCondition[]): ClusterCondition | undefined {
+export function foreignPeersIn(conditions: readonly Condition[]): Condition | undefined {
   return conditions.find(({ name, state }) => name === "peers" && state === "failed");
 }
 
 /** Groups the conditions that several members report alike. The worst come first. */
-export function grouped(conditions: readonly ClusterCondition[]): ClusterCondition[][] {
-  const rank = (condition: ClusterCondition): number => outcomes.indexOf(outcomeOf(condition));
+export function grouped(conditions: readonly Condition[]): Condition[][] {
+  const rank = (condition: Condition): number => outcomes.indexOf(outcomeOf(condition));
   const sorted = conditions.toSorted((a, b) => rank(a) - rank(b));
   return [...Map.groupBy(sorted, (one) => [one.name, rank(one), one.text, one.remedy].join("\n")).values()];
 }
 
 /** The text of a group, preceded by its members. */
-export function sentenceOf(group: readonly ClusterCondition[]): string {
+export function sentenceOf(group: readonly Condition[]): string {
   const who = named(
     group
       .filter(({ member }) => member !== undefined)
@@ -66,14 +58,14 @@ export function sentenceOf(group: readonly ClusterCondition[]): string {
 }
 
 /** Every problem, and for a name without problems its weakest evidence. The order of the names is kept. */
-export function shownGroups(conditions: readonly ClusterCondition[]): ClusterCondition[][] {
+export function shownGroups(conditions: readonly Condition[]): Condition[][] {
   return [...Map.groupBy(conditions, ({ name }) => name).values()].flatMap((all) =>
     grouped(all).filter(([first], at) => at === 0 || isProblem(first!)),
   );
 }
 
 /** The worst outcome of each name. */
-export function worstOutcomes(conditions: readonly ClusterCondition[]): { name: string; outcome: Outcome }[] {
+export function worstOutcomes(conditions: readonly Condition[]): { name: string; outcome: Outcome }[] {
   return Array.from(
     Map.groupBy(conditions, ({ name }) => name),
     ([name, all]) => ({
@@ -84,7 +76,7 @@ export function worstOutcomes(conditions: readonly ClusterCondition[]): { name: 
 }
 
 /** Such as "1 failed (scrub), 2 not checked, 12 verified". */
-export function conditionCounts(conditions: readonly ClusterCondition[]): string {
+export function conditionCounts(conditions: readonly Condition[]): string {
   const byOutcome = Map.groupBy(worstOutcomes(conditions), ({ outcome }) => outcome);
   const counts = outcomes.flatMap((outcome) => {
     const names = byOutcome.get(outcome)?.map(({ name }) => name);
@@ -97,7 +89,7 @@ export function conditionCounts(conditions: readonly ClusterCondition[]): string
 }
 
 /** What the verdict says about these conditions, the worst first. */
-export function reasonsOf(conditions: readonly ClusterCondition[]): string[] {
+export function reasonsOf(conditions: readonly Condition[]): string[] {
   return grouped(conditions).flatMap((group) => {
     const { summary, remedy } = group[0]!;
     return summary ?? [sentenceOf(group), ...(remedy === undefined ? [] : [remedy])];

@@ -2,17 +2,25 @@
  * The conditions that follow from the figures of all members. They need only fields that earlier releases report too,
  * so they also cover older members, and `keelson doctor` derives them itself from the report of an older server.
  */
-import { scheduleRisk } from "../../../backup/health";
+import {
+  type Condition,
+  critical,
+  failed,
+  notChecked,
+  verified,
+  warning,
+} from "../../../base/domain/condition";
+import { type ConditionName, conditionTable } from "../../../base/domain/condition-table";
 import { millisecondsOf, written } from "../../../base/text/format";
 import { type Deployment, tlsAdvice } from "../advice";
-import { examineEncryption } from "../doctor/encryption";
+import { isFresh } from "../member-state";
+import type { MemberReport as Member, ReportFacts } from "../report";
+import { type JudgedMember, named } from "../verdict-types";
+import { examineEncryption } from "./encryption";
+import { problemsOr } from "./list";
 import {
   autoCompacting,
-  clockFix,
-  diskFreeBytesMin,
-  fail,
-  type Finding,
-  fullShare,
+  isOfClient,
   judgeBackup,
   judgeCertificates,
   judgeFsync,
@@ -20,67 +28,50 @@ import {
   judgeOpenFiles,
   judgeSpace,
   noCertificates,
-  ok,
-  problemsOr,
-  unknown,
-  warn,
-} from "../doctor/findings";
-import { isFresh } from "../member-state";
-import type { MemberReport as Member, ReportFacts } from "../report";
-import { type JudgedMember, named } from "../verdict-types";
-import type { ClusterCondition } from "./list";
-
-/** A problem changes the verdict only if it has a `risk`, which is the verdict's sentence. Others are warnings. */
-type Measured = Finding & { readonly risk?: string | undefined };
-
-const skewWarningMs = 500;
+} from "./rules";
 
 export type Answering = Member & { readonly figures: NonNullable<Member["figures"]> };
 export const nameOf = ({ name, id }: Pick<Member, "name" | "id">): string => name || id;
 export const names = (members: readonly Member[]): string => members.map(nameOf).join(", ");
-const untold = (check: string): Finding => unknown(check, "No member has reported data for this check.");
+const untold = (check: ConditionName): Condition =>
+  notChecked(check, "No member has reported data for this check.");
 const worstFirst = <Item>(items: readonly Item[], badness: (item: Item) => number): Item[] =>
   items.toSorted((a, b) => badness(b) - badness(a));
 
-export function measuredConditions(facts: ReportFacts): ClusterCondition[] {
-  const { deployment = facts.managed === undefined ? "static" : "managed", time } = facts;
-  const members = facts.members.filter((member): member is Answering => member.figures !== null);
+export const answeringIn = ({ members }: ReportFacts): Answering[] =>
+  members.filter((member): member is Answering => member.figures !== null);
+export const deploymentIn = ({ deployment, managed }: ReportFacts): Deployment =>
+  deployment ?? (managed === undefined ? "static" : "managed");
+
+export function measuredConditions(facts: ReportFacts): Condition[] {
+  const { lastBackup, backupSchedule } = facts;
+  const [members, deployment, nowMs] = [answeringIn(facts), deploymentIn(facts), Date.parse(facts.time)];
+  const last = lastBackup && { ...lastBackup, ageMs: nowMs - Date.parse(lastBackup.takenAt) };
+  const sizes = worstFirst(members, ({ figures }) => figures.databaseBytes).map((member) =>
+    judgeSpace(nameOf(member), member.figures, deployment),
+  );
   return [
     ...disk(members),
-    ...space(members, deployment),
+    ...problemsOr(sizes, untold("space")),
     ...quotas(facts),
     clock(members),
-    ...certificates(members, Date.parse(time), deployment),
+    ...certificates(members, nowMs, deployment),
     ...descriptors(members, deployment),
     compaction(facts, deployment),
-    backup(facts, deployment),
-    ...encryption(facts),
-  ].map((finding) => conditionOf(finding, time));
-}
-
-function conditionOf({ check: name, state, text, fix, risk }: Measured, time: string): ClusterCondition {
-  if (state === "ok") return { name, state: "verified", text, verifiedAt: time };
-  if (state === "unknown") return { name, state: "not-checked", text };
-  return {
-    name,
-    state: "failed",
-    text,
-    ...(fix !== undefined && { remedy: fix }),
-    ...(risk === undefined ? { advisory: true } : { summary: risk }),
-    ...(state === "fail" && { critical: true }),
-  };
+    judgeBackup(last ?? undefined, backupSchedule ?? undefined, deployment),
+    ...examineEncryption(facts),
+  ];
 }
 
 /** Fails if only some members accept client certificates. The others would reject a user who has no password. */
-export function authDifferences(all: readonly JudgedMember[], nowMs: number): ClusterCondition {
-  const [name, time] = ["authentication", new Date(nowMs).toISOString()];
+export function authDifferences(all: readonly JudgedMember[]): Condition {
   const members = all.filter(isFresh);
   const lacking = members.filter(({ acceptsCertificates }) => acceptsCertificates === false);
   if (lacking.length === 0 || !members.some(({ acceptsCertificates }) => acceptsCertificates))
-    return conditionOf(ok(name, "The members agree on certificate authentication."), time);
+    return verified("authentication", "The members agree on certificate authentication.");
   const text = `Certificate authentication fails on ${named(lacking)}`;
-  const setting = "--client-cert-auth as on the other members.";
-  return conditionOf({ ...warn(name, `${text}.`, `Set ${setting}`), risk: `${text}: set ${setting}` }, time);
+  const summary = `${text}: set --client-cert-auth as on the other members.`;
+  return { ...failed("authentication", `${text}.`), summary };
 }
 
 function machinesOf(members: readonly Answering[]) {
@@ -91,72 +82,51 @@ function machinesOf(members: readonly Answering[]) {
 
 /** The problems, or else the first finding. A check does not pass while a member's host details are missing. */
 function hostFindings(
-  check: string,
+  check: ConditionName,
   members: readonly Answering[],
-  findings: readonly Finding[],
+  findings: readonly Condition[],
   otherwise = untold(check),
-): Finding[] {
+): Condition[] {
   const missing = members.filter(({ machine }) => machine === undefined);
   const found = problemsOr(findings, otherwise);
-  if (missing.length === 0 || found[0]!.state !== "ok") return found;
-  return [unknown(check, `There is no recent data from ${names(missing)}.`)];
+  if (missing.length === 0 || found[0]!.state !== "verified") return found;
+  return [notChecked(check, `There is no recent data from ${names(missing)}.`)];
 }
 
-function disk(members: readonly Answering[]): Finding[] {
+function disk(members: readonly Answering[]): Condition[] {
   const syncs = members.flatMap((member) => {
     const p99Ms = member.figures.fsyncP99Ms ?? member.machine?.fsyncP99Ms;
     return typeof p99Ms === "number" ? [{ name: nameOf(member), p99Ms }] : [];
   });
   const unsafe = machinesOf(members).filter((machine) => !machine.syncs);
   return hostFindings("disk", members, [
-    ...unsafe.map(({ name }) =>
-      fail(
-        "disk",
-        `fsync is disabled on ${name}: a power failure can lose acknowledged writes.`,
-        "Remove --unsafe-no-fsync.",
-      ),
-    ),
+    ...unsafe.map(({ name }) => {
+      const text = `fsync is disabled on ${name}: a power failure can lose acknowledged writes.`;
+      return { ...critical("disk", text, "Remove --unsafe-no-fsync."), advisory: true };
+    }),
     ...worstFirst(syncs, ({ p99Ms }) => p99Ms).map(({ name, p99Ms }) => judgeFsync(`on ${name}`, p99Ms)),
   ]);
 }
 
-function space(members: readonly Answering[], deployment: Deployment): Measured[] {
-  const findings = worstFirst(members, ({ figures }) => figures.databaseBytes).map((member) => {
-    const { databaseBytes, quotaBytes, diskFreeBytes } = member.figures;
-    const who = nameOf(member);
-    const risks: string[] = [];
-    if ((diskFreeBytes ?? Infinity) < diskFreeBytesMin)
-      risks.push(`${who} has less than 1 GiB of free disk space.`);
-    if (quotaBytes && databaseBytes >= fullShare * quotaBytes)
-      risks.push(
-        `${who} is using ${Math.floor((databaseBytes / quotaBytes) * 100)} % of its database quota.`,
-      );
-    const finding = judgeSpace(`on ${who}`, databaseBytes, quotaBytes, diskFreeBytes, deployment);
-    return { ...finding, risk: risks.join(" ") || undefined };
-  });
-  return problemsOr(findings, untold("space"));
-}
-
-function certificates(members: readonly Answering[], nowMs: number, deployment: Deployment): Measured[] {
+function certificates(members: readonly Answering[], nowMs: number, deployment: Deployment): Condition[] {
   const open = members.filter(({ figures }) => figures.openWithoutTls);
   const exposure = `Remote clients can connect to ${names(open)} without TLS.`;
   const ends = machinesOf(members).flatMap(({ name, certificates: own }) =>
-    own.map(({ file, expiresAt }) => ({ name: `${file} on ${name}`, atMs: Date.parse(expiresAt) })),
+    own.map((one) => ({
+      file: `${one.file} on ${name}`,
+      atMs: Date.parse(one.expiresAt),
+      ofClient: isOfClient(one),
+    })),
   );
   const findings = [
-    ...(open.length === 0 ? [] : [warn("certificates", exposure, tlsAdvice(deployment))]),
+    ...(open.length === 0 ? [] : [warning("certificates", exposure, tlsAdvice(deployment))]),
     ...sharedCas(members),
-    // The expiry of a client's certificate affects only that client.
-    ...judgeCertificates(ends, nowMs).map((one) =>
-      one.state === "fail" && !one.text.startsWith("client certificate of ")
-        ? { ...one, risk: one.text }
-        : one,
-    ),
+    ...judgeCertificates(ends, nowMs),
   ];
   return hostFindings("certificates", members, findings, noCertificates);
 }
 
-function descriptors(members: readonly Answering[], deployment: Deployment): Finding[] {
+function descriptors(members: readonly Answering[], deployment: Deployment): Condition[] {
   const findings = worstFirst(
     machinesOf(members),
     ({ openFiles, openFilesMax }) => openFiles / openFilesMax,
@@ -164,52 +134,34 @@ function descriptors(members: readonly Answering[], deployment: Deployment): Fin
   return hostFindings("descriptors", members, findings);
 }
 
-function backup({ lastBackup, backupSchedule, time }: ReportFacts, deployment: Deployment): Measured {
-  const last = lastBackup && { ...lastBackup, ageMs: Date.parse(time) - Date.parse(lastBackup.takenAt) };
-  const risk = backupSchedule ? scheduleRisk(backupSchedule) : undefined;
-  return { ...judgeBackup(last ?? undefined, backupSchedule ?? undefined, deployment), risk };
-}
-
-/** A member that cannot use its master key keeps serving, but cannot restart. */
-function encryption(facts: ReportFacts): Measured[] {
-  const isKeyUnusable = ({ text }: Finding): boolean =>
-    facts.members.some((member) => text.startsWith(`${nameOf(member)}: master key`));
-  return examineEncryption(facts).map((one) => (isKeyUnusable(one) ? { ...one, risk: one.text } : one));
-}
-
-function clock(members: readonly Answering[]): Finding {
-  if (members.length < 2) return unknown("clock", "No other member is available for a clock comparison.");
+function clock(members: readonly Answering[]): Condition {
+  if (members.length < 2) return notChecked("clock", "No other member is available for a clock comparison.");
   const sorted = worstFirst(members, ({ figures }) => figures.clockAheadMs);
   const [first, last] = [sorted[0]!, sorted.at(-1)!];
   const apartMs = first.figures.clockAheadMs - last.figures.clockAheadMs;
-  if (apartMs < skewWarningMs) return ok("clock", "The members' clocks are synchronized.");
-  return warn(
+  if (apartMs < conditionTable.clock.levels.skewWarningMs)
+    return verified("clock", "The members' clocks are synchronized.");
+  return warning(
     "clock",
     `The clock on ${nameOf(first)} is ${written(millisecondsOf(apartMs))} ahead of ${nameOf(last)}.`,
-    clockFix,
   );
 }
 
-function sharedCas(members: readonly Answering[]): Finding[] {
+function sharedCas(members: readonly Answering[]): Condition[] {
   const affected = members.filter(({ machine }) => machine?.sharedCa !== undefined);
   return [...Map.groupBy(affected, ({ machine }) => machine!.sharedCa!.risk)].map(([risk, group]) =>
-    warn("certificates", `${names(group)}: ${risk}`, group[0]!.machine!.sharedCa!.fix),
+    warning("certificates", `${names(group)}: ${risk}`, group[0]!.machine!.sharedCa!.fix),
   );
 }
 
 function compaction(
   { members, revision, compactedRevision, compactedAt, time }: ReportFacts,
   deployment: Deployment,
-): Finding {
+): Condition {
   const off = members.filter(({ machine }) => machine?.autoCompaction === false);
   const on = members.filter(({ machine }) => machine?.autoCompaction === true);
   if (off.length === 0) return on.length === 0 ? untold("compaction") : autoCompacting;
-  if (on.length > 0)
-    return warn(
-      "compaction",
-      `Automatic compaction is disabled on ${names(off)}.`,
-      "Only the leader runs automatic compaction. Set the same --auto-compaction-retention on all members.",
-    );
+  if (on.length > 0) return warning("compaction", `Automatic compaction is disabled on ${names(off)}.`);
   const ageMs = compactedAt === null ? undefined : Date.parse(time) - Date.parse(compactedAt);
   return judgeHistory(
     "Automatic compaction is disabled. ",
@@ -221,11 +173,10 @@ function compaction(
 }
 
 /** Only root gets the state of quotas, and only from releases that have them. */
-function quotas({ quotas: found }: ReportFacts): Finding[] {
+function quotas({ quotas: found }: ReportFacts): Condition[] {
   if (found === undefined) return [];
-  const fix = "Reduce the usage, or raise the limit in the setup file or with keelson quota set.";
   return problemsOr(
-    found.map(({ text }) => warn("quotas", `${text}.`, fix)),
-    ok("quotas", "No prefix or user is near its quota."),
+    found.map(({ text }) => warning("quotas", `${text}.`)),
+    verified("quotas", "No prefix or user is near its quota."),
   );
 }

@@ -1,44 +1,41 @@
-/** The conditions that members report about themselves. */
+/** The conditions that members report about themselves, in the format of release 0.5.0. */
+import { type Static, Type } from "@sinclair/typebox";
 import { type Condition, warning } from "../../../base/domain/condition";
-import { isFresh, type MemberView } from "../member-state";
-import type { MemberStatus } from "../member-status";
-import type { ClusterCondition } from "./list";
+import { oneOf } from "../../../member/requests/peer-json";
 
-/** A member that does not answer contributes nothing. The verdict reports it as unreachable. */
-export function reportedConditions(
-  members: readonly MemberView[],
-  nowMs: number,
-  isRoot: boolean,
-): ClusterCondition[] {
-  return members
-    .filter(isFresh)
-    .flatMap((member) =>
-      conditionsOf(member.status!).map((one) => listed(one, member, nowMs - member.ageMs!, isRoot)),
-    );
+const texts = { text: Type.String(), remedy: Type.Optional(Type.String()) };
+export const SentConditionShape = Type.Object({
+  name: Type.String(),
+  state: oneOf("verified", "failed", "not-checked"),
+  ...texts,
+  reason: Type.Optional(Type.String()),
+  ageMs: Type.Optional(Type.Number()),
+  isOverdue: Type.Optional(Type.Boolean()),
+  isAdvisory: Type.Optional(Type.Boolean()),
+  forRoot: Type.Optional(Type.Object({ ...texts, keyIds: Type.Optional(Type.Array(Type.String())) })),
+});
+type SentCondition = Static<typeof SentConditionShape>;
+
+export function sentCondition({ overdue, advisory, ...rest }: Condition): SentCondition {
+  return { ...rest, ...(overdue && { isOverdue: true }), ...(advisory && { isAdvisory: true }) };
 }
 
-/** Releases up to 0.4.0 report only which jobs are paused. */
-function conditionsOf({ conditions, pausedJobs = [] }: MemberStatus): readonly Condition[] {
-  return conditions ?? pausedJobs.map((text) => warning("jobs", `${text}.`, "Check the member's log."));
-}
-
-/** `atMs` is when the member reported the condition, by the local clock. */
-function listed(
-  { name, state, text, remedy, ageMs, isOverdue, isAdvisory, forRoot }: Condition,
-  member: { readonly id: string; readonly name: string },
-  atMs: number,
-  isRoot: boolean,
-): ClusterCondition {
-  return {
+/** Releases up to 0.4.0 report only which jobs are paused. Fields of newer releases are dropped, as they may be secret. */
+export function receivedConditions(status: {
+  conditions?: SentCondition[];
+  pausedJobs?: string[];
+}): Condition[] {
+  const { conditions, pausedJobs = [] } = status;
+  if (conditions === undefined) return pausedJobs.map((text) => warning("jobs", `${text}.`));
+  return conditions.map(({ name, state, text, remedy, reason, ageMs, isOverdue, isAdvisory, forRoot }) => ({
     name,
-    member: member.id,
-    memberName: member.name || member.id,
     state,
     text,
     ...(remedy !== undefined && { remedy }),
-    ...(isRoot && forRoot),
-    ...(Number.isFinite(ageMs) && { verifiedAt: new Date(atMs - ageMs!).toISOString() }),
-    ...(isOverdue === true && { overdue: true }),
-    ...(isAdvisory === true && { advisory: true }),
-  };
+    ...(reason !== undefined && { reason }),
+    ...(ageMs !== undefined && { ageMs }),
+    ...(isOverdue && { overdue: true }),
+    ...(isAdvisory && { advisory: true }),
+    ...(forRoot && { forRoot }),
+  }));
 }

@@ -54,7 +54,7 @@ export async function followRotation(
       own.ids.length > 1 ? rotating.every(({ id }) => id >= member.id) : rotating.length === 0;
     const isLearning = order.length === 0 && atMs - startMs < idleIntervalMs;
     // After a skipped step, the reporter may be unable to reach the members that would show it.
-    const isFailure = judged.state === "failed" && judged.isAdvisory !== true;
+    const isFailure = judged.state === "failed" && judged.advisory !== true;
     if (!isLearning) condition = isReporter || isFailure ? judged : undefined;
     await member.pause(
       isLearning ? startIntervalMs : judged.state === "verified" ? idleIntervalMs : intervalMs,

@@ -44,7 +44,7 @@ test.each([
 ])("the files %s give a warning that shows no id: %s", (files, text) => {
   const condition = judge(files);
   expect(condition.text).toContain(text);
-  expect(condition.isAdvisory).toBe(true);
+  expect(condition.advisory).toBe(true);
   expect(/ready/i.test(condition.text)).toBe(text.includes("Ready"));
   expect(JSON.stringify(condition)).not.toMatch(/id-|undefined/);
 });
@@ -52,8 +52,8 @@ test.each([
 test.each(["NO ON O", "N NO ON", "NO ON OX"])(
   "the files %s separate two members, which is a failure",
   (files) => {
-    const { state, isAdvisory, text } = judge(files);
-    expect([state, isAdvisory]).toEqual(["failed", undefined]);
+    const { state, advisory, text } = judge(files);
+    expect([state, advisory]).toEqual(["failed", undefined]);
     expect(text).toContain("connect to each other: m1, m3.");
   },
 );

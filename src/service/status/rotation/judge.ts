@@ -46,7 +46,6 @@ export function judgeRotation(answers: readonly Answer[]): Condition {
     return failed(
       rotationName,
       `Secret rotation: a step was skipped, so these members cannot all connect to each other: ${namesOf(cut)}.`,
-      "Restart them one at a time with the secret file of the other members.",
     );
   const orders = known
     .map(({ order }) => order)

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { findingOf } from "../doctor";
 import type { ClusterReport } from "../report";
 import { examineEncryption } from "./encryption";
 
@@ -16,6 +17,7 @@ function findingsOf(
     machine: encryption && "encryptionRisks" in encryption ? encryption : undefined,
   }));
   return examineEncryption({ members, backupSchedule } as unknown as ClusterReport)
+    .map(findingOf)
     .map(({ state, text }) => `${state}: ${text}`)
     .join("\n");
 }

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import type { ClusterReport } from "../report";
-import { measuredConditions } from "../conditions/measured";
-import { judge } from "../verdict";
-import { judgeSpace } from "./findings";
-import { examineCluster } from "./cluster";
+import type { ClusterReport } from "./report";
+import { measuredConditions } from "./conditions/measured";
+import { judge } from "./verdict";
+import { judgeSpace } from "./conditions/rules";
+import { examineCluster, findingOf } from "./doctor";
 
 const time = "2030-01-10T00:00:00Z";
 const ids = ["1", "2", "3"];
@@ -127,7 +127,9 @@ test("doctor recommends a quota that fits the disk, and warns about one that doe
   const advice =
     "The recommended maximum quota for this disk is 10.0 GiB (--quota-backend-bytes=10737418240).";
   const judged = (quotaBytes: number) =>
-    judgeSpace("here", 2 * gibibyte, quotaBytes, 29 * gibibyte, "static");
+    findingOf(
+      judgeSpace("m1", { databaseBytes: 2 * gibibyte, quotaBytes, diskFreeBytes: 29 * gibibyte }, "static"),
+    );
   expect(judged(8 * gibibyte)).toMatchObject({ state: "ok", text: expect.stringContaining(advice) });
   for (const quotaBytes of [2 * gibibyte, 32 * gibibyte])
     expect(judged(quotaBytes)).toMatchObject({ state: "warn", fix: expect.stringContaining(advice) });
@@ -150,7 +152,14 @@ test.each<[Change, string]>([
 ])("the verdict and doctor derive %j from the same conditions", (change, verdict) => {
   const report = reportWith(change);
   const conditions = measuredConditions(report);
-  const members = report.members.map((member) => ({ ...member, ageMs: 0, silentMs: undefined, leader: "1" }));
+  const members = report.members.map(({ id, name, learner }) => ({
+    id,
+    name,
+    learner,
+    ageMs: 0,
+    silentMs: undefined,
+    leader: "1",
+  }));
   const { kind, sentence } = judge({ self: "1", members, alarms: [], conditions });
   expect(`${kind}: ${sentence}`).toBe(verdict);
   expect(problemsWith({ conditions })).toBe(problemsWith(change));

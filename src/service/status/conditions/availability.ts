@@ -1,0 +1,190 @@
+/**
+ * The conditions that say which part of the cluster the verdict is about. Like `measured.ts`, they read only the report,
+ * so that doctor can derive them for an older server.
+ */
+import {
+  type Condition,
+  critical,
+  failed,
+  notChecked,
+  verified,
+  warning,
+} from "../../../base/domain/condition";
+import { conditionTable } from "../../../base/domain/condition-table";
+import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/loopback";
+import { plural } from "../../../base/text/format";
+import { type Deployment, recoveryAdvice } from "../advice";
+import type { ClusterReport } from "../report";
+import { toleranceOf } from "../tolerance";
+import { canWrite, named, outOfService } from "../verdict-types";
+import { foreignPeersIn, problemsOr } from "./list";
+import { type Answering, answeringIn, deploymentIn, nameOf, names } from "./measured";
+import { judgeAlarm, judgeVoters, noAlarms } from "./rules";
+
+/** A single member that only its own machine can reach is meant to have no redundancy. */
+const singleMember: Condition = {
+  ...notChecked("quorum", "Single member on loopback: no redundancy."),
+  remedy: "Run keelson demo to try a three-member cluster, or keelson init to set one up for production.",
+  reason: "single-member",
+};
+
+/** `problems` is what is wrong with the endpoints that doctor was given. */
+export function availabilityConditions(report: ClusterReport, problems?: readonly string[]): Condition[] {
+  const { verdict, alarms, members } = report;
+  const [answering, deployment] = [answeringIn(report), deploymentIn(report)];
+  const raised = alarms.map(({ type, member }) =>
+    judgeAlarm(type, members.find(({ id }) => id === member)?.name || member, deployment),
+  );
+  return [
+    quorum(report, deployment),
+    ...managedMode(report),
+    ...problemsOr(raised, noAlarms),
+    clients(report),
+    verdict.slowness === undefined
+      ? verified("speed", "No slow members.")
+      : failed("speed", verdict.slowness.sentence, `${verdict.slowness.fix} ${conditionTable.speed.remedy}`),
+    ...ports(answering, problems),
+    versions(answering),
+  ];
+}
+
+function quorum(
+  { members, leader, managed, verdict, conditions = [] }: ClusterReport,
+  deployment: Deployment,
+): Condition {
+  if (members.some(({ state }) => state === "checking"))
+    return notChecked("quorum", "Not all members have reported their status yet.");
+  const fenced = members.filter((member) => member.fenced === true);
+  const foreign = foreignPeersIn(conditions);
+  // The verdict has the advice that fits the intended size of managed mode, and members that are running already.
+  const ownFix =
+    foreign?.remedy ?? ((managed !== undefined || fenced.length > 0) && verdict.reasons.join(" "));
+  const voters = members.filter(({ learner }) => !learner);
+  const silent = members.filter(({ figures }) => figures === null);
+  const answering = voters.flatMap(({ figures, ...voter }) => {
+    if (figures === null || voter.fenced === true) return [];
+    const roundTripsMs = Object.fromEntries(figures.reaches.map((id) => [id, 0]));
+    return { ...voter, uptimeMs: 1_000 * figures.uptimeSeconds, roundTripsMs };
+  });
+  const { spare, cause } = toleranceOf(answering, voters.length);
+  const text = `${outOfService(silent, fenced)}, leaving ${answering.length} of ${plural(voters.length, "voting member")}`;
+  if (spare < 0)
+    return critical(
+      "quorum",
+      `${text}; that is not a quorum.`,
+      ownFix || `Restart the unreachable members. ${recoveryAdvice("static", "")}`,
+    );
+  // A fenced member knows no leader, even if the others have one.
+  if (leader === null && (fenced.length === 0 || verdict.kind === "no-quorum"))
+    return critical(
+      "quorum",
+      "This member cannot reach a leader.",
+      "If no leader is elected, check the peer ports and the members' logs.",
+    );
+  if (verdict.singleMember === true) return singleMember;
+  if (silent.length + fenced.length === 0) {
+    const behind = voters.filter(({ state }) => state === "lagging");
+    if (behind.length > 0)
+      return failed(
+        "quorum",
+        `Replication to ${named(behind)} is lagging.`,
+        "Check the disk, CPU and network there.",
+      );
+    if (cause !== undefined)
+      return (spare === 0 ? failed : warning)(
+        "quorum",
+        `Can lose ${spare} of ${voters.length} voting members. ${cause}`,
+        "See the ports check.",
+      );
+    const found = judgeVoters(voters.length, deployment);
+    return found.state === "verified" || foreign?.remedy === undefined
+      ? found
+      : { ...found, remedy: foreign.remedy };
+  }
+  // A learner that has never started does not change the verdict.
+  const isAwaited =
+    spare > 0 && fenced.length === 0 && silent.every(({ learner, name }) => learner && name === "");
+  return (isAwaited ? warning : failed)(
+    "quorum",
+    `${text}; ${spare === 0 ? "one more failure will stop writes" : `the cluster can lose ${spare} more`}.`,
+    ownFix || `Restart or replace ${named(silent)}.`,
+  );
+}
+
+function managedMode({ managed }: ClusterReport): Condition[] {
+  if (managed === undefined) return [];
+  const { size, voters, adding = 0, paused, waiting } = managed;
+  const text =
+    size === null
+      ? "The cluster is not managed yet."
+      : `The intended size is ${size}, and the cluster has ${plural(voters, "voting member")}${adding > 0 ? ` and is adding ${adding}` : ""}.`;
+  const isAdding = adding > 0 && voters + adding === size;
+  const expected = isAdding ? ["paused", "missing-members", "catching-up"] : ["paused"];
+  const waits = waiting.flatMap(({ reason, message }) => (expected.includes(reason) ? [] : [message]));
+  const fix = waits.join(" ") || (size === voters || isAdding ? "" : conditionTable.managed.remedy);
+  const harmful = size === null ? "size-mismatch" : "not-managed";
+  const isHarmful = voters + adding < (size ?? 0) || waiting.some(({ reason }) => reason === harmful);
+  return problemsOr(
+    [
+      ...(paused ? [failed("managed", "Managed mode is paused.", "Run keelson managed resume.")] : []),
+      ...(fix === "" ? [] : [(isHarmful ? failed : warning)("managed", text, fix)]),
+    ],
+    verified("managed", text),
+  );
+}
+
+/** Reports what keeps clients from working. Lost quorum and alarms have their own checks. */
+function clients(overview: ClusterReport): Condition {
+  const { cause, word, label = word, sentence, reasons } = overview.verdict;
+  if (cause === undefined && canWrite(overview))
+    return verified("clients", "No problems affecting clients were found.");
+  if (cause === undefined || cause === "frozen")
+    return notChecked("clients", "See the quorum and alarms checks.");
+  return (canWrite(overview) ? failed : critical)("clients", `${label}: ${sentence}`, reasons.join(" "));
+}
+
+function ports(members: readonly Answering[], problems: readonly string[] | undefined): Condition[] {
+  const cut = members.flatMap((to) => {
+    const from = members.filter(({ id, figures }) => id !== to.id && !figures.reaches.includes(to.id));
+    const text = `${names(from)} cannot reach ${nameOf(to)} at ${to.peerUrls.join(", ")}.`;
+    return from.length === 0 ? [] : [warning("ports", text)];
+  });
+  const isLocal = (url: string): boolean => isLoopbackUrl(url) || isUnspecifiedHost(hostOfUrl(url));
+  const hidden = members.filter(
+    ({ clientUrls, peerUrls }) => members.length > 1 && clientUrls.every(isLocal) && !peerUrls.every(isLocal),
+  );
+  return problemsOr(
+    [
+      ...(problems ?? []).map((problem) =>
+        warning(
+          "ports",
+          `${problem}.`,
+          "Check --endpoints, that member's --listen-client-urls, and the firewall.",
+        ),
+      ),
+      ...cut,
+      ...hidden.map((member) =>
+        warning(
+          "ports",
+          `${nameOf(member)} advertises ${member.clientUrls.join(", ")}, which is unreachable from other hosts.`,
+          "Set --advertise-client-urls.",
+        ),
+      ),
+    ],
+    verified(
+      "ports",
+      (problems === undefined ? "" : "All endpoints respond. ") +
+        (members.length > 1 ? `${named(members)} can reach each other.` : "No peer connections to check."),
+    ),
+  );
+}
+
+function versions(members: readonly Answering[]): Condition {
+  const groups = [
+    ...Map.groupBy(members, ({ figures: { version, featureLevel } }) =>
+      featureLevel === undefined ? version : `${version} (feature level ${featureLevel})`,
+    ),
+  ];
+  const text = `${groups.map(([version, group]) => `${version} on ${names(group)}`).join("; ")}.`;
+  return (groups.length > 1 ? warning : verified)("versions", text);
+}
