@@ -1,8 +1,8 @@
 /** A client of Kubernetes KMS v2 plugins. Calls are rare, so each has its own connection. */
 import { create, fromBinary, type MessageInitShape, type MessageShape, toBinary } from "@bufbuild/protobuf";
-import { GrpcCode, messageOf, StoreError } from "../base/errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import { KeyManagementService } from "../proto/gen/kubernetes/kms_pb";
-import { Connection } from "./grpc-connection";
+import { type ConnectFailed, Connection } from "./grpc-connection";
 
 type Methods = (typeof KeyManagementService)["method"];
 
@@ -38,8 +38,8 @@ export class KmsClient {
     const { timeoutMs } = this;
     const deadlineMs = performance.now() + timeoutMs;
     const target = { host: "localhost", port: 0, secure: false, path: this.socketPath.replace(/^\/@/, "\0") };
-    const connection = await Connection.open(target, { timeoutMs }).catch((error: Error) => {
-      throw unavailable(`cannot connect: ${messageOf(error.cause)}`);
+    const connection = await Connection.open(target, { timeoutMs }).catch((error: ConnectFailed) => {
+      throw unavailable(`cannot connect: ${error.reason}`);
     });
     const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
     const expire = () => reject(unavailable(`no response within ${timeoutMs} ms`));
