@@ -10,6 +10,7 @@ const iconNames = [
   "book-open",
   "bookmark",
   "calendar-clock",
+  "camera",
   "chart-line",
   "check",
   "chevron-down",

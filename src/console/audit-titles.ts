@@ -41,7 +41,7 @@ const titles: Readonly<Record<string, string>> = {
   "/leases/:id/revoke": "Revoke a lease",
   "/txn/run": "Run a transaction",
   "/jobs/:id/cancel": "Cancel a job",
-  "/rollbacks/end": "Confirm or roll back a change",
+  "/rollbacks/end": "Keep or roll back a change",
   "/protected/add": "Protect a prefix",
   "/protected/remove": "Unprotect a prefix",
   "/moments/name": "Create a moment",
@@ -64,8 +64,8 @@ const titles: Readonly<Record<string, string>> = {
   "/restore/upload": "Upload a snapshot",
   "/restore/:id/cancel": "Cancel a restore",
   "/restore/:id/copy": "Restore keys",
-  "/restore/:id/replace": "Replace the store",
-  "/restores/:id/confirm": "Confirm a restore",
+  "/restore/:id/replace": "Restore the whole store",
+  "/restores/:id/confirm": "Discard the previous state",
 };
 
 /** `path` is below /ui. Undefined if it has no page or action. */

@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { entries, entryOf, permittedTabs, sectionNames, shortcutsOf } from "./navigation";
 import { findPage } from "./routes";
 
-test("the menu has at most 13 entries, which cover every section except the command history", () => {
-  expect(entries.length).toBeLessThanOrEqual(13);
+test("the menu has at most 14 entries, which cover every section except the command history", () => {
+  expect(entries.length).toBeLessThanOrEqual(14);
   expect(sectionNames.filter((section) => entryOf(section) === undefined)).toEqual(["script"]);
 });
 

@@ -109,6 +109,8 @@ export type Outcome =
       readonly kind: "done";
       readonly to: string;
       readonly notice?: Notice;
+      /** Replaces the notice in the audit log and the command history, if the next page reports the result itself. */
+      readonly summary?: string;
       /** Equivalent shell commands, recorded for the page "Command history". They must not contain secrets. */
       readonly command?: string;
       /** The user to sign in after the action. Set only if the form contained that user's password. */

@@ -37,12 +37,12 @@ test("a wiped cluster is restored from its bucket to a point in time", async () 
   };
   const preview = async (point: string) => {
     await page.getByLabel("Restore to").fill(point);
-    await press("Preview restore");
+    await press("Continue");
   };
   const replace = async () => {
-    await follow("Replace the");
+    await follow("Preview the whole store");
     await page.locator("#confirmation").fill("replace");
-    await press("Replace the store");
+    await press("Restore the whole store");
     await page.getByRole("button", { name: "Preview undo" }).waitFor();
   };
   const expectEverywhere = async (content: string) => {

@@ -17,7 +17,7 @@ test("the console encrypts, verifies and opens backups, and never shows a privat
   try {
     const page = await browser.page([url]);
     const button = (name: string) => page.getByRole("button", { name, exact: true });
-    let identity = page.getByLabel("Identity");
+    const identity = page.getByLabel("Identity");
     const expectShown = async (text: string) => {
       await page.locator("main").getByText(text).first().waitFor();
       for (const key of [own, other]) expect(await page.content()).not.toContain(secretOf(key));
@@ -43,13 +43,12 @@ test("the console encrypts, verifies and opens backups, and never shows a privat
     await visit(page, `${url}/ui/backups`);
     await clickThrough(button("Preview restore"));
     await expectShown("no identity was provided");
-    identity = page.locator("#backup-identity");
     await identity.fill(secretOf(other));
-    await clickThrough(button("Preview restore"));
+    await clickThrough(button("Continue"));
     await expectShown(`but the provided identity is for ${other.recipient}`);
     await identity.fill(secretOf(own));
-    await clickThrough(button("Preview restore"));
-    await expectShown("Preview of revision 2");
+    await clickThrough(button("Continue"));
+    await expectShown("with the current revision, 2");
 
     const { name } = await new RestoreClient(url).run("/snapshots");
     await visit(page, `${url}/ui/snapshots/${String(name)}`);
@@ -61,13 +60,12 @@ test("the console encrypts, verifies and opens backups, and never shows a privat
     const file = join(scratchDir("download"), download.suggestedFilename());
     await download.saveAs(file);
     await visit(page, `${url}/ui/restore?source=file`);
-    identity = page.locator("#identity");
     await page.getByLabel("Snapshot file").setInputFiles(file);
-    await button("Preview restore").click();
+    await button("Continue").click();
     await expectShown("is encrypted, and no identity was specified");
     await identity.fill(secretOf(own));
-    await clickThrough(button("Preview restore"));
-    await expectShown("Preview of revision 2");
+    await clickThrough(button("Continue"));
+    await expectShown("with the current revision, 2");
     expect(readFileSync(server.logFile, "utf8")).not.toContain(secretOf(own));
   } finally {
     await browser.close();

@@ -214,9 +214,8 @@ job("add, promote and remove a member", 7, async () => {
   await added.kill();
 });
 
-job("take, verify, download and restore a snapshot", 9, async () => {
+job("take, verify, download and restore a snapshot", 8, async () => {
   await put(ledger, "in the snapshot");
-  await click("Backups");
   await click("Snapshots");
   await click("Take a snapshot");
   await click(page.locator("#live-snapshots tbody th a"));
@@ -230,10 +229,10 @@ job("take, verify, download and restore a snapshot", 9, async () => {
   const open = await browser.page([here.clientUrl]);
   await visit(open, `${here.clientUrl}/ui/key?k=${ledger}`);
   await click("Preview restore");
-  await click("Replace the whole store");
+  await click("Preview the whole store");
   await page.fill("#confirmation", /"(.*)"/.exec((await page.textContent("[for=confirmation]"))!)![1]!);
-  await click("Replace the store");
-  await sees("The store was replaced");
+  await click("Restore the whole store");
+  await sees("The whole store was restored");
   await untilAnswered(
     "the old value is back",
     async () => (await get(ledger)) === "in the snapshot",

@@ -38,7 +38,7 @@ test.each([
   ["transfer leader", "/ui/members"],
   ["backup now", "/ui/backups"],
   ["Compact", "/ui/space/compact"],
-  ["point in time", "/ui/restore"],
+  ["point in time", "/ui/restore?source=point"],
 ])("%s finds its page first", async (find, href) => {
   expect((await offered(root, find))[0]?.href).toEqual(href);
 });
@@ -98,11 +98,12 @@ test("menu entries lead to the first permitted tab", async () => {
     );
     return Array.from(markup?.[0].matchAll(/ href="\/ui\/(\w*)"/g) ?? [], ([, name]) => name!);
   };
-  expect(await linksIn(root, "page-tabs")).toEqual(["backups", "snapshots", "moments", "restore"]);
+  expect(await linksIn(root, "page-tabs")).toEqual(["backups", "moments", "restore"]);
   expect(await linksIn(reader, "page-tabs")).toEqual([]);
   expect((await linksIn(root, "rail")).slice(8)).toEqual([
     "space",
     "backups",
+    "snapshots",
     "protected",
     "users",
     "help",

@@ -10,6 +10,7 @@ import { until } from "../tools/until";
 import { accessFindings, TestBrowser } from "./browser";
 import { clickThrough, reloadUntil, visit } from "./navigation";
 import { startSteadyCluster } from "./steady-cluster";
+import { Visitor } from "./visitor";
 
 const old = { "app/<b>a": "old", "app/b": "old", "app/db/url": "old" };
 const [small, large] = ["small.db", "large.db"].map((name) => join(scratchDir("upload"), name)) as [
@@ -46,43 +47,45 @@ async function newPage(scripts: boolean) {
 const stepOn = (page: Page) => page.locator("[aria-current=step]").textContent();
 const countsOn = (page: Page) => page.locator(".key-facts dd").allTextContents();
 
-test("an uploaded snapshot replaces the store on all members; the previous state is readable until confirmed", async () => {
+test("an uploaded snapshot replaces the store on all members; the previous state is readable until it is discarded", async () => {
   await api.put({ "app/b": "new", "app/added": "new" });
   const { page, follow, press } = await newPage(true);
   await follow("Snapshot file");
   // Larger than a form may be.
   await page.getByLabel("Snapshot file").setInputFiles(large);
-  await press("Preview restore");
+  await press("Continue");
   await page.getByText("large.db is not a Keelson or etcd snapshot").waitFor();
-  await follow("Choose another source");
+  await follow("Choose another restore point");
   await page.getByLabel("Snapshot file").setInputFiles(small);
-  await press("Preview restore");
-  await page.getByRole("heading", { name: "Contents" }).waitFor();
+  await press("Continue");
+  await follow("Preview the whole store");
+  await page.getByText("Keys created after the restore point will be deleted.").waitFor();
   expect(await countsOn(page)).toEqual(["1", "0", "1", "2"]);
   expect(await accessFindings(page)).toEqual([]);
 
-  await follow("Replace the whole store");
   await page.getByLabel("to confirm").fill("yes");
-  await press("Replace the store");
+  await press("Restore the whole store");
   await page.getByText("Nothing was changed").waitFor();
   expect(await api.restores()).toEqual([]);
   await page.getByLabel("to confirm").fill("replace");
-  await press("Replace the store");
-  await page.getByText("The store was replaced").waitFor();
+  await press("Restore the whole store");
+  await page.getByText("The whole store was restored").waitFor();
+  expect([await stepOn(page), await page.locator("main .notice").count()]).toEqual(["Result", 1]);
   expect(await accessFindings(page)).toEqual([]);
   for (const { clientUrl } of cluster.members)
     expect(await new RestoreClient(clientUrl).values("")).toEqual(old);
 
   await press("Preview undo");
+  await follow("Restore only some keys instead");
   await follow("app/");
   await follow("app/added");
   await press("Restore this key");
   await page.getByText("1 key written").waitFor();
   expect(await api.values("")).toEqual({ ...old, "app/added": "new" });
   await follow("Restore");
-  await follow("Confirm the restore");
-  await press("Confirm and delete previous state");
-  await page.getByLabel("Restore to").waitFor();
+  await follow("Discard the previous state");
+  await press("Discard the previous state");
+  await page.getByText("Discarded the previous state").waitFor();
   expect(await api.restores()).toMatchObject([{ confirmed: true, source: "small.db" }]);
   expect(browser.incidents.found).toEqual([]);
   await page.context().close();
@@ -98,11 +101,13 @@ test.each(["kept", "uploaded"])(
     await visit(page, `${api.url}/ui/restore?prefix=app/`);
     await follow(source === "kept" ? "Stored snapshot" : "Snapshot file");
     if (source === "uploaded") await page.getByLabel("Snapshot file").setInputFiles(small);
-    await press("Preview restore");
+    await press("Continue");
     await jobEnds();
-    await follow("Show preview");
-    await follow("Restore this prefix");
-    await page.getByLabel("Also delete the 1 key added since").check();
+    await follow("Continue");
+    await follow("Preview this prefix");
+    await page.getByText("Keys created after the restore point will be kept.").waitFor();
+    await follow("Delete the 1 newer key instead");
+    await page.getByText("Keys created after the restore point will be deleted.").waitFor();
     expect(await page.locator("tbody th").allTextContents()).toEqual(["app/<b>a", "app/added", "app/db/url"]);
     await press("Restore keys");
     await jobEnds();
@@ -116,15 +121,16 @@ test("the commands shown for copying back a key or a prefix work", async () => {
   await api.put({ "app/<b>a": "new", "app/b": "new", "app/added": "new", other: "new" });
   const { page, follow, press } = await newPage(true);
   await follow("Stored snapshot");
-  await press("Preview restore");
+  await press("Continue");
   await follow("app/");
   const level = page.url();
   for (const [link, left] of [
     ["app/<b>a", { "app/b": "new", "app/added": "new" }],
-    ["Restore this prefix", {}],
+    ["Preview this prefix", {}],
   ] as const) {
     await visit(page, level);
     await follow(link);
+    if (link === "Preview this prefix") await follow("Delete the 1 newer key instead");
     const command = await page.locator(".command code", { hasText: "keelson restore" }).last().textContent();
     expect((await shell(command!)).code).toBe(0);
     await until(`${link} is done`, async () =>
@@ -139,25 +145,90 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   const { revision } = await api.ok<{ revision: string }>("GET", "/revision?at=now");
   await api.put({ "past/a": "new", "past/added": "new", other: "later" });
   const { page, follow, press } = await newPage(true);
-  expect(await stepOn(page)).toBe("Choose a source");
-  expect(await page.locator("main").getByRole("button", { name: "Preview" }).count()).toBe(1);
+  expect(await stepOn(page)).toBe("Source");
+  expect(await page.locator("main :is(input, select, table):visible").count()).toBe(0);
+  await follow("Point in time");
+  expect(await stepOn(page)).toBe("Restore point");
+  expect(await page.locator("main :is(input, select, table):visible").count()).toBe(1);
   await page.getByLabel("Restore to").fill("1 d ago");
+  await page.getByText("More options").click();
   await page.getByLabel("Prefix").fill("past/");
-  await press("Preview restore");
+  await press("Continue");
   expect(await page.locator("#point-problem").innerText()).toContain("No backups are scheduled");
   await page.getByLabel("Restore to").fill(revision);
-  await press("Preview restore");
-  await page.getByText("No backup is required.").waitFor();
+  await press("Continue");
+  await page.getByText("This compares retained history").waitFor();
+  expect(await stepOn(page)).toBe("Keys");
+  expect(await page.getByRole("link", { name: "Preview the whole store" }).count()).toBe(0);
+  await follow("Preview this prefix");
   expect(await stepOn(page)).toBe("Preview");
-  expect(await page.getByRole("link", { name: "Replace the whole store" }).count()).toBe(0);
-  await follow("Restore this prefix");
-  expect(await stepOn(page)).toBe("Confirm");
   await press("Restore keys");
   await page.getByText("1 key written, 1 key deleted").waitFor();
   expect({ ...(await api.values("past/")), ...(await api.values("other")) }).toEqual({
     "past/a": "old",
     other: "later",
   });
+  await page.context().close();
+});
+
+test.each([
+  ["", "What do you want to restore from?"],
+  ["?prefix=app/", "What do you want to restore from?"],
+  ["?at=5", "Which point in time?"],
+  ["?from=backups", "Which point in time?"],
+  ["?source=backup", "Which backup?"],
+])("the link /ui/restore%s opens its step", async (query, title) => {
+  expect((await new Visitor(api.url).get(`/ui/restore${query}`)).title).toBe(title);
+});
+
+test("a preview that a protected prefix blocks leads to one that keeps the newer keys", async () => {
+  await api.put({ "guarded/a": "old" });
+  const { revision } = await api.ok<{ revision: string }>("GET", "/revision?at=now");
+  await api.put({ "guarded/a": "new", "guarded/added": "new" });
+  const visitor = new Visitor(api.url);
+  await visitor.submit((await visitor.get("/ui/protected")).form("/ui/protected/add"), {
+    prefix: "guarded/",
+  });
+  const copy = `${(await api.open({ at: revision })).replace("/previews", "/ui/restore")}/copy`;
+  const blocked = await visitor.get(`${copy}?prefix=guarded/`);
+  expect(blocked.text).toContain("A protected prefix blocks this restore");
+  expect(blocked.html).toMatch(/ disabled[^>]*>Restore keys/);
+  const keeping = await visitor.get(blocked.links.find((link) => link.includes("newer=keep"))!);
+  expect(keeping.text).toContain("Keys created after the restore point will be kept.");
+  await visitor.ended(await visitor.submit(keeping.form(copy)));
+  expect(await api.values("guarded/")).toEqual({ "guarded/a": "old", "guarded/added": "new" });
+});
+
+test("a snapshot is shown by its time and member, and an undo leaves one notice", async () => {
+  const before = await api.values("");
+  const { page, follow, press } = await newPage(true);
+  const origin = new RegExp(
+    `snapshot taken at [\\d-]{10} [\\d:]{8} UTC on member ${cluster.members[1]!.name}`,
+  );
+  const expectOrigin = async () => {
+    const text = await page.locator("main").innerText();
+    expect(text).toMatch(origin);
+    expect(text).not.toMatch(/\d{8}T\d{6}Z/);
+  };
+  await follow("Stored snapshot");
+  await press("Continue");
+  await follow("Preview the whole store");
+  await expectOrigin();
+  await page.getByLabel("to confirm").fill("replace");
+  await press("Restore the whole store");
+  await page.getByText("The whole store was restored").waitFor();
+  await expectOrigin();
+  await press("Preview undo");
+  await page.getByLabel("to confirm").fill("replace");
+  await press("Undo the restore");
+  await page.getByText("The restore was undone").waitFor();
+  expect(await page.locator("main .notice").count()).toBe(1);
+  expect(await api.values("")).toEqual(before);
+  await follow("Restore");
+  expect(await page.locator("main .notice").count()).toBe(1);
+  await page.getByText("1 earlier restore").click();
+  await expectOrigin();
+  expect(await page.getByRole("link", { name: "Discard the previous state" }).count()).toBe(2);
   await page.context().close();
 });
 

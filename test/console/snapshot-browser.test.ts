@@ -36,7 +36,7 @@ async function put(base: string, key: string, value: string | Uint8Array<ArrayBu
   expect(answer.ok).toBe(true);
 }
 
-test("a snapshot is restored from its row; the preview has the differences first, and the safer way as its default", async () => {
+test("a snapshot is restored from its row; the choice of keys has the differences, and the safer way as its default", async () => {
   const api = new RestoreClient(cluster.members[1]!.clientUrl);
   await api.put({ changed: "old", same: "old" });
   await api.run("/snapshots");
@@ -45,9 +45,8 @@ test("a snapshot is restored from its row; the preview has the differences first
   const page = await browser.page([api.url]);
   await visit(page, api.url);
   await previewFromRow(page);
-  expect(await page.locator("main h2").first().innerText()).toBe("Differences");
   expect(await page.locator("#differences tbody th").allTextContents()).toEqual(["changed", "newer"]);
-  expect(await page.locator("main .primary").allTextContents()).toEqual(["Restore all keys"]);
+  expect(await page.locator("main .primary").allTextContents()).toEqual(["Preview all keys"]);
   expect(await page.locator(".restore-methods .button + p").count()).toBe(2);
   await restoreFromRow(page);
   expect(await api.values("")).toEqual({ ...before, newer: "new" });

@@ -139,7 +139,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
   test("a value that was saved with an automatic rollback is kept, or rolled back", async () => {
     await put("route", "first");
     for (const [value, button, notice] of [
-      ["second", "Keep change", "Change to route confirmed"],
+      ["second", "Keep change", "Change to route kept"],
       ["third", "Roll back now", "rolled back at revision"],
     ] as const) {
       await open("/key/edit?k=route");
@@ -147,7 +147,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
       await click("button", "Review change");
       await page.getByLabel("Automatic rollback").check();
       await click("button", "Save change");
-      await sees("This change has not been confirmed");
+      await sees("This change will be rolled back");
       await open("/rollbacks");
       await click("link", "route");
       await click("button", button);

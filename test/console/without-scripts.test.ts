@@ -175,12 +175,12 @@ test("backups are scheduled with a retention, one replaces the store, and they a
   await put("saved", "mistake");
   await open("/backups/list");
   await clickThrough(page.locator("tbody button"));
-  await comesToSay("main a", "Show preview");
-  await follow(page, "Show preview");
-  await follow(page, "Replace the whole store");
+  await comesToSay("main a", "Continue");
+  await follow(page, "Continue");
+  await follow(page, "Preview the whole store");
   await page.fill("#confirmation", "replace");
-  await send(page, "Replace the store");
-  await comesToSay("main a", "Confirm or undo");
+  await send(page, "Restore the whole store");
+  await comesToSay("main a", "Discard the previous state");
   expect(await get("saved")).toBe("backed up");
   await open("/backups/stop");
   await send(page, "Stop backups");

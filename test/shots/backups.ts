@@ -36,7 +36,7 @@ export async function backups(camera: Camera): Promise<void> {
       "backups-status": "/ui/backups",
       "backups-schedule": "/ui/backups/schedule",
       "backups-list": "/ui/backups/list",
-      "backups-restore": "/ui/restore",
+      "backups-restore": `/ui/restore?from=${join(folder, "local")}`,
       "backups-restore-backup": "/ui/restore?source=backup",
       "backups-stop": "/ui/backups/stop",
     });

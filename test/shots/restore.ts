@@ -1,5 +1,5 @@
-/** The pages of a restore, from the comparison to the confirmation. */
-import { follow } from "../console/signing-in";
+/** The pages of a restore, from the choice of a source to the result. */
+import { follow, send } from "../console/signing-in";
 import { RestoreClient } from "../tools/restores";
 import { startKeelson } from "../tools/server";
 import type { Camera } from "./camera";
@@ -15,13 +15,18 @@ export async function restore(camera: Camera): Promise<void> {
       "flags/dark": "on",
       motd: "hello",
     });
-    await api.run("/snapshots");
+    const { name } = await api.run("/snapshots");
     await api.put({ "shop/config": "replicas: 0\nregion: eu\n", "shop/prices/coffee": "5" });
     await api.ok("DELETE", "/kv/flags/dark");
     const preview = await api.open();
     const opened = preview.replace("/previews", "/ui/restore");
     await camera.visit(page, server.url, {
       "restore-snapshots": "/ui/snapshots",
+      "restore-snapshot": `/ui/snapshots/${String(name)}`,
+      "restore-snapshot-delete": `/ui/snapshots/${String(name)}/delete`,
+      "restore-choose": "/ui/restore",
+      "restore-choose-point": "/ui/restore?source=point",
+      "restore-choose-snapshot": "/ui/restore?source=snapshot",
       "restore-compare": opened,
       "restore-key": `${opened}/key?k=shop/config`,
       "restore-copy": `${opened}/copy?prefix=shop/`,
@@ -29,20 +34,30 @@ export async function restore(camera: Camera): Promise<void> {
     });
     const past = (await api.open({ at: "5" })).replace("/previews", "/ui/restore");
     await camera.visit(page, server.url, { "restore-history": past, "restore-history-copy": `${past}/copy` });
+    await page.goto(`${server.url}/ui/protected`);
+    await send(page, "Protect prefix", { Prefix: "shop/prices/" });
+    await camera.visit(page, server.url, { "restore-blocked": `${opened}/copy?newer=delete` });
     const { id } = await api.ok<{ id: string }>("POST", `${preview}/copy`, {
       prefix: "shop/",
       revision: "5",
     });
     await api.resultOf(id);
-    await api.run(`${preview}/restore`, { withUsers: false });
-    await camera.visit(page, server.url, {
-      "restore-copied": `${opened}/progress?job=${id}`,
-      "restore-choose": "/ui/restore",
-      "restore-choose-snapshot": "/ui/restore?source=snapshot",
-    });
-    await page.goto(`${server.url}/ui/restore`);
-    await follow(page, "Confirm the restore");
-    await camera.take("restore-confirm", page);
+    await camera.visit(page, server.url, { "restore-copied": `${opened}/progress?job=${id}` });
+    const typed = { 'Type "replace" to confirm': "replace" };
+    await page.goto(`${server.url}${opened}/replace`);
+    await send(page, "Restore the whole store", typed);
+    await page.getByText("The whole store was restored").waitFor();
+    await camera.take("restore-replaced", page);
+    await send(page, "Preview undo");
+    await page.getByText("Preview: undo").waitFor();
+    await camera.take("restore-undo", page);
+    await send(page, "Undo the restore", typed);
+    await page.getByText("The restore was undone").waitFor();
+    await follow(page, "Restore");
+    await page.getByText("Open previews").click();
+    await camera.take("restore-undone", page);
+    await follow(page, "Discard the previous state");
+    await camera.take("restore-discard", page);
   } finally {
     await page.context().close();
     await server.kill();

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /**
- * A put can be set to roll back automatically unless it is confirmed in time. This file has the list of such puts, the
+ * A put can be set to roll back automatically unless it is kept in time. This file has the list of such puts, the
  * banner on the key's page, and the "keep" and "roll back" actions.
  */
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
@@ -41,7 +41,7 @@ export function pendingRollback({ services, call }: PageRequest, keyBytes: Uint8
 }
 
 /**
- * The banner for a put that will be rolled back unless it is confirmed. A `<Live>` element must not contain a form.
+ * The banner for a put that will be rolled back unless it is kept. A `<Live>` element must not contain a form.
  * So the form is outside, and the buttons name it in their `form` attribute.
  */
 export function RollbackBanner({
@@ -57,7 +57,7 @@ export function RollbackBanner({
       <Form request={request} action="/rollbacks/end" id="end-rollback" class="bare" />
       <Live id="rollback" as="div" still>
         {rollback !== undefined && (
-          <NoticeBox tone="warn" title="This change has not been confirmed">
+          <NoticeBox tone="warn" title="This change will be rolled back">
             <p>{`${outcome(rollback)} at ${formatTime(rollback.untilMs)} unless you keep the change. The rollback runs even if you close this page.`}</p>
             {request.may.write(keyBytes) && (
               <div class="row">
@@ -105,7 +105,7 @@ export const rollbacksPage: Page = {
       body: (
         <div class="stack">
           <p class="narrow-page">
-            A change that is saved with an automatic rollback is undone unless you confirm it in time. Use
+            A change that is saved with an automatic rollback is rolled back unless you keep it in time. Use
             this for changes that could lock you out, such as routes or firewall rules.
           </p>
           <Live id="rollbacks" as="div" still>
@@ -172,7 +172,7 @@ export const endRollback: Action = {
       to: keyHref(key, how === "roll-back" && rollback.previousRevision === 0 ? "/history" : ""),
       notice: {
         tone: "ok",
-        text: how === "keep" ? `Change to ${name} confirmed` : `${name} rolled back at revision ${revision}`,
+        text: how === "keep" ? `Change to ${name} kept` : `${name} rolled back at revision ${revision}`,
       },
       command: endCommand(request, how, rollback).text,
     };

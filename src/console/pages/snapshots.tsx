@@ -1,11 +1,14 @@
 /** @jsxImportSource #console */
 /** Pages to take, download, check and delete snapshots on any member. They also show the restore command. */
-import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
+import { hex16 } from "../../base/ids";
+import { type SnapshotInfo, snapshotOwner, snapshotTimeMs } from "../../service/snapshots/snapshot-info";
+import type { ClusterView } from "../../service/status/cluster-status";
 import type { Answer } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
 import { encryptedSnapshotFile, snapshotFile } from "../../transport/http/snapshot-file";
 import { Empty, NoticeBox, Section } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
+import { Confirmed } from "../components/confirmed";
 import { Field, Form, QueryForm, Select, TextInput } from "../components/form";
 import { Live } from "../components/live";
 import { Table } from "../components/table";
@@ -13,11 +16,14 @@ import { Amount, Commands, Fact, Facts, Mono, Time } from "../components/values"
 import type { Html } from "../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
-import { bytesOf, plural } from "../../base/text/format";
+import { bytesOf, plural, written } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
-import { plainText } from "../words";
+import { nameOfId } from "../words";
 import { JobFacts, titleOfJob } from "./job";
 import { curl, keelson } from "./keys/commands";
+
+const forRoot = { section: "snapshots", permission: "root" } as const;
+const trail = [{ text: "Snapshots", href: "/ui/snapshots" }];
 
 /** How long a page waits for the answer of a member. */
 const answerTimeoutMs = 1_500;
@@ -33,35 +39,44 @@ export function listOf({ services, call }: PageRequest): ReturnType<typeof servi
   return services.snapshots.list(answerTimeoutMs, (id) => silent.has(id));
 }
 
-/** The name of each member by id. */
-export function namesOf({ services, call }: PageRequest): ReadonlyMap<string, string> {
-  return new Map(services.status.view(call).members.map(({ id, name }) => [id, plainText(name) || id]));
+/** Identifies a snapshot to the reader: "taken at TIME on member m1". Its name has both, so it need not exist anymore. */
+export function snapshotOrigin({ services, call }: PageRequest, name: string): string {
+  const member = nameOfId(services.status.view(call), hex16(snapshotOwner(name)));
+  return `taken at ${formatTime(snapshotTimeMs(name))} on member ${member}`;
+}
+
+/** Warns that a list of snapshots lacks those of the members `ids`. */
+export function Unreachable({
+  view,
+  ids,
+}: {
+  readonly view: ClusterView;
+  readonly ids: readonly string[];
+}): Html {
+  if (ids.length === 0) return <></>;
+  const names = ids.map((id) => nameOfId(view, id)).join(", ");
+  return (
+    <NoticeBox tone="warn" title={`${names} ${ids.length === 1 ? "is" : "are"} unreachable`}>
+      <p>Snapshots on unreachable members are not listed.</p>
+    </NoticeBox>
+  );
 }
 
 const snapshots: Page = {
+  ...forRoot,
   path: "/snapshots",
-  section: "snapshots",
-  permission: "root",
   live: true,
   async render(request): Promise<PageContent> {
     const { services, nowMs, query } = request;
     // The job is read first, so that the list has the snapshot if the job is shown as done.
     const job = services.jobs.get(query.text("job") ?? "");
     const { snapshots: all, silent } = await listOf(request);
-    const names = namesOf(request);
     const view = services.status.view(request.call);
     return {
       title: "Snapshots",
       body: (
         <>
-          {silent.length > 0 && (
-            <NoticeBox
-              tone="warn"
-              title={`${silent.map((id) => names.get(id) ?? id).join(", ")} ${silent.length === 1 ? "is" : "are"} unreachable`}
-            >
-              <p>Snapshots on unreachable members are not listed.</p>
-            </NoticeBox>
-          )}
+          <Unreachable view={view} ids={silent} />
           {job !== undefined && (
             <Live id="job" as="div">
               <section class="section first">
@@ -78,9 +93,9 @@ const snapshots: Page = {
                 id="member"
                 name="member"
                 value={view.self}
-                options={view.members.map(({ id, name }) => ({
+                options={view.members.map(({ id }) => ({
                   value: id,
-                  text: `${plainText(name) || id}${id === view.leader ? " (leader)" : ""}`,
+                  text: `${nameOfId(view, id)}${id === view.leader ? " (leader)" : ""}`,
                 }))}
               />
             </Field>
@@ -107,8 +122,8 @@ const snapshots: Page = {
                     </a>
                   ),
                 },
-                { head: "Age", priority: 1, cell: (one) => <Age atMs={one.takenAtMs} nowMs={nowMs} /> },
-                { head: "Member", cell: (one) => names.get(one.member) ?? <code>{one.member}</code> },
+                { head: "Member", priority: 1, cell: (one) => nameOfId(view, one.member) },
+                { head: "Age", cell: (one) => <Time atMs={one.takenAtMs} nowMs={nowMs} coarse /> },
                 { head: "Revision", numeric: true, cell: (one) => one.revision },
                 { head: "Size", numeric: true, cell: (one) => <Amount of={bytesOf(one.bytes)} /> },
                 {
@@ -118,7 +133,7 @@ const snapshots: Page = {
                   cell: (one) => (
                     <span class="row-actions">
                       <Button form="restore-snapshot" name="snapshot" value={one.name}>
-                        Restore
+                        Preview restore
                       </Button>
                       <LinkButton href={`${hrefOf(one)}/content`} kind="quiet" download>
                         Download
@@ -156,15 +171,6 @@ function hrefOf({ name }: SnapshotInfo): string {
   return `/ui/snapshots/${name}`;
 }
 
-/** Shows a snapshot's age without seconds. With seconds, the list would be resent to the browser every second. */
-function Age({ atMs, nowMs }: { readonly atMs: number; readonly nowMs: number }): Html {
-  return nowMs - atMs < 60_000 ? (
-    <span class="muted">just now</span>
-  ) : (
-    <Time atMs={atMs} nowMs={nowMs} coarse />
-  );
-}
-
 /** Always has the date, unlike `ExactTime`, so that the rows of a list look alike. */
 export function FullTime({ atMs }: { readonly atMs: number }): Html {
   return <time datetime={new Date(atMs).toISOString()}>{formatTime(atMs)}</time>;
@@ -180,17 +186,16 @@ async function infoOf({ path, services }: PageRequest): Promise<SnapshotInfo> {
 }
 
 const snapshot: Page = {
+  ...forRoot,
   path: "/snapshots/:name",
-  section: "snapshots",
-  permission: "root",
   live: true,
   async render(request): Promise<PageContent> {
     const { services, nowMs, query } = request;
     const info = await infoOf(request);
     const job = services.jobs.get(query.text("job") ?? "");
-    const names = namesOf(request);
     return {
-      title: `Snapshot of revision ${info.revision}`,
+      title: `Snapshot ${snapshotOrigin(request, info.name)}`,
+      trail,
       actions: (
         <>
           <LinkButton href={`${hrefOf(info)}/delete`} icon="trash-2">
@@ -207,11 +212,14 @@ const snapshot: Page = {
             <Fact label="Taken">
               <Time atMs={info.takenAtMs} nowMs={nowMs} />
             </Fact>
-            <Fact label="Member">{names.get(info.member) ?? <code>{info.member}</code>}</Fact>
+            <Fact label="Revision">{info.revision}</Fact>
             <Fact label="Size">
               <Amount of={bytesOf(info.bytes)} />
             </Fact>
             <Fact label="Log index">{info.appliedIndex}</Fact>
+            <Fact label="Name">
+              <Mono text={info.name} charactersMax={14} copy />
+            </Fact>
             <Fact
               label={
                 info.fileSha256 === undefined
@@ -219,7 +227,7 @@ const snapshot: Page = {
                   : "SHA-256 of the file"
               }
             >
-              <Mono text={info.fileSha256 ?? info.sha256} charactersMax={20} copy />
+              <Mono text={info.fileSha256 ?? info.sha256} charactersMax={14} copy />
             </Fact>
           </Facts>
           <Section
@@ -243,13 +251,14 @@ const snapshot: Page = {
           </Section>
           <Section
             title="Restore"
-            lead="A preview compares the snapshot with the store and changes nothing. From there, you can restore keys or replace the whole store."
+            lead="A preview compares the snapshot with the store and changes nothing. From there, you can restore some keys or the whole store."
           >
             <Form request={request} action="/restore/open" class="bare">
               <Button name="snapshot" value={info.name} icon="git-compare">
                 Preview restore
               </Button>
             </Form>
+            <Commands of={[keelson(request, `restore --snapshot ${info.name} --dry-run`)]} />
           </Section>
           <Section title="Encrypted download">
             <QueryForm action={`/snapshots/${info.name}/content`}>
@@ -310,9 +319,8 @@ function restoreCommands(request: PageRequest, { name }: SnapshotInfo): { tool: 
 }
 
 const takeSnapshot: Action = {
+  ...forRoot,
   path: "/snapshots/take",
-  section: "snapshots",
-  permission: "root",
   worksWithoutQuorum: true,
   run(request): Outcome {
     const { form, services, call } = request;
@@ -333,9 +341,8 @@ const takeSnapshot: Action = {
 };
 
 const verifySnapshot: Action = {
+  ...forRoot,
   path: "/snapshots/:name/verify",
-  section: "snapshots",
-  permission: "root",
   worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const { services } = request;
@@ -352,9 +359,8 @@ const verifySnapshot: Action = {
 };
 
 const deleteSnapshotPage: Page = {
+  ...forRoot,
   path: "/snapshots/:name/delete",
-  section: "snapshots",
-  permission: "root",
   async render(request): Promise<PageContent> {
     const info = await infoOf(request);
     const { snapshots: all } = await listOf(request);
@@ -363,54 +369,38 @@ const deleteSnapshotPage: Page = {
     ).length;
     return {
       title: "Delete this snapshot?",
-      trail: [{ text: `Snapshot of revision ${info.revision}`, href: hrefOf(info) }],
+      trail,
       body: (
-        <>
-          <p class="lead">
-            {all.length === 1
-              ? "This is the only stored snapshot."
-              : newer === 0
-                ? `This is the newest of ${all.length} snapshots. The others do not contain the latest changes.`
-                : `${plural(newer, "newer snapshot")} will remain.`}
-            {" Downloaded copies are not affected. This cannot be undone."}
-          </p>
-          <Facts class="key-facts">
-            <Fact label="Taken">
-              <Time atMs={info.takenAtMs} nowMs={request.nowMs} />
-            </Fact>
-            <Fact label="Revision">{info.revision}</Fact>
-            <Fact label="Size">
-              <Amount of={bytesOf(info.bytes)} />
-            </Fact>
-          </Facts>
-          <Form request={request} action={`/snapshots/${info.name}/delete`} class="decide">
-            <div class="actions">
-              <Button kind="danger" icon="trash-2">
-                Delete snapshot
-              </Button>
-              <LinkButton href={hrefOf(info)} kind="quiet">
-                Cancel
-              </LinkButton>
-            </div>
-          </Form>
-          <div class="section">
-            <Commands
-              of={[
-                deleteCommand(request, info.name),
-                curl(request.origin, `/snapshots/${info.name}`, "-X DELETE"),
-              ]}
-            />
-          </div>
-        </>
+        <Confirmed
+          request={request}
+          action={`/snapshots/${info.name}/delete`}
+          effect={
+            <p>
+              {`The snapshot ${snapshotOrigin(request, info.name)} (revision ${info.revision}, ${written(bytesOf(info.bytes))}) will be deleted. `}
+              {all.length === 1
+                ? "This is the only stored snapshot."
+                : newer === 0
+                  ? `This is the newest of ${all.length} snapshots. The others do not contain the latest changes.`
+                  : `${plural(newer, "newer snapshot")} will remain.`}
+              {" Downloaded copies are not affected. This cannot be undone."}
+            </p>
+          }
+          danger
+          verb="Delete snapshot"
+          back={hrefOf(info)}
+          commands={[
+            deleteCommand(request, info.name),
+            curl(request.origin, `/snapshots/${info.name}`, "-X DELETE"),
+          ]}
+        />
       ),
     };
   },
 };
 
 const deleteSnapshot: Action = {
+  ...forRoot,
   path: "/snapshots/:name/delete",
-  section: "snapshots",
-  permission: "root",
   worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const info = await infoOf(request);
@@ -422,7 +412,7 @@ const deleteSnapshot: Action = {
       notice: {
         tone: "ok",
         text: deleted
-          ? `Deleted the snapshot of revision ${info.revision}`
+          ? `Deleted the snapshot ${snapshotOrigin(request, info.name)}`
           : "The snapshot was already deleted",
       },
     };
@@ -431,10 +421,9 @@ const deleteSnapshot: Action = {
 
 /** Downloads the snapshot from the member that has it. */
 const snapshotContent: Page = {
+  ...forRoot,
   path: "/snapshots/:name/content",
   audited: true,
-  section: "snapshots",
-  permission: "root",
   async render(request): Promise<Answer> {
     const info = await infoOf(request);
     const recipient = request.query.text("recipient");

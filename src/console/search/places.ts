@@ -119,9 +119,9 @@ const storage: readonly Place[] = [
     "/backups/verify /backups/verification",
   ),
   page("Browse backups", "/ui/backups/list", "list backups, backups of another cluster"),
-  action("Point-in-time restore", "/ui/restore", "PITR, restore a backup, go back in time", "/backups/open"),
+  action("Point-in-time restore", "/ui/restore?source=point", "PITR, go back in time", "/backups/open"),
   main("snapshots", "download snapshot", "/snapshots/:name /snapshots/:name/content"),
-  action("Create a snapshot", "/ui/snapshots", "take snapshot, save snapshot", "/snapshots/take"),
+  action("Take a snapshot", "/ui/snapshots", "create a snapshot, save snapshot", "/snapshots/take"),
   action(
     "Verify or delete a snapshot",
     "/ui/snapshots",
@@ -133,14 +133,14 @@ const storage: readonly Place[] = [
   action("Extend or delete a moment", "/ui/moments", "expiry, remove", "/moment/until /moment/delete"),
   main(
     "restore",
-    "recover, disaster recovery, upload snapshot, copy keys back, replace all data",
+    "recover, disaster recovery, restore a backup, upload snapshot, copy keys back, replace all data, undo a restore, discard the previous state",
     "/restore/open /restore/upload /restore/:id /restore/:id/key /restore/:id/value /restore/:id/copy " +
       "/restore/:id/replace /restore/:id/progress /restore/:id/cancel /restore/:id/close /restores/:id/confirm",
   ),
   main("protected", "safeguards, delete protection"),
   action("Protect or unprotect a prefix", "/ui/protected", "protection", "/protected/add /protected/remove"),
   main("rollbacks", "rollback, automatic rollback, safeguards"),
-  action("Confirm or roll back a change", "/ui/rollbacks", "rollback, keep, revert", "/rollbacks/end"),
+  action("Keep or roll back a change", "/ui/rollbacks", "rollback, confirm, revert", "/rollbacks/end"),
 ];
 
 const administration: readonly Place[] = [

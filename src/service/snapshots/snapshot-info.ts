@@ -35,6 +35,11 @@ export function isSnapshotName(name: string): boolean {
   return namePattern.test(name);
 }
 
+/** When a snapshot was taken, to the second. The name must be valid. */
+export function snapshotTimeMs(name: string): number {
+  return Date.parse(namePattern.exec(name)![2]!.replace(/(....)(..)(..T..)(..)/, "$1-$2-$3:$4:"));
+}
+
 /** Returns the member that stores a snapshot; the name starts with its id. Throws if the name is invalid. */
 export function snapshotOwner(name: string): MemberId {
   const found = namePattern.exec(name);

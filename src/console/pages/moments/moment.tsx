@@ -13,6 +13,7 @@ import type { MomentInfo } from "../../../service/safeguards/moments";
 import { Problem } from "../../../api/http/problem";
 import { Disclosure, NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
+import { Confirmed } from "../../components/confirmed";
 import { Content } from "../../components/content";
 import { Field, Form, QueryForm, TextInput } from "../../components/form";
 import { Table } from "../../components/table";
@@ -268,29 +269,25 @@ const deletePreview: Page = {
   render(request) {
     const moment = momentOf(request);
     const { name, revision, keptBytes } = moment;
-    const isCompacted = revision < request.services.store.compactedRevision;
+    const effect =
+      revision < request.services.store.compactedRevision
+        ? `Revision ${revision} has been compacted and will no longer be readable. Deleting the moment frees ${written(bytesOf(keptBytes))}.`
+        : `Revision ${revision} remains readable until it is compacted.`;
     return {
       title: `Delete moment “${name}”`,
       trail: [home, { text: name, href: momentHref(moment) }],
       body: (
-        <div class="stack narrow-page">
-          <p>
-            {isCompacted
-              ? `Revision ${revision} has been compacted and will no longer be readable. Deleting the moment frees ${written(bytesOf(keptBytes))}.`
-              : `Revision ${revision} remains readable until it is compacted.`}{" "}
-            Current keys are not affected.
-          </p>
-          <Form request={request} action="/moment/delete">
-            <input type="hidden" name="name" value={name} />
-            <div class="actions">
-              <Button kind="danger">Delete moment</Button>
-              <LinkButton href={momentHref(moment)} kind="quiet">
-                Cancel
-              </LinkButton>
-            </div>
-          </Form>
-          <Commands of={[keelson(request, "moment delete --yes", name)]} />
-        </div>
+        <Confirmed
+          request={request}
+          action="/moment/delete"
+          effect={<p>{effect} Current keys are not affected.</p>}
+          danger
+          verb="Delete moment"
+          back={momentHref(moment)}
+          commands={[keelson(request, "moment delete --yes", name)]}
+        >
+          <input type="hidden" name="name" value={name} />
+        </Confirmed>
       ),
     };
   },

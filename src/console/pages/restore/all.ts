@@ -4,8 +4,9 @@ import { browsePage } from "./browse";
 import { choosePage, closeSnapshot, openSnapshot, uploadSnapshot } from "./choose";
 import { copyKeys, copyPage, snapshotKeyPage, snapshotValue } from "./copy";
 import { openBackup } from "./open-backup";
+import { discardPage, discardState } from "./previous-state";
 import { cancelWork, progressPage } from "./progress";
-import { confirmPage, confirmRestore, replacePage, replaceStore } from "./replace";
+import { replacePage, replaceStore } from "./replace";
 
 export const restorePages: readonly Page[] = [
   choosePage,
@@ -15,7 +16,7 @@ export const restorePages: readonly Page[] = [
   snapshotValue,
   copyPage,
   replacePage,
-  confirmPage,
+  discardPage,
 ];
 export const restoreActions: readonly Action[] = [
   openBackup,
@@ -25,5 +26,5 @@ export const restoreActions: readonly Action[] = [
   cancelWork,
   copyKeys,
   replaceStore,
-  confirmRestore,
+  discardState,
 ];

@@ -1,34 +1,24 @@
 /** @jsxImportSource #console */
-/** Browses the key tree of a snapshot that was opened for a restore, and compares it with the current store. */
+/** The third step of a restore: the user chooses keys from those that differ between the restore point and the store. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { type Preview, type PreviewFacts, scopeOf } from "../../../service/restore/preview";
+import { type Preview, scopeOf } from "../../../service/restore/preview";
 import type { Counts, LevelRow } from "../../../service/restore/previews";
 import type { Answer } from "../../../api/http/answer";
-import { Empty, NoticeBox, Section } from "../../components/boxes";
+import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
-import { Checkbox, Field, QueryForm, TextInput } from "../../components/form";
+import { Checkbox, QueryForm } from "../../components/form";
 import { type Column, Table } from "../../components/table";
-import { Bytes, Commands } from "../../components/values";
+import { TextField } from "../../components/text-field";
+import { Bytes } from "../../components/values";
 import { pageHeaders } from "../../headers";
 import type { Html } from "../../html";
-import type { Page, PageContent, PageRequest } from "../../page";
+import type { Page, PageContent } from "../../page";
 import { countOf } from "../../../base/text/format";
-import { plainLine } from "../../../values/visible";
 import { bytesParameter, commands, curl } from "../keys/commands";
 import { base64Url, parameter, queryBytes } from "../keys/list-url";
 import { keysCommand } from "./commands";
-import {
-  CountFacts,
-  forRoot,
-  parentOf,
-  prefixIn,
-  previewHref,
-  previewOf,
-  Source,
-  titleOf,
-  trailOf,
-} from "./common";
-import { RestoreSteps } from "./flow";
+import { forRoot, parentOf, prefixIn, previewHref, previewOf, sourceText, trailOf } from "./common";
+import { Screen } from "./flow";
 
 const rowsMax = 100;
 
@@ -52,39 +42,36 @@ export const browsePage: Page = {
     };
     const { revision, counts, rows, next } = await services.previews.level(preview.id, wanted);
     const isTop = prefix.length === scopeOf(preview).length;
-    const isHistory = preview.origin.kind === "history";
-    const mayReplace = isTop && !isHistory;
+    const keysUrl = `/previews/${preview.id}/keys?${bytesParameter("prefix", prefix)}&delimiter=${wanted.delimiter}&differing=${wanted.onlyDiffering}`;
     return {
-      title: isTop ? titleOf(preview) : plainLine(prefix, 120),
+      title: "Which keys do you want to restore?",
       trail: isTop ? [] : trailOf(preview, parentOf(prefix)),
       body: (
-        <div class="restore">
-          <RestoreSteps current="preview" />
+        <Screen
+          step="Keys"
+          commands={commands(
+            keysCommand(request, preview, "prefix", prefix, "--dry-run"),
+            curl(request.origin, keysUrl),
+          )}
+        >
           {preview.warnings?.map((warning) => (
             <NoticeBox tone="warn" title="A damaged backup was skipped">
               <p>{warning}</p>
             </NoticeBox>
           ))}
           <p class="lead">
-            Source: <Source of={preview} />
-            {`. Compared with the current revision, ${revision}.`}
-            {isHistory && " No backup is required."}
+            {`This compares ${sourceText(request, preview)} with the current revision, ${revision}. `}
+            Select a prefix or a key to restore only that.
           </p>
-          <CountFacts of={counts} />
-          <Section title={view.unchanged ? "Keys" : "Differences"} id="differences">
+          <div id="differences">
             <QueryForm action={`/restore/${preview.id}`} class="inline filters" role="search">
               {"prefix64" in here ? (
-                <input type="hidden" name="prefix64" value={base64Url(prefix)} />
+                <>
+                  <input type="hidden" name="prefix64" value={base64Url(prefix)} />
+                  <Bytes of={prefix} />
+                </>
               ) : (
-                <Field label="Prefix" for="prefix">
-                  <TextInput
-                    id="prefix"
-                    name="prefix"
-                    value={Buffer.from(prefix).toString()}
-                    mono
-                    width={32}
-                  />
-                </Field>
+                <TextField label="Prefix" name="prefix" value={Buffer.from(prefix).toString()} mono />
               )}
               <Checkbox name="unchanged" checked={view.unchanged}>
                 Include unchanged
@@ -109,72 +96,31 @@ export const browsePage: Page = {
                 </LinkButton>
               </p>
             )}
-          </Section>
-          <RestoreMethods preview={preview} prefix={prefix} counts={counts} mayReplace={mayReplace} />
-          {mayReplace && (
-            <Section title="Contents">
-              <Holdings request={request} facts={preview.facts} counts={counts} />
-            </Section>
-          )}
-          <div class="section">
-            <Commands
-              of={commands(
-                keysCommand(request, preview, "prefix", prefix, "--dry-run"),
-                curl(
-                  request.origin,
-                  `/previews/${preview.id}/keys?${bytesParameter("prefix", prefix)}&delimiter=${wanted.delimiter}&differing=${wanted.onlyDiffering}`,
-                ),
-              )}
-            />
           </div>
-        </div>
+          {/* Restoring keys is the default, because it leaves the rest of the store and its clients alone. */}
+          <div class="restore-methods decide">
+            <LinkButton
+              href={previewHref(preview, "/copy", here)}
+              kind="primary"
+              reason={counts.changed + counts.deleted + counts.added === 0 ? "No keys differ" : undefined}
+            >
+              {prefix.length === 0 ? "Preview all keys" : "Preview this prefix"}
+            </LinkButton>
+            <p>Writes the old values back as ordinary changes. History, watches and leases are kept.</p>
+            {isTop && preview.origin.kind !== "history" && (
+              <>
+                <LinkButton href={previewHref(preview, "/replace")}>Preview the whole store</LinkButton>
+                <p>
+                  Replaces all keys and leases in one step. History is compacted, and watches are canceled.
+                </p>
+              </>
+            )}
+          </div>
+        </Screen>
       ),
     };
   },
 };
-
-/** Restoring keys is the default, because it leaves the rest of the store and its clients alone. */
-function RestoreMethods({
-  preview,
-  prefix,
-  counts,
-  mayReplace,
-}: {
-  readonly preview: Preview;
-  readonly prefix: Uint8Array;
-  readonly counts: Counts;
-  readonly mayReplace: boolean;
-}): Html {
-  return (
-    <Section title="Restore">
-      <div class="restore-methods">
-        <LinkButton
-          href={previewHref(preview, "/copy", parameter("prefix", prefix))}
-          icon="copy"
-          kind="primary"
-          reason={counts.changed + counts.deleted + counts.added === 0 ? "No keys differ" : undefined}
-        >
-          {prefix.length === 0 ? "Restore all keys" : "Restore this prefix"}
-        </LinkButton>
-        <p>
-          {mayReplace && <strong>Safer: </strong>}
-          Writes the old values back as ordinary changes, so history, watches and leases are kept.
-        </p>
-        {mayReplace && (
-          <>
-            <LinkButton href={previewHref(preview, "/replace")} icon="archive-restore">
-              Replace the whole store
-            </LinkButton>
-            <p>
-              Replaces all keys and leases in one step, which removes newer keys, discards the history and
-              cancels all watches.
-            </p>
-          </>
-        )}
-      </div>
-    </Section>
-  );
-}
 
 export function LevelTable({
   preview,
@@ -215,46 +161,6 @@ export function LevelTable({
         ...(view.unchanged ? [column("Unchanged", "same")] : []),
       ]}
       empty={<Empty title={view.unchanged ? "No keys with this prefix" : "No differences"} />}
-    />
-  );
-}
-
-/**
- * A table that compares the numbers of keys, leases, users and roles in the snapshot with those in the current store.
- * `counts` must cover the whole key space.
- */
-export function Holdings({
-  request,
-  facts,
-  counts,
-}: {
-  readonly request: PageRequest;
-  readonly facts: PreviewFacts;
-  readonly counts: Counts;
-}): Html {
-  const now = {
-    ...request.services.restores.present(),
-    keys: counts.same + counts.changed + counts.added,
-  };
-  const shown = (value: number | boolean) =>
-    typeof value === "number" ? countOf(value) : value ? "Enabled" : "Disabled";
-  const rows = [
-    ["Keys", "keys"],
-    ["Leases", "leases"],
-    ["Users", "users"],
-    ["Roles", "roles"],
-    ["Authentication", "authEnabled"],
-  ] as const;
-  return (
-    <Table
-      caption="The snapshot compared with the current store"
-      class="narrow-table"
-      rows={rows}
-      columns={[
-        { head: "Item", names: true, cell: ([text]) => text },
-        { head: "Snapshot", numeric: true, priority: 1, cell: ([, name]) => shown(facts[name]) },
-        { head: "Current", numeric: true, priority: 1, cell: ([, name]) => shown(now[name]) },
-      ]}
     />
   );
 }

@@ -1,37 +1,51 @@
 /** @jsxImportSource #console */
-/** The start of every restore: the user chooses a source to preview. */
+/** The first two steps of a restore: the kind of source, and the restore point within it. */
 import type { Preview } from "../../../service/restore/preview";
 import { decryptedUpload } from "../../../service/restore/identities";
 import { Problem } from "../../../api/http/problem";
-import { Empty, Section } from "../../components/boxes";
+import { Disclosure, Empty } from "../../components/boxes";
 import { Button } from "../../components/button";
-import { ChoiceLinks } from "../../components/choice-links";
 import { Field, Form, Select } from "../../components/form";
-import { Table } from "../../components/table";
-import { Bytes, Commands, Mono } from "../../components/values";
+import { Icon } from "../../components/icon";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
-import { address } from "../../query";
 import { bytesOf, written } from "../../../base/text/format";
 import { formatTime } from "../../../base/text/time";
+import { nameOfId } from "../../words";
 import { IdentityField, postedIdentities } from "../identity-field";
 import { keelson } from "../keys/commands";
-import { base64Url, parameter } from "../keys/list-url";
-import { listOf, namesOf } from "../snapshots";
+import { base64Url, parameter, prefixOf } from "../keys/list-url";
+import { listOf, Unreachable } from "../snapshots";
 import { flagText } from "./commands";
-import { forRoot, home, postedPrefix, prefixOf, previewHref, previewOf } from "./common";
-import { PreviewButton, RestoreSteps, type SourceForm } from "./flow";
+import { forRoot, home, postedPrefix, previewHref, previewOf, sourceHref, sourceText } from "./common";
+import { Screen, type SourceForm, StepButtons } from "./flow";
 import { archiveSource, type Rejected } from "./from-backups";
-import { Unconfirmed } from "./replace";
+import { PreviousStates } from "./previous-state";
 
 /** Upload limit for browsers without JavaScript. They send the snapshot in a form, which is read into memory. */
 const formBytesMax = 32 * 1024 ** 2;
 
 const sources = {
-  point: "Point in time",
-  backup: "Backup",
-  snapshot: "Stored snapshot",
-  file: "Snapshot file",
+  point: {
+    text: "Point in time",
+    help: "A time, a revision or a moment. Use this after a mistake; recent points need no backup.",
+    question: "Which point in time?",
+  },
+  backup: {
+    text: "Backup",
+    help: "A backup in a directory or an S3 bucket, from this cluster or another.",
+    question: "Which backup?",
+  },
+  snapshot: {
+    text: "Stored snapshot",
+    help: "A snapshot that is stored on a member of this cluster.",
+    question: "Which snapshot?",
+  },
+  file: {
+    text: "Snapshot file",
+    help: "A Keelson or etcd snapshot on your computer.",
+    question: "Which snapshot file?",
+  },
 } as const;
 type SourceKind = keyof typeof sources;
 const sourceKinds = Object.keys(sources) as SourceKind[];
@@ -39,78 +53,89 @@ const sourceKinds = Object.keys(sources) as SourceKind[];
 export const choosePage: Page = {
   ...forRoot,
   path: "/restore",
-  render: (request) =>
-    chooseContent(request, prefixOf(request), request.query.text("from")?.trim() || undefined),
+  render(request) {
+    const { query } = request;
+    const [prefix, from] = [prefixOf(query), query.text("from")?.trim() || undefined];
+    const source =
+      sourceKinds.find((kind) => kind === query.text("source")) ??
+      // These parameters answer the first question.
+      (from !== undefined || query.has("at") ? "point" : undefined);
+    return source === undefined
+      ? sourceContent(request, prefix)
+      : pointContent(request, source, prefix, from);
+  },
 };
 
-export async function chooseContent(
+function sourceContent(request: PageRequest, prefix: Uint8Array): PageContent {
+  return {
+    title: "What do you want to restore from?",
+    body: (
+      <Screen step="Source" commands={[keelson(request, 'restore --to-time "5 min ago" --dry-run')]}>
+        <PreviousStates request={request} />
+        <p class="lead">You will see a preview before anything is changed.</p>
+        <ul class="restore-sources">
+          {sourceKinds.map((kind) => (
+            <li>
+              <a href={sourceHref(prefix, kind)}>{sources[kind].text}</a>
+              <p>{sources[kind].help}</p>
+              <Icon name="chevron-right" />
+            </li>
+          ))}
+        </ul>
+        <Opened request={request} prefix={prefix} />
+      </Screen>
+    ),
+  };
+}
+
+export async function pointContent(
   request: PageRequest,
+  source: SourceKind,
   prefix: Uint8Array,
   from: string | undefined,
   rejected?: Rejected,
 ): Promise<PageContent> {
-  const chosen =
-    rejected?.form ?? sourceKinds.find((kind) => kind === request.query.text("source")) ?? "point";
-  const { form, command, isInvalid } = await (chosen === "snapshot"
+  const { form, command, isInvalid } = await (source === "snapshot"
     ? snapshotSource(request, prefix)
-    : chosen === "file"
+    : source === "file"
       ? fileSource(request, prefix)
-      : archiveSource(chosen, { request, prefix, from, rejected }));
+      : archiveSource(source, { request, prefix, from, rejected }));
+  const commands = command === undefined ? [] : [keelson(request, `restore ${command} --dry-run`)];
   return {
-    title: "Restore",
+    title: sources[source].question,
     status: isInvalid === true ? 422 : 200,
     body: (
-      <div class="restore">
-        <Unconfirmed request={request} />
-        <RestoreSteps current="source" />
-        <p class="lead">
-          A preview shows how the source differs from{" "}
-          {prefix.length === 0 ? "the store" : <Bytes of={prefix} />}, and changes nothing.
-        </p>
-        <ChoiceLinks
-          label="Source"
-          of={sourceKinds.map((source) => ({
-            text: sources[source],
-            href: address(home.href, { source, from, ...parameter("prefix", prefix) }),
-            chosen: source === chosen,
-          }))}
-        />
+      <Screen step="Restore point" commands={commands}>
         <div class="stack">{form}</div>
-        <Opened request={request} />
-        {command !== undefined && (
-          <div class="section">
-            <Commands of={[keelson(request, `restore ${command} --dry-run`)]} />
-          </div>
-        )}
-      </div>
+      </Screen>
     ),
   };
 }
 
 async function snapshotSource(request: PageRequest, prefix: Uint8Array): Promise<SourceForm> {
   const { snapshots, silent } = await listOf(request);
-  const names = namesOf(request);
+  const view = request.services.status.view(request.call);
   const options = snapshots.map(({ name, takenAtMs, revision, bytes, member }) => ({
     value: name,
-    text: `${formatTime(takenAtMs)}, revision ${revision}, ${written(bytesOf(bytes))}, on ${names.get(member) ?? member}`,
+    text: `${formatTime(takenAtMs)} on ${nameOfId(view, member)}, revision ${revision}, ${written(bytesOf(bytes))}`,
   }));
   return {
     command: flagText("snapshot", snapshots[0]?.name)[0],
     form: (
       <>
+        <Unreachable view={view} ids={silent} />
         {options.length === 0 ? (
-          <Empty title="No stored snapshots" />
+          <Empty title="No stored snapshots">
+            <a href={sourceHref(prefix)}>Choose another source</a>
+          </Empty>
         ) : (
           <Form request={request} action="/restore/open">
             <input type="hidden" name="prefix64" value={base64Url(prefix)} />
             <Field label="Snapshot" for="snapshot">
               <Select id="snapshot" name="snapshot" options={options} />
             </Field>
-            <PreviewButton />
+            <StepButtons back={sourceHref(prefix)} />
           </Form>
-        )}
-        {silent.length > 0 && (
-          <p class="muted">{`Snapshots on unreachable members are not listed: ${silent.map((id) => names.get(id) ?? id).join(", ")}.`}</p>
         )}
       </>
     ),
@@ -136,51 +161,28 @@ function fileSource(request: PageRequest, prefix: Uint8Array): SourceForm {
           <input id="file" name="file" type="file" required aria-describedby="file-help" />
         </Field>
         <IdentityField purpose="Required if the file is encrypted with age." />
-        <PreviewButton />
+        <StepButtons back={sourceHref(prefix)} />
         <p id="upload-state" role="status" />
       </Form>
     ),
   };
 }
 
-function Opened({ request }: { readonly request: PageRequest }): Html {
+function Opened({ request, prefix }: { readonly request: PageRequest; readonly prefix: Uint8Array }): Html {
   const previews = request.services.previews.list().filter(({ error }) => error === undefined);
   if (previews.length === 0) return <></>;
-  const hrefOf = (one: Preview) => previewHref(one, "", parameter("prefix", prefixOf(request)));
   return (
-    <Section
-      title="Open previews"
-      lead="A preview uses disk space on this member until you close it or it has been idle for 30 minutes."
-    >
-      <Table
-        caption="Open previews on this member"
-        rows={previews}
-        rowHref={hrefOf}
-        columns={[
-          {
-            head: "Source",
-            names: true,
-            cell: (one) => (
-              <a href={hrefOf(one)}>
-                <Mono text={one.source} charactersMax={60} />
-              </a>
-            ),
-          },
-          { head: "Revision", numeric: true, cell: ({ facts }) => facts?.revision ?? "Opening" },
-          {
-            head: "Actions",
-            priority: 1,
-            bare: true,
-            headContent: <span class="unseen">Actions</span>,
-            cell: ({ id }) => (
-              <Form request={request} action={`/restore/${id}/close`} class="bare row-form">
-                <Button>Close</Button>
-              </Form>
-            ),
-          },
-        ]}
-      />
-    </Section>
+    <Disclosure summary={`Open previews (${previews.length})`} class="section">
+      <p class="muted">
+        A preview uses disk space on this member until you close it or it has been idle for 30 minutes.
+      </p>
+      {previews.map((one) => (
+        <Form request={request} action={`/restore/${one.id}/close`} class="bare open-preview">
+          <a href={previewHref(one, "", parameter("prefix", prefix))}>{`From ${sourceText(request, one)}`}</a>
+          <Button>Close</Button>
+        </Form>
+      ))}
+    </Disclosure>
   );
 }
 

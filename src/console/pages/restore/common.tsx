@@ -3,24 +3,27 @@
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { type Preview, scopeOf } from "../../../service/restore/preview";
 import type { Counts } from "../../../service/restore/previews";
-import { Fact, Facts, Mono } from "../../components/values";
+import { isSnapshotName } from "../../../service/snapshots/snapshot-info";
+import { Fact, Facts } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageContent, PageRequest, PostRequest } from "../../page";
 import { address } from "../../query";
 import { countOf } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
-import { formBytes, parameter, queryBytes } from "../keys/list-url";
+import { formBytes, parameter, prefixOf } from "../keys/list-url";
+import { snapshotOrigin } from "../snapshots";
 
 /** These pages require root, because a snapshot contains all values and password hashes. */
 export const forRoot = { section: "restore", permission: "root" } as const;
 export const home = { text: "Restore", href: "/ui/restore" } as const;
 
-export function previewOf({ services, path }: PageRequest): Preview {
-  return services.previews.get(path["id"] ?? "");
+/** The URL of the first step, or with `source` of the second. */
+export function sourceHref(prefix: Uint8Array, source?: string, from?: string): string {
+  return address(home.href, { source, from, ...parameter("prefix", prefix) });
 }
 
-export function prefixOf({ query }: PageRequest): Uint8Array {
-  return queryBytes(query, "prefix") ?? emptyBytes;
+export function previewOf({ services, path }: PageRequest): Preview {
+  return services.previews.get(path["id"] ?? "");
 }
 
 /** From a hidden field in base64url, or from a text field. */
@@ -30,7 +33,7 @@ export function postedPrefix({ form }: PostRequest): Uint8Array {
 
 /** The prefix in the URL if it is within the preview's prefix, and otherwise the preview's prefix. */
 export function prefixIn(request: PageRequest, preview: Preview): Uint8Array {
-  const prefix = prefixOf(request);
+  const prefix = prefixOf(request.query);
   return toBinaryString(prefix).startsWith(scopeOf(preview)) ? prefix : fromBinaryString(scopeOf(preview));
 }
 
@@ -47,28 +50,18 @@ export function parentOf(name: Uint8Array): Uint8Array {
   return name.subarray(0, name.subarray(0, -1).lastIndexOf("/".charCodeAt(0)) + 1);
 }
 
-export function titleOf({ facts }: Preview): string {
-  return facts === undefined ? "Preview" : `Preview of revision ${facts.revision}`;
+/** Links to the choice of keys: for all that the preview covers, and for `prefix` if that is narrower. */
+export function trailOf(preview: Preview, prefix: Uint8Array): NonNullable<PageContent["trail"]> {
+  const scope = fromBinaryString(scopeOf(preview));
+  return [scope, ...(prefix.length > scope.length ? [prefix] : [])].map((level) => ({
+    text: level.length === 0 ? "All keys" : plainLine(level, 80),
+    href: previewHref(preview, "", parameter("prefix", level)),
+  }));
 }
 
-export function trailOf(
-  preview: Preview,
-  prefix: Uint8Array = emptyBytes,
-): NonNullable<PageContent["trail"]> {
-  const level = { text: plainLine(prefix, 80), href: previewHref(preview, "", parameter("prefix", prefix)) };
-  return [
-    { text: titleOf(preview), href: previewHref(preview) },
-    ...(prefix.length <= scopeOf(preview).length ? [] : [level]),
-  ];
-}
-
-/** Paths and names are set in monospace. The other sources are described in words. */
-export function Source({ of: { origin, source } }: { readonly of: Preview }): Html {
-  return origin.kind === "history" || origin.kind === "undo" ? (
-    <>{source}</>
-  ) : (
-    <Mono text={source} charactersMax={80} />
-  );
+/** Describes the `source` of a preview or a restore. For a stored snapshot, that is its file name. */
+export function sourceText(request: PageRequest, { source }: { readonly source: string }): string {
+  return isSnapshotName(source) ? `the snapshot ${snapshotOrigin(request, source)}` : source;
 }
 
 export function CountFacts({ of }: { readonly of: Counts }): Html {

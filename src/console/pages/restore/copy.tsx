@@ -1,17 +1,18 @@
 /** @jsxImportSource #console */
-/** Pages that show one key of a snapshot, and that copy a key or prefix from the snapshot into the live store. */
+/** The previews of restoring a key or a prefix, and the action that copies them into the live store. */
 import { toBinaryString } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { countsQuery } from "../../../service/restore/previews";
+import { newerKeysText } from "../../../service/restore/wording";
 import type { Answer } from "../../../api/http/answer";
 import { byteField } from "../../../api/http/byte-fields";
 import { Problem } from "../../../api/http/problem";
-import { Section } from "../../components/boxes";
+import { NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Content, DiffView } from "../../components/content";
-import { Checkbox, Form } from "../../components/form";
-import { Amount, type Command, Commands, Fact, Facts } from "../../components/values";
+import { Form } from "../../components/form";
+import { Amount, type Command, Fact, Facts } from "../../components/values";
 import { pageHeaders } from "../../headers";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
@@ -26,8 +27,17 @@ import { isSame as isSameVersion } from "../../../service/restore/revert";
 import { getKey, kubernetesPart } from "../../../bulk/store";
 import { LevelTable } from "./browse";
 import { keysCommand } from "./commands";
-import { CountFacts, forRoot, parentOf, prefixIn, previewHref, previewOf, trailOf } from "./common";
-import { RestoreSteps } from "./flow";
+import {
+  CountFacts,
+  forRoot,
+  parentOf,
+  prefixIn,
+  previewHref,
+  previewOf,
+  sourceText,
+  trailOf,
+} from "./common";
+import { Screen, StepButtons } from "./flow";
 
 const shownKeysMax = 20;
 
@@ -64,22 +74,23 @@ export const snapshotKeyPage: Page = {
     const head = { title: plainLine(key, 120), trail: trailOf(preview, parentOf(key)) };
     const present = now !== undefined && <a href={keyHref(key)}>Show the current value</a>;
     if (old === undefined)
-      return { ...head, body: <p class="lead">This key did not exist at that revision. {present}</p> };
+      return { ...head, body: <p class="lead">This key did not exist at the restore point. {present}</p> };
     const isSame = isSameVersion(now, old);
+    const copy = { kind: "key", name: key, deleteAdded: false, revision } as const;
     return {
       ...head,
+      ...(!isSame && { title: `Preview: restore ${head.title}` }),
       actions: (
         <LinkButton href={previewHref(preview, "/value", parameter("k", key))} icon="download" download>
           Download value
         </LinkButton>
       ),
       body: (
-        <>
-          <RestoreSteps current={isSame ? "preview" : "confirm"} />
+        <Screen step={isSame ? "Keys" : "Preview"} commands={isSame ? [] : copyCommands(request, copy)}>
           <p class="lead">
             {isSame
               ? "The value is unchanged."
-              : `The key has been ${now === undefined ? "deleted" : "changed"} since that revision.`}{" "}
+              : `The key has been ${now === undefined ? "deleted" : "changed"}. This restores its value from ${sourceText(request, preview)}.`}{" "}
             {present}
           </p>
           <KeyFacts of={old} />
@@ -101,22 +112,16 @@ export const snapshotKeyPage: Page = {
             <Form request={request} action={`/restore/${preview.id}/copy`} class="decide">
               <input type="hidden" name="key64" value={base64Url(key)} />
               <input type="hidden" name="revision" value={revision} />
+              <p>Only this key is written. {newerKeysText(true)}</p>
               {old.lease !== 0n && (
                 <p>If the lease has expired, the key is restored without a lease and does not expire.</p>
               )}
-              <Button kind="primary" icon="copy">
-                Restore this key
-              </Button>
+              <StepButtons back={previewHref(preview, "", parameter("prefix", parentOf(key)))}>
+                <Button kind="primary">Restore this key</Button>
+              </StepButtons>
             </Form>
           )}
-          {!isSame && (
-            <div class="section">
-              <Commands
-                of={copyCommands(request, { kind: "key", name: key, deleteAdded: false, revision })}
-              />
-            </div>
-          )}
-        </>
+        </Screen>
       ),
     };
   },
@@ -166,22 +171,36 @@ export const copyPage: Page = {
     const prefix = prefixIn(request, preview);
     const query = { ...countsQuery(toBinaryString(prefix)), onlyDiffering: true, rowsMax: shownKeysMax };
     const { revision, counts, rows, next } = await request.services.previews.level(preview.id, query);
-    const chosen = { kind: "prefix", name: prefix, revision } as const;
-    // Going back to a point in time is expected to undo additions too.
-    const deleteAdded = preview.origin.kind === "history" && counts.added > 0;
-    const wish = { kind: "prefix", name: query.prefix, deleteAdded: true } as const;
+    const here = parameter("prefix", prefix);
+    // Going back to a point in time is expected to remove additions too.
+    const newer = request.query.text("newer") ?? (preview.origin.kind === "history" ? "delete" : "keep");
+    const deleteAdded = newer === "delete";
+    const wish = { kind: "prefix", name: query.prefix, deleteAdded } as const;
     const { expired, rejection } = await request.services.previews.forecast(preview.id, wish);
+    const otherHref = previewHref(preview, "/copy", { ...here, newer: deleteAdded ? "keep" : "delete" });
+    const otherText = `${deleteAdded ? "Keep" : "Delete"} the ${plural(counts.added, "newer key")} instead`;
     return {
-      title: `Restore ${prefix.length === 0 ? "all keys" : plainLine(prefix, 80)}?`,
-      trail: trailOf(preview, prefix),
+      title: `Preview: restore ${prefix.length === 0 ? "all keys" : plainLine(prefix, 80)}`,
       body: (
-        <>
-          <RestoreSteps current="confirm" />
+        <Screen step="Preview" commands={copyCommands(request, { ...wish, name: prefix, revision })}>
+          {rejection !== undefined && (
+            <NoticeBox tone="bad" title="A protected prefix blocks this restore">
+              <p>{`${rejection[0]!.toUpperCase()}${rejection.slice(1)}.`}</p>
+              <div class="actions">
+                <LinkButton href={otherHref}>{otherText}</LinkButton>
+                <LinkButton href="/ui/protected">Show protected prefixes</LinkButton>
+              </div>
+            </NoticeBox>
+          )}
           <p class="lead">
-            {`This restores the old value of ${plural(counts.changed + counts.deleted - expired, "key")}. `}
-            {expired > 0 && `The restore skips ${plural(expired, "key")} whose lease has expired. `}
-            Keys are written in batches, not atomically, and watchers see each write. A key is skipped if it
-            is modified after this preview, or if its lease has expired.
+            {`This restores the old value of ${plural(counts.changed + counts.deleted - expired, "key")} from ${sourceText(request, preview)}.`}
+            {expired > 0 && ` It skips ${plural(expired, "key")} whose lease has expired.`}
+          </p>
+          <p class="lead">
+            <strong>{newerKeysText(!deleteAdded)}</strong>{" "}
+            {counts.added === 0
+              ? "There are none."
+              : rejection === undefined && <a href={otherHref}>{otherText}</a>}
           </p>
           <CountFacts of={counts} />
           <Section title={next === undefined ? "Differences" : `First ${shownKeysMax} differences`}>
@@ -190,37 +209,18 @@ export const copyPage: Page = {
           <Form request={request} action={`/restore/${preview.id}/copy`} class="decide">
             <input type="hidden" name="prefix64" value={base64Url(prefix)} />
             <input type="hidden" name="revision" value={revision} />
-            {counts.added > 0 && (
-              <Checkbox
-                name="delete-added"
-                checked={deleteAdded}
-              >{`Also delete the ${plural(counts.added, "key")} added since`}</Checkbox>
-            )}
-            {rejection !== undefined && (
-              <p>
-                The restore is rejected if you delete the added keys, because some are under a protected
-                prefix.
-              </p>
-            )}
-            <div class="actions">
-              <Button kind="primary" icon="copy">
+            {deleteAdded && <input type="hidden" name="delete-added" value="on" />}
+            <p class="muted">
+              Keys are written in batches, not atomically, and watchers see each write. A key is skipped if it
+              is modified after this preview, or if its lease has expired.
+            </p>
+            <StepButtons back={previewHref(preview, "", here)}>
+              <Button kind="primary" reason={rejection}>
                 Restore keys
               </Button>
-              <LinkButton href={previewHref(preview, "", parameter("prefix", prefix))} kind="quiet">
-                Cancel
-              </LinkButton>
-            </div>
+            </StepButtons>
           </Form>
-          <div class="section stack">
-            <Commands of={copyCommands(request, { ...chosen, deleteAdded })} />
-            {counts.added > 0 && (
-              <Commands
-                title={`CLI equivalent, ${deleteAdded ? "keeping" : "deleting"} the added keys`}
-                of={copyCommands(request, { ...chosen, deleteAdded: !deleteAdded })}
-              />
-            )}
-          </div>
-        </>
+        </Screen>
       ),
     };
   },
@@ -253,10 +253,7 @@ export const copyKeys: Action = {
         job: job.id,
         ...parameter("prefix", kind === "key" ? parentOf(name) : name),
       }),
-      notice: {
-        tone: "ok",
-        text: `Started restoring ${name.length === 0 ? "all keys" : plainLine(name, 80)} from ${preview.source}`,
-      },
+      summary: `Started restoring ${name.length === 0 ? "all keys" : plainLine(name, 80)} from ${sourceText(request, preview)}`,
       command: copyCommands(request, { kind, name, deleteAdded })[0]!.text,
     };
   },

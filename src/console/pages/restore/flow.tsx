@@ -1,33 +1,59 @@
 /** @jsxImportSource #console */
-/** What makes the pages of a restore one flow: its three steps, and the form that each kind of source provides. */
-import { Button } from "../../components/button";
-import type { Html } from "../../html";
+/** What makes the pages of a restore one flow: its steps, each of which is a screen with one question. */
+import { Button, LinkButton } from "../../components/button";
+import { type Command, Commands } from "../../components/values";
+import type { Child, Html } from "../../html";
 
-const steps = { source: "Choose a source", preview: "Preview", confirm: "Confirm" } as const;
+const steps = ["Source", "Restore point", "Keys", "Preview", "Result"] as const;
 
-export function RestoreSteps({ current }: { readonly current: keyof typeof steps }): Html {
+export function Screen({
+  step,
+  commands = [],
+  children,
+}: {
+  readonly step: (typeof steps)[number];
+  readonly commands?: readonly Command[];
+  readonly children?: Child;
+}): Html {
   return (
-    <ol class="restore-steps" aria-label="Steps of a restore">
-      {Object.entries(steps).map(([step, text]) => (
-        <li aria-current={step === current ? "step" : undefined}>{text}</li>
-      ))}
-    </ol>
+    <div class="restore">
+      <ol class="restore-steps" aria-label="Steps of a restore">
+        {steps.map((text) => (
+          <li aria-current={text === step ? "step" : undefined}>
+            <span>{text}</span>
+          </li>
+        ))}
+      </ol>
+      {children}
+      <div class="section">
+        <Commands of={commands} />
+      </div>
+    </div>
   );
 }
 
+/** The buttons that end a screen's form. `back` is the URL of the previous step. */
+export function StepButtons({
+  back,
+  children = <Button kind="primary">Continue</Button>,
+}: {
+  readonly back: string;
+  readonly children?: Child;
+}): Html {
+  return (
+    <div class="actions">
+      {children}
+      <LinkButton href={back} kind="quiet">
+        Back
+      </LinkButton>
+    </div>
+  );
+}
+
+/** The form that asks for the restore point within one kind of source. */
 export interface SourceForm {
   readonly form: Html;
   /** The flags of `keelson restore` that select such a source. Undefined if there is none to select. */
   readonly command: string | undefined;
   readonly isInvalid?: boolean;
-}
-
-export function PreviewButton(): Html {
-  return (
-    <div class="actions">
-      <Button kind="primary" icon="git-compare">
-        Preview restore
-      </Button>
-    </div>
-  );
 }

@@ -1,12 +1,13 @@
 /** @jsxImportSource #console */
-/** The forms of the Restore page for a point in time and for a backup. */
+/** The forms that ask for a point in time and for a backup. */
 import type { Listing } from "../../../backup/destinations";
 import { bytesOf, written } from "../../../base/text/format";
 import { formatTime } from "../../../base/text/time";
 import type { RecentListing } from "../../../service/backups/recent-listings";
-import { Empty, NoticeBox, Section } from "../../components/boxes";
-import { Field, Form, QueryForm, Select, TextInput } from "../../components/form";
+import { Disclosure, Empty, NoticeBox } from "../../components/boxes";
+import { Field, Form, QueryForm, Select } from "../../components/form";
 import { Table } from "../../components/table";
+import { TextField } from "../../components/text-field";
 import { ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
@@ -23,11 +24,11 @@ import {
 import { IdentityField } from "../identity-field";
 import { base64Url, parameter } from "../keys/list-url";
 import { flagText } from "./commands";
-import { PreviewButton, type SourceForm } from "./flow";
+import { sourceHref } from "./common";
+import { type SourceForm, StepButtons } from "./flow";
 
 /** The values of a rejected form and its error, for showing it again. */
 export interface Rejected {
-  readonly form: "point" | "backup";
   readonly value: string;
   readonly series: string | undefined;
   readonly problem: string;
@@ -52,7 +53,7 @@ const rangeOf = (first: number | string, last: number | string): string =>
   first === last ? String(first) : `${first} to ${last}`;
 
 export async function archiveSource(
-  kind: Rejected["form"],
+  kind: "point" | "backup",
   asked: Pick<Sources, "request" | "prefix" | "from" | "rejected">,
 ): Promise<SourceForm> {
   const { request, from, rejected } = asked;
@@ -95,80 +96,80 @@ function PointForm(sources: Sources): Html {
   return (
     <>
       <Form request={request} action="/backups/open" id="point-form">
-        <Field
+        <TextField
           label="Restore to"
-          for="point"
+          name="point"
+          value={value ?? request.query.text("at")}
           problem={problem}
           help="A time such as 5 min ago or 15:40, a revision, or the name of a moment."
-        >
-          <TextInput
-            id="point"
-            name="point"
-            value={value ?? request.query.text("at")}
-            width={40}
-            mono
-            list="point-choices"
-            autocomplete="off"
-            invalid={problem !== undefined}
-            autofocus={problem !== undefined}
-            required
-          />
-          <datalist id="point-choices">
-            {[...moments, "5 min ago", "1 h ago", "1 d ago"].map((text) => (
-              <option value={text} />
-            ))}
-          </datalist>
-        </Field>
-        {!("prefix64" in parameter("prefix", prefix)) ? (
-          <Field label="Prefix" for="prefix" help="Leave empty for all keys.">
-            <TextInput id="prefix" name="prefix" value={Buffer.from(prefix).toString()} width={40} mono />
-          </Field>
-        ) : (
-          <input type="hidden" name="prefix64" value={base64Url(prefix)} />
-        )}
-        {destinations.length > 0 && (
-          <Field
-            label="Read from"
-            for="source"
-            problem={from === undefined ? undefined : errorOf(sources.listing)}
-            help="Restoring from retained history affects only keys. Restoring from a backup can also replace the whole store atomically, including leases."
-          >
-            <Select
-              id="source"
-              name="from"
-              value={from}
-              options={[
-                { value: "", text: "Retained history if possible" },
-                ...destinations.map((one) => ({ value: one, text: one })),
-              ]}
-            />
-          </Field>
-        )}
-        {series.length > 1 && (
-          <Field label="Series" for="series" help="Each cluster writes its own series of backups.">
-            <Select
-              id="series"
-              name="series"
-              value={rejected?.series}
-              options={[{ value: "", text: "Automatic" }, ...series.map((id) => ({ value: id, text: id }))]}
-            />
-          </Field>
-        )}
+          list="point-choices"
+          autofocus={problem !== undefined}
+          mono
+          required
+        />
+        <datalist id="point-choices">
+          {[...moments, "5 min ago", "1 h ago", "1 d ago"].map((text) => (
+            <option value={text} />
+          ))}
+        </datalist>
         {needsIdentity && (
-          <IdentityField
-            id="point-identity"
-            purpose="Required for an encrypted archive."
-            problem={identityProblem}
-          />
+          <IdentityField purpose="Required for an encrypted archive." problem={identityProblem} />
         )}
-        <PreviewButton />
+        <Disclosure summary="More options" open={prefix.length > 0 || (from ?? rejected) !== undefined}>
+          <div class="form">
+            {"prefix64" in parameter("prefix", prefix) ? (
+              <input type="hidden" name="prefix64" value={base64Url(prefix)} />
+            ) : (
+              <TextField
+                label="Prefix"
+                name="prefix"
+                value={Buffer.from(prefix).toString()}
+                help="Compare only these keys, which is faster in a large store."
+                mono
+              />
+            )}
+            {destinations.length > 0 && (
+              <Field
+                label="Read from"
+                for="source"
+                problem={from === undefined ? undefined : errorOf(sources.listing)}
+                help="Retained history has only keys. A backup can also restore the whole store, including leases."
+              >
+                <Select
+                  id="source"
+                  name="from"
+                  value={from}
+                  options={[
+                    { value: "", text: "Retained history if possible" },
+                    ...destinations.map((one) => ({ value: one, text: one })),
+                  ]}
+                />
+              </Field>
+            )}
+            {series.length > 1 && (
+              <Field label="Series" for="series" help="Each cluster writes its own series of backups.">
+                <Select
+                  id="series"
+                  name="series"
+                  value={rejected?.series}
+                  options={[
+                    { value: "", text: "Automatic" },
+                    ...series.map((id) => ({ value: id, text: id })),
+                  ]}
+                />
+              </Field>
+            )}
+          </div>
+        </Disclosure>
+        <StepButtons back={sourceHref(prefix)} />
       </Form>
-      <Section
-        title="Restorable time ranges"
-        lead={`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."} To use another destination, list it under Backup.`}
-      >
+      <Disclosure summary="Restorable time ranges" open={problem !== undefined} class="section">
+        <p class="lead muted">
+          {`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."} `}
+          To use another destination, <a href={sourceHref(prefix, "backup", from)}>list its backups</a>.
+        </p>
         <Coverage request={request} listing={listing} />
-      </Section>
+      </Disclosure>
     </>
   );
 }
@@ -221,26 +222,35 @@ function Coverage({
 function BackupForm(sources: Sources): Html {
   const { request, prefix, destination, listing } = sources;
   const found = listingOf(listing);
+  const hasChoice = found?.backups[0] !== undefined || sources.rejected !== undefined;
+  const destinationForm = (
+    <QueryForm action="/restore">
+      <input type="hidden" name="source" value="backup" />
+      {prefix.length > 0 && <input type="hidden" name="prefix64" value={base64Url(prefix)} />}
+      <DestinationField value={destination} listing={listing} />
+    </QueryForm>
+  );
   return (
     <>
-      <QueryForm action="/restore">
-        <input type="hidden" name="source" value="backup" />
-        {prefix.length > 0 && <input type="hidden" name="prefix64" value={base64Url(prefix)} />}
-        <DestinationField value={destination} listing={listing} />
-      </QueryForm>
+      {!hasChoice && destinationForm}
       {destination !== undefined && listing === undefined && (
         <NoticeBox tone="warn" title="The destination is slow to respond">
           <p>Select List to try again.</p>
         </NoticeBox>
       )}
       {found?.backups.length === 0 && <Empty title="No backups found" />}
-      {(found?.backups[0] !== undefined || sources.rejected?.form === "backup") && (
+      {hasChoice && (
         <Form request={request} action="/backups/open">
           <input type="hidden" name="from" value={destination} />
           <input type="hidden" name="prefix64" value={base64Url(prefix)} />
           <BackupFields {...sources} />
-          <PreviewButton />
+          <StepButtons back={sourceHref(prefix)} />
         </Form>
+      )}
+      {hasChoice && (
+        <Disclosure summary="Use another destination" class="section">
+          {destinationForm}
+        </Disclosure>
       )}
     </>
   );
@@ -265,15 +275,23 @@ function BackupFields(sources: Sources): Html {
   ];
   return (
     <>
-      <Field label="Backup" for="backup" problem={problem}>
+      <Field
+        label="Backup"
+        for="backup"
+        problem={problem}
+        help={
+          <>
+            In <code>{sources.destination}</code>.{" "}
+            <a href={sourceHref(sources.prefix, "point", sources.destination)}>
+              Choose a point in time instead
+            </a>
+          </>
+        }
+      >
         <Select id="backup" name="name" value={value} options={options} />
       </Field>
       {needsIdentity && (
-        <IdentityField
-          id="backup-identity"
-          purpose="Required for an encrypted backup."
-          problem={identityProblem}
-        />
+        <IdentityField purpose="Required for an encrypted backup." problem={identityProblem} />
       )}
     </>
   );

@@ -6,7 +6,7 @@ import { Problem } from "../../../api/http/problem";
 import { openPoint } from "../../../transport/http/restore-point";
 import type { Action, PostRequest } from "../../page";
 import { postedIdentities } from "../identity-field";
-import { chooseContent, opened } from "./choose";
+import { opened, pointContent } from "./choose";
 import { forRoot, postedPrefix } from "./common";
 import { latest, type Rejected } from "./from-backups";
 
@@ -33,12 +33,12 @@ export const openBackup: Action = {
       if (!(error instanceof StoreError || error instanceof Problem)) throw error;
       const fix = error instanceof Problem ? error.details.fix : undefined;
       const rejected: Rejected = {
-        form: name === undefined ? "point" : "backup",
         value: name ?? point,
         series,
         problem: [error.message, fix ?? []].flat().join(" "),
       };
-      return { kind: "page", content: await chooseContent(request, prefix, from, rejected) };
+      const source = name === undefined ? "point" : "backup";
+      return { kind: "page", content: await pointContent(request, source, prefix, from, rejected) };
     }
   },
 };

@@ -1,7 +1,8 @@
 /** @jsxImportSource #console */
-/** The progress of opening a snapshot, of copying from it, and of replacing the store with it. */
+/** The progress of loading a restore point, and the last step of a restore: its progress and result. */
 import type { JobView } from "../../../service/jobs";
 import type { Copied } from "../../../service/restore/copy-back";
+import type { Restored } from "../../../service/restore/restores";
 import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -9,36 +10,24 @@ import { Form } from "../../components/form";
 import { Live } from "../../components/live";
 import { Bytes, Meter } from "../../components/values";
 import type { Html } from "../../html";
-import type { Action, Outcome, Page, PageContent } from "../../page";
-import { address } from "../../query";
+import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { plural, spanOf, written } from "../../../base/text/format";
-import { parameter } from "../keys/list-url";
-import { forRoot, home, prefixOf, previewHref, previewOf, Source } from "./common";
+import { parameter, prefixOf } from "../keys/list-url";
+import { forRoot, previewHref, previewOf, sourceHref, sourceText } from "./common";
+import { Screen } from "./flow";
+import { PreviousState, undoable, UndoForm } from "./previous-state";
 
-const words: Readonly<
-  Record<string, { readonly title: string; readonly failed: string; readonly next: string }>
-> = {
+const words: Readonly<Record<string, { readonly title: string; readonly failed: string }>> = {
   "open snapshot": {
-    title: "Opening preview",
-    failed: "The preview could not be opened. Nothing was changed",
-    next: "Show preview",
+    title: "Loading the restore point",
+    failed: "The restore point could not be loaded. Nothing was changed",
   },
   "copy back": {
-    title: "Key restore",
+    title: "Restore of keys",
     failed: "The restore stopped. Some keys may have been written; run it again to restore the rest",
-    next: "Compare again",
   },
-  restore: { title: "Replacing the store", failed: "The restore failed", next: "Confirm or undo" },
+  restore: { title: "Restore of the whole store", failed: "The restore failed" },
 };
-
-/** The form on the Restore page from which each kind of preview is opened. */
-const sourceOf = {
-  history: "point",
-  undo: "point",
-  backup: "backup",
-  snapshot: "snapshot",
-  file: "file",
-} as const;
 
 export const progressPage: Page = {
   ...forRoot,
@@ -53,46 +42,31 @@ export const progressPage: Page = {
       throw new Problem("not-found", "Job not found on this member.", {
         fix: "Start again on the Restore tab.",
       });
-    const next =
-      job.kind === "restore" ? home.href : previewHref(preview, "", parameter("prefix", prefixOf(request)));
-    const isCopy = job.kind === "copy back";
+    const { kind } = preview.origin;
+    const back = sourceHref(
+      prefixOf(query),
+      kind === "history" ? "point" : kind === "undo" ? undefined : kind,
+    );
     return {
       title: said.title,
       body: (
-        <>
-          <p class="lead">
-            Source: <Source of={preview} />
-          </p>
+        <Screen step={job.id === preview.job ? "Restore point" : "Result"}>
+          <UndoForm request={request} />
           <Live id="job" as="div" still>
             <div class="job stack" data-state={job.state}>
-              {job.state === "running" && <Running job={job} nowMs={nowMs} />}
-              {job.state === "done" && (
-                <>
-                  {isCopy ? (
-                    <CopyResult of={job.result as Copied} />
-                  ) : (
-                    <NoticeBox tone="ok" title="Done" role="status" />
-                  )}
-                  <p data-next-page={!isCopy}>
-                    <LinkButton href={next} icon="arrow-right">
-                      {said.next}
-                    </LinkButton>
-                  </p>
-                </>
+              {(job.kind !== "restore" || job.state !== "done") && (
+                <p>{`From ${sourceText(request, preview)}.`}</p>
               )}
+              {job.state === "running" && <Running job={job} nowMs={nowMs} />}
+              {job.state === "done" && <Done request={request} job={job} />}
               {job.error !== undefined && (
                 <>
                   <NoticeBox tone="bad" title={said.failed} role="alert">
                     <p>{job.state === "canceled" ? "The job was canceled." : job.error}</p>
                   </NoticeBox>
-                  <p>
-                    <LinkButton
-                      href={address(home.href, { source: sourceOf[preview.origin.kind] })}
-                      icon="arrow-left"
-                    >
-                      Choose another source
-                    </LinkButton>
-                  </p>
+                  <LinkButton href={back} icon="arrow-left">
+                    Choose another restore point
+                  </LinkButton>
                 </>
               )}
             </div>
@@ -111,11 +85,46 @@ export const progressPage: Page = {
               </Form>
             </div>
           )}
-        </>
+        </Screen>
       ),
     };
   },
 };
+
+function Done({ request, job }: { readonly request: PageRequest; readonly job: JobView }): Html {
+  const preview = previewOf(request);
+  const isUndo = preview.origin.kind === "undo";
+  const keysHref = previewHref(preview, "", parameter("prefix", prefixOf(request.query)));
+  if (job.kind === "restore") {
+    const restore = undoable(request).find(({ id }) => id === (job.result as Restored).restore);
+    return (
+      <NoticeBox
+        tone="ok"
+        title={isUndo ? "The restore was undone" : "The whole store was restored"}
+        role="status"
+      >
+        {restore !== undefined && <PreviousState request={request} of={restore} />}
+      </NoticeBox>
+    );
+  }
+  if (job.kind === "copy back")
+    return (
+      <>
+        <CopyResult of={job.result as Copied} />
+        <LinkButton href={keysHref} icon="git-compare">
+          Compare again
+        </LinkButton>
+      </>
+    );
+  // An undo covers the whole store, so it skips the choice of keys.
+  return (
+    <p data-next-page>
+      <LinkButton href={isUndo ? previewHref(preview, "/replace") : keysHref} kind="primary">
+        Continue
+      </LinkButton>
+    </p>
+  );
+}
 
 function Running({ job, nowMs }: { readonly job: JobView; readonly nowMs: number }): Html {
   const share = job.done / Math.max(1, job.total);

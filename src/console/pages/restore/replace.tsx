@@ -1,19 +1,20 @@
 /** @jsxImportSource #console */
-/** Pages to replace the whole store with a snapshot, and to confirm the restore afterwards. */
+/** The preview of restoring the whole store, which is also that of an undo, and the action that replaces the store. */
+import { countOf } from "../../../base/text/format";
 import { countsQuery } from "../../../service/restore/previews";
+import { newerKeysText } from "../../../service/restore/wording";
 import { Problem } from "../../../api/http/problem";
-import { NoticeBox, Section } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
-import { Checkbox, Field, Form, TextInput } from "../../components/form";
-import { Commands, Mono, Time } from "../../components/values";
+import { Section } from "../../components/boxes";
+import { Button } from "../../components/button";
+import { Checkbox, Form } from "../../components/form";
+import { Table } from "../../components/table";
+import { TextField } from "../../components/text-field";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { curlJson } from "../curl-json";
-import { curl, keelson } from "../keys/commands";
-import { Holdings } from "./browse";
 import { restoreCommand } from "./commands";
-import { CountFacts, forRoot, home, previewHref, previewOf, Source, trailOf } from "./common";
-import { RestoreSteps } from "./flow";
+import { CountFacts, forRoot, home, previewHref, previewOf, sourceText } from "./common";
+import { Screen, StepButtons } from "./flow";
 
 const confirmation = "replace";
 
@@ -24,8 +25,17 @@ function replaceCommand(request: PageRequest, withUsers: boolean) {
   return restoreCommand(request, preview, `${users}--yes`);
 }
 
-const confirmCommand = (request: PageRequest, id: string) =>
-  keelson(request, `restore --confirm ${id} --yes`);
+const holdings = [
+  ["Keys", "keys"],
+  ["Leases", "leases"],
+  ["Users", "users"],
+  ["Roles", "roles"],
+  ["Authentication", "authEnabled"],
+] as const;
+
+function holdingText(value: number | boolean): string {
+  return typeof value === "number" ? countOf(value) : value ? "Enabled" : "Disabled";
+}
 
 function AccessList({ title, lines }: { readonly title: string; readonly lines: readonly string[] }): Html {
   if (lines.length === 0) return <></>;
@@ -53,16 +63,25 @@ async function replaceContent(
   const preview = previewOf(request);
   const facts = preview.facts!;
   const access = (await request.services.previews.access(preview.id))!;
+  const now = { ...request.services.restores.present(), keys: counts.same + counts.changed + counts.added };
+  const isUndo = preview.origin.kind === "undo";
+  const verb = isUndo ? "Undo the restore" : "Restore the whole store";
+  const commands = [
+    replaceCommand(request, withUsers),
+    curlJson(request.origin, "POST", `/previews/${preview.id}/restore`, { withUsers }),
+  ];
   return {
-    title: "Replace the whole store?",
-    trail: trailOf(preview),
+    title: `Preview: ${verb.toLowerCase()}`,
     status: problem === undefined ? 200 : 422,
     body: (
-      <div class="restore">
-        <RestoreSteps current="confirm" />
+      <Screen step="Preview" commands={commands}>
         <p class="lead">
-          All members replace their keys and leases with those from <Source of={preview} />, in one step. This
-          undoes the following changes:
+          {`All members replace their keys and leases in one step, with those from ${sourceText(request, preview)}. `}
+          The current state is retained, so you can undo this.
+        </p>
+        <p class="lead">
+          <strong>{newerKeysText(false)}</strong>{" "}
+          {isUndo && <a href={previewHref(preview)}>Restore only some keys instead</a>}
         </p>
         <CountFacts of={counts} />
         <Section title="Effects on clients">
@@ -76,57 +95,45 @@ async function replaceContent(
               read their keys again.
             </li>
             <li>
-              Restoring removes any lease that was granted after the snapshot was taken, along with its locks.
-              Leases in the snapshot become active again.
-            </li>
-            <li>
-              Restoring releases any lock that was acquired after the snapshot was taken, even if the holder
-              can still renew its lease. Restart clients that hold locks.
+              Leases and locks return to their state at the restore point. A newer lock is released even if
+              its holder can still renew its lease, so restart the clients that hold locks.
             </li>
             <li>Members, the backup schedule and protected prefixes are unchanged. Moments are deleted.</li>
           </ul>
-          <p>
-            The current state is retained, so you can undo the restore afterward, until you confirm its
-            result.
-          </p>
         </Section>
-        <div class="section">
-          <Holdings request={request} facts={facts} counts={counts} />
-        </div>
+        <Table
+          caption="The restore point compared with the current store"
+          class="narrow-table section"
+          rows={holdings}
+          columns={[
+            { head: "Item", names: true, cell: ([text]) => text },
+            {
+              head: "Restore point",
+              numeric: true,
+              priority: 1,
+              cell: ([, name]) => holdingText(facts[name]),
+            },
+            { head: "Current", numeric: true, priority: 1, cell: ([, name]) => holdingText(now[name]) },
+          ]}
+        />
         <AccessList title="Access that is granted again if you restore users" lines={access.granted} />
         <AccessList title="Access that ends if you restore users" lines={access.ended} />
         <Form request={request} action={`/restore/${preview.id}/replace`} class="decide">
           <Checkbox name="with-users" checked={withUsers}>
             {`Also restore users and roles, and the issuers for single sign-on. ${facts.authEnabled ? "To sign in, you will need a password that was valid when the snapshot was taken." : preview.keepsAuth ? "Authentication stays enabled." : "Authentication will be disabled."}`}
           </Checkbox>
-          <Field label={`Type "${confirmation}" to confirm`} for="confirmation" problem={problem}>
-            <TextInput
-              id="confirmation"
-              name="confirmation"
-              width={16}
-              autocomplete="off"
-              required
-              invalid={problem !== undefined}
-            />
-          </Field>
-          <div class="actions">
-            <Button kind="danger" icon="archive-restore">
-              Replace the store
-            </Button>
-            <LinkButton href={previewHref(preview)} kind="quiet">
-              Cancel
-            </LinkButton>
-          </div>
-        </Form>
-        <div class="section">
-          <Commands
-            of={[
-              replaceCommand(request, withUsers),
-              curlJson(request.origin, "POST", `/previews/${preview.id}/restore`, { withUsers }),
-            ]}
+          <TextField
+            label={`Type "${confirmation}" to confirm`}
+            name="confirmation"
+            problem={problem}
+            width={16}
+            required
           />
-        </div>
-      </div>
+          <StepButtons back={isUndo ? home.href : previewHref(preview)}>
+            <Button kind="danger">{verb}</Button>
+          </StepButtons>
+        </Form>
+      </Screen>
     ),
   };
 }
@@ -145,114 +152,15 @@ export const replaceStore: Action = {
     const preview = previewOf(request);
     const withUsers = form.text("with-users") !== undefined;
     if (form.text("confirmation")?.trim().toLowerCase() !== confirmation) {
-      return {
-        kind: "page",
-        content: await replaceContent(
-          request,
-          withUsers,
-          `Type "${confirmation}" to confirm. Nothing was changed.`,
-        ),
-      };
+      const problem = `Type "${confirmation}" to confirm. Nothing was changed.`;
+      return { kind: "page", content: await replaceContent(request, withUsers, problem) };
     }
     const job = services.previews.restore(preview.id, withUsers, call);
     return {
       kind: "done",
       to: previewHref(preview, "/progress", { job: job.id }),
-      notice: {
-        tone: "ok",
-        text: `Started replacing the store${withUsers ? " and its users" : ""} with ${preview.source}`,
-      },
+      summary: `Started replacing the store${withUsers ? " and its users" : ""} with ${sourceText(request, preview)}`,
       command: replaceCommand(request, withUsers).text,
-    };
-  },
-};
-
-/** Shows a notice for each unconfirmed restore. Members keep the old database until the restore is confirmed. */
-export function Unconfirmed({ request }: { readonly request: PageRequest }): Html {
-  const waiting = request.services.restores.list().filter(({ confirmed }) => !confirmed);
-  return (
-    <>
-      {waiting.map(({ id, source, done }) => (
-        <NoticeBox
-          tone="warn"
-          title={
-            <>
-              The store was replaced <Time atMs={done.atMs} nowMs={request.nowMs} />
-            </>
-          }
-        >
-          <p>
-            Source: <Mono text={source} charactersMax={60} />
-          </p>
-          <p>
-            {`The store continued at revision ${done.revision}. Members retain the previous state (revision ${done.revisionBefore}) until you confirm the restore.`}
-          </p>
-          <div class="actions">
-            <LinkButton href={`/ui/restores/${id}/confirm`} icon="check">
-              Confirm the restore
-            </LinkButton>
-            <Form request={request} action="/restore/open" class="bare">
-              <Button name="before" value={id} icon="rotate-ccw">
-                Preview undo
-              </Button>
-            </Form>
-          </div>
-        </NoticeBox>
-      ))}
-    </>
-  );
-}
-
-export const confirmPage: Page = {
-  ...forRoot,
-  path: "/restores/:id/confirm",
-  render(request): PageContent {
-    const found = request.services.restores
-      .list()
-      .find(({ id, confirmed }) => id === request.path["id"] && !confirmed);
-    if (found === undefined)
-      throw new Problem("not-found", "Unconfirmed restore not found.", {
-        fix: "The restore may already have been confirmed.",
-      });
-    const path = `/restores/${found.id}/confirm`;
-    return {
-      title: "Confirm the restore?",
-      body: (
-        <>
-          <p class="lead">{`All members delete the previous state (revision ${found.done.revisionBefore}). This cannot be undone.`}</p>
-          <Form request={request} action={path} class="decide">
-            <div class="actions">
-              <Button kind="danger" icon="trash-2">
-                Confirm and delete previous state
-              </Button>
-              <LinkButton href={home.href} kind="quiet">
-                Cancel
-              </LinkButton>
-            </div>
-          </Form>
-          <div class="section">
-            <Commands of={[confirmCommand(request, found.id), curl(request.origin, path, "-X POST")]} />
-          </div>
-        </>
-      ),
-    };
-  },
-};
-
-export const confirmRestore: Action = {
-  ...forRoot,
-  path: "/restores/:id/confirm",
-  async run(request): Promise<Outcome> {
-    const { services, path, call } = request;
-    const { id, done } = await services.restores.confirm(path["id"] ?? "", call);
-    return {
-      kind: "done",
-      to: home.href,
-      notice: {
-        tone: "ok",
-        text: `Restore confirmed. Members are deleting the previous state (revision ${done.revisionBefore})`,
-      },
-      command: confirmCommand(request, id).text,
     };
   },
 };
