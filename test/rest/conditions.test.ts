@@ -30,8 +30,12 @@ let recheck = async (): Promise<void> => {};
 
 const headersOf = (user?: string) =>
   user === undefined ? {} : { authorization: `Basic ${btoa(`${user}:${passwordOf(user)}`)}` };
-const get = async (member: number, path: string, user?: string) =>
-  (await fetch(members[member]!.url + path, { headers: headersOf(user) })).text();
+async function get(member: number, path: string, user?: string): Promise<string> {
+  const response = await fetch(members[member]!.url + path, { headers: headersOf(user) });
+  const text = await response.text();
+  if (response.status === 500) throw new Error(`${path}: ${text} ${JSON.stringify(members[member]!.log)}`);
+  return text;
+}
 const overviewOf = async (query = "", user?: string) =>
   JSON.parse(await get(0, `/api/v1/overview${query}`, user)) as OverviewJson;
 const stopAnswer = async (name: string) =>
@@ -43,7 +47,8 @@ beforeAll(async () => {
     () => planted,
     () => recheck(),
   );
-  await until("the cluster is healthy", async () => (await overviewOf()).verdict.kind === "healthy", 60_000);
+  // On a busy machine, the first requests can be refused.
+  await until("the cluster is healthy", async () => (await overviewOf()).verdict?.kind === "healthy", 60_000);
 });
 afterAll(() => Promise.all(members.map((member) => member.stop())));
 

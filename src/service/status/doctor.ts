@@ -96,7 +96,7 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
   const { conditions = measuredConditions(overview) } = overview;
   const members = answeringIn(overview);
   // They are derived again, because an older server does not list them, and no server knows `problems`.
-  const derived = availabilityConditions(overview, problems);
+  const derived = availabilityConditions(overview, { problems });
   // Releases have different settings, so these are compared only when the versions agree.
   const isOneRelease = derived.some(({ name, state }) => name === "versions" && state === "verified");
   const older = isOneRelease ? olderBuilds(members) : [];

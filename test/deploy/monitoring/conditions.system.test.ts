@@ -147,6 +147,7 @@ function scraped(view: ClusterView, tested: string): Member[] {
       ...alarms.map(({ type }) => [`keelson_read_only{reason="${type}"}`, 1]),
       ...(managed?.waiting ?? []).map(({ reason }) => [`keelson_managed_waiting{reason="${reason}"}`, 1]),
     ];
+    if (!derived.some(([name]) => name === tested)) return Object.fromEntries(entries);
     // All syncs are in one narrow bucket.
     const fsyncs = "etcd_disk_wal_fsync_duration_seconds_bucket";
     const seconds = status.fsyncP99Ms! / 1_000;

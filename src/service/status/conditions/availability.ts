@@ -28,8 +28,11 @@ const singleMember: Condition = {
   reason: "single-member",
 };
 
-/** `problems` is what is wrong with the endpoints that doctor was given. */
-export function availabilityConditions(report: ClusterReport, problems?: readonly string[]): Condition[] {
+/** Only doctor passes `doctor`. Its `problems` are those of the endpoints that the command was given. */
+export function availabilityConditions(
+  report: ClusterReport,
+  doctor?: { problems: readonly string[] | undefined },
+): Condition[] {
   const { verdict, alarms, members } = report;
   const [answering, deployment] = [answeringIn(report), deploymentIn(report)];
   const raised = alarms.map(({ type, member }) =>
@@ -43,8 +46,8 @@ export function availabilityConditions(report: ClusterReport, problems?: readonl
     verdict.slowness === undefined
       ? verified("speed", "No slow members.")
       : failed("speed", verdict.slowness.sentence, `${verdict.slowness.fix} ${conditionTable.speed.remedy}`),
-    ...ports(answering, problems),
-    versions(answering),
+    ...ports(answering, doctor?.problems),
+    versions(answering, doctor !== undefined),
   ];
 }
 
@@ -179,10 +182,12 @@ function ports(members: readonly Answering[], problems: readonly string[] | unde
   );
 }
 
-function versions(members: readonly Answering[]): Condition {
+/** Feature levels are mentioned only if they differ, or if `isDetailed`. */
+function versions(members: readonly Answering[], isDetailed: boolean): Condition {
+  const hasLevels = isDetailed || new Set(members.map(({ figures }) => figures.featureLevel)).size > 1;
   const groups = [
     ...Map.groupBy(members, ({ figures: { version, featureLevel } }) =>
-      featureLevel === undefined ? version : `${version} (feature level ${featureLevel})`,
+      featureLevel === undefined || !hasLevels ? version : `${version} (feature level ${featureLevel})`,
     ),
   ];
   const text = `${groups.map(([version, group]) => `${version} on ${names(group)}`).join("; ")}.`;
