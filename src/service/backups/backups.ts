@@ -31,6 +31,7 @@ import type { ServerOptions } from "../../config/server-options";
 import type { BackupSchedule } from "../../destination/options";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
+import { IdentityError } from "../restore/identities";
 import type { FileSource } from "../restore/previews";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
 import { originOf } from "./origin";
@@ -450,7 +451,7 @@ export class Backups {
     try {
       return await work(await this.#loadDestinations());
     } catch (error) {
-      if (error instanceof MissingIdentity) throw new StoreError(codes.invalid, error.problem);
+      if (error instanceof MissingIdentity) throw new IdentityError(error.problem);
       throw error instanceof BackupError ? new StoreError(codes[error.kind], error.message) : error;
     }
   }

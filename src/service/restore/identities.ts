@@ -5,11 +5,18 @@ import { type Identity, parseIdentities } from "../../base/crypto/age/keys";
 import { decrypt, iterate } from "../../base/crypto/age/stream";
 import { GrpcCode, StoreError } from "../../base/errors";
 
+/** The identity is invalid, or a backup requires another one. */
+export class IdentityError extends StoreError {
+  constructor(message: string) {
+    super(GrpcCode.invalidArgument, message);
+  }
+}
+
 export function identitiesOf(text: string | undefined): Identity[] {
   try {
     return text === undefined || text.trim() === "" ? [] : parseIdentities(text);
   } catch (error) {
-    throw error instanceof AgeError ? new StoreError(GrpcCode.invalidArgument, error.message) : error;
+    throw error instanceof AgeError ? new IdentityError(error.message) : error;
   }
 }
 

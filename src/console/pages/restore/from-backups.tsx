@@ -32,6 +32,7 @@ export interface Rejected {
   readonly value: string;
   readonly series: string | undefined;
   readonly problem: string;
+  readonly isAboutIdentity: boolean;
 }
 
 interface Sources {
@@ -74,8 +75,7 @@ export async function archiveSource(
 }
 
 function problemsOf({ rejected, listing }: Sources) {
-  const problem = rejected?.problem;
-  const isAboutIdentity = /\bidentit(?:y|ies)\b/.test(problem ?? "");
+  const { problem, isAboutIdentity = false } = rejected ?? {};
   const found = listingOf(listing);
   return {
     value: problem === undefined ? undefined : rejected?.value,

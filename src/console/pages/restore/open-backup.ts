@@ -1,6 +1,7 @@
 /** The action that opens a point in time or a backup as a preview. */
 import { toBinaryString } from "../../../base/bytes";
 import { StoreError } from "../../../base/errors";
+import { IdentityError } from "../../../service/restore/identities";
 import type { Preview } from "../../../service/restore/preview";
 import { Problem } from "../../../api/http/problem";
 import { openPoint } from "../../../transport/http/restore-point";
@@ -36,6 +37,7 @@ export const openBackup: Action = {
         value: name ?? point,
         series,
         problem: [error.message, fix ?? []].flat().join(" "),
+        isAboutIdentity: error instanceof IdentityError,
       };
       const source = name === undefined ? "point" : "backup";
       return { kind: "page", content: await pointContent(request, source, prefix, from, rejected) };
