@@ -95,6 +95,10 @@ function mutate(rng: SeededRng, bytes: Uint8Array): Buffer {
   return result;
 }
 
+/**
+ * A call without a status is a finding, so the client must not time it out: HashKV reads the whole store, two at a time,
+ * and on a busy machine the last in the queue waits for many seconds. The test detects a hang of the whole attack.
+ */
 function noteReply(
   findings: Findings,
   path: string,
@@ -258,7 +262,7 @@ export const attacks: readonly Attack[] = [
       const client = new GrpcClient(server.url);
       await inParallel(count * 20, 16, async () => {
         const { path, body } = material(rng);
-        const reply = await client.raw(path, frame(mutate(rng, body)), { timeoutMs: 10_000 });
+        const reply = await client.raw(path, frame(mutate(rng, body)));
         noteReply(findings, path, reply.frames, reply.status?.code);
       });
       client.close();
@@ -439,7 +443,7 @@ export const attacks: readonly Attack[] = [
           encoded(Maintenance.method.alarm, { action: 0, memberID: BigInt(rng.below(3)), alarm: small() }),
         ];
         const { path, body } = requests[rng.below(requests.length)] ?? { path: "/", body: new Uint8Array(0) };
-        const reply = await client.raw(path, frame(body), { timeoutMs: 10_000 });
+        const reply = await client.raw(path, frame(body));
         noteReply(findings, path, reply.frames, reply.status?.code);
       });
       client.close();
@@ -450,9 +454,7 @@ export const attacks: readonly Attack[] = [
     async run(server, _rng, _count, findings) {
       const client = new GrpcClient(server.url);
       for (const depth of [100, 127, 128, 500, 5_000, 100_000]) {
-        const reply = await client.raw(methodPath(KV.method.txn), frame(nestedTxn(depth)), {
-          timeoutMs: 10_000,
-        });
+        const reply = await client.raw(methodPath(KV.method.txn), frame(nestedTxn(depth)));
         noteReply(findings, `txn of depth ${depth}`, reply.frames, reply.status?.code);
         if (depth >= 500 && reply.status?.code === 0)
           findings.wrong.push(`a txn of depth ${depth} was carried out`);
