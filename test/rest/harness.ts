@@ -81,7 +81,8 @@ function startManaged(
 }
 
 /**
- * Waits until all members are connected to each other, have published their names, and are at the newest feature level.
+ * Waits until all members are connected to each other, have published their client URLs, and are at the newest feature
+ * level. A founder has its name from the start, but refuses requests until it has published.
  */
 export function untilFormed(harnesses: readonly RestHarness[]): Promise<void> {
   return until("the cluster has formed", () =>
@@ -90,7 +91,7 @@ export function untilFormed(harnesses: readonly RestHarness[]): Promise<void> {
         member.state.featureLevel === newestLevel &&
         member.state.cluster
           .members()
-          .every(({ ID, name }) => name !== "" && member.newestLevelOf(ID) !== undefined),
+          .every(({ ID, clientURLs }) => clientURLs.length > 0 && member.newestLevelOf(ID) !== undefined),
     ),
   );
 }
