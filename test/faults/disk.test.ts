@@ -295,6 +295,7 @@ test.skipIf(calibrating)(
           strace,
           "-f",
           "-qq",
+          "--seccomp-bpf",
           "-o",
           `${dataDir}.strace`,
           "-e",

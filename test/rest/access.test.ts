@@ -1,6 +1,7 @@
 /** Users, roles, the permission test and the audit log, through REST and through their commands. */
 import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import type { AuditPageJson } from "../../src/rest/operations/access/audit";
+import { keelsonCommand } from "../tools/server";
 import { at, RestHarness } from "./harness";
 
 let server: RestHarness;
@@ -27,7 +28,7 @@ async function ok(method: string, path: string, body?: unknown, user?: string): 
 }
 
 async function keelson(...words: string[]) {
-  const child = Bun.spawn([process.execPath, `${import.meta.dir}/../../src/main.ts`, ...words], {
+  const child = Bun.spawn([...keelsonCommand(), ...words], {
     env: { ETCDCTL_ENDPOINTS: server.url, ETCDCTL_USER: "root", ETCDCTL_PASSWORD: passwords["root"] },
     stderr: "pipe",
   });

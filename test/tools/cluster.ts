@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { ensureEtcd } from "./etcd";
 import { Etcdctl } from "./etcdctl";
 import { freePorts, keelsonCommand, scratchDir, Server, type ExitStatus, type ServerKind } from "./server";
-import { until } from "./until";
+import { pollPause, until } from "./until";
 
 export interface ClusterOptions {
   /** The number of members at the start. With 0, members can be added with {@link Cluster.newMember}. */
@@ -225,7 +225,7 @@ export class Cluster {
 
   /** Returns the leader, which it finds by the members' metrics. These are the same in etcd. */
   async leader(timeoutMs = 10_000): Promise<ClusterMember> {
-    const deadline = performance.now() + timeoutMs;
+    const startMs = performance.now();
     for (;;) {
       for (const member of this.running) {
         try {
@@ -235,8 +235,8 @@ export class Cluster {
           // The member is not up yet, or has stopped.
         }
       }
-      if (performance.now() > deadline) throw new Error(`no member leads within ${timeoutMs} ms`);
-      await Bun.sleep(30);
+      if (performance.now() - startMs > timeoutMs) throw new Error(`no member leads within ${timeoutMs} ms`);
+      await pollPause(startMs);
     }
   }
 

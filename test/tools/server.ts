@@ -11,6 +11,7 @@ import { killAtExit, signalChild } from "./children";
 import { ensureEtcd } from "./etcd";
 import { repositoryDir } from "./install";
 import { lanesMax } from "./scheduler";
+import { pollPause } from "./until";
 
 export type ServerKind = "etcd" | "keelson";
 
@@ -197,14 +198,16 @@ export class Server {
    * the log if it ends before or takes too long.
    */
   async ready(timeoutMs: number, when: "healthy" | "serving" = "healthy"): Promise<void> {
-    const deadline = performance.now() + timeoutMs;
+    const startMs = performance.now();
     for (;;) {
       if (this.#exited !== undefined) {
         throw new ServerEndedEarly(this.kind, this.#exited, this.log());
       }
       try {
         const page = when === "serving" ? "/livez" : "/health";
-        const answer = await fetch(this.url + page, { signal: AbortSignal.timeout(1_000) });
+        // The limit grows, because on a busy machine every answer may take more than a second.
+        const signal = AbortSignal.timeout(Math.ceil(1_000 + (performance.now() - startMs) / 2));
+        const answer = await fetch(this.url + page, { signal });
         // etcd 3.4 has no /livez.
         if (when === "serving" && (answer.ok || (this.kind === "etcd" && answer.status === 404))) return;
         const body = (await answer.json()) as { health?: string; reason?: string };
@@ -213,10 +216,10 @@ export class Server {
       } catch {
         // The server does not listen yet.
       }
-      if (performance.now() > deadline) {
+      if (performance.now() - startMs > timeoutMs) {
         throw new Error(`${this.kind} is not ready after ${timeoutMs} ms; its log:\n${tail(this.log())}`);
       }
-      await Bun.sleep(15);
+      await pollPause(startMs);
     }
   }
 }
