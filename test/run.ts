@@ -4,16 +4,18 @@
  * the failures.
  */
 import { availableParallelism } from "node:os";
+import { basename } from "node:path";
 import { parseArgs } from "node:util";
 import { buildExecutable } from "./tools/executable";
 import { addTally, emptyTally, type Tally } from "./tools/junit";
+import { testTimeoutMs } from "./tools/level";
 import { installSystemTools, quickPath, systemPlan } from "./tools/requirements";
 import { lanesMax, runInLanes } from "./tools/scheduler";
 import {
   exclusiveFiles,
   isPart,
-  longestFirst,
   partNames,
+  processesOf,
   startsWithAny,
   type Suite,
   suiteCommands,
@@ -54,21 +56,25 @@ async function runSystem(files: readonly string[]): Promise<Tally> {
   useExecutable();
   const total = emptyTally();
   const finished: { readonly cpuSeconds: number; readonly line: string }[] = [];
-  // A process for each file frees the disk after each file. Together they write about 20 GB.
-  const run = async (file: string, lane: number): Promise<void> => {
+  let finishedFiles = 0;
+  // Each process frees the disk when it ends. Together they write about 20 GB.
+  const run = async (group: readonly string[], lane: number): Promise<void> => {
     const startMs = performance.now();
+    const name = [group[0], ...group.slice(1).map((file) => basename(file))].join(" ");
     const env = { TEST_SUITE: "system", TEST_LEVEL: level, TEST_LANE: String(lane) };
-    const quiet = !exclusiveFiles.includes(file);
-    const tally = await runTestProcess({ name: file, files: [file], flags: [], env, quiet });
+    const flags = [`--timeout=${testTimeoutMs(level === "full")}`];
+    const quiet = !exclusiveFiles.includes(name);
+    const tally = await runTestProcess({ name, files: group, flags, env, quiet });
     const seconds = (performance.now() - startMs) / 1000;
-    const line = `${seconds.toFixed(0).padStart(4)} s ${tally.cpuSeconds.toFixed(0).padStart(4)} s CPU  ${file}`;
+    const line = `${seconds.toFixed(0).padStart(4)} s ${tally.cpuSeconds.toFixed(0).padStart(4)} s CPU  ${name}`;
     finished.push({ cpuSeconds: tally.cpuSeconds, line });
     addTally(total, tally);
-    const count = `${finished.length}/${files.length}`.padStart(7);
+    finishedFiles += group.length;
+    const count = `${finishedFiles}/${files.length}`.padStart(7);
     console.log(`${count} ${tally.failed === 0 ? "ok    " : "FAILED"} ${line} (${tally.passed} passed)`);
   };
-  await runInLanes(longestFirst(files.filter((file) => !exclusiveFiles.includes(file))), run);
-  for (const file of files) if (exclusiveFiles.includes(file)) await run(file, 0);
+  await runInLanes(processesOf(files.filter((file) => !exclusiveFiles.includes(file))), run);
+  for (const file of files) if (exclusiveFiles.includes(file)) await run([file], 0);
 
   console.log("\nThe files with the most CPU time:");
   for (const { line } of finished.toSorted((a, b) => b.cpuSeconds - a.cpuSeconds).slice(0, 10))

@@ -1,7 +1,7 @@
 /** The test commands and levels, and what stays out of the npm package. */
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { Glob } from "bun";
 import { fullOnlyPaths } from "./tools/full-only";
 import { repositoryDir, runToEnd } from "./tools/install";
@@ -13,6 +13,7 @@ import {
   isTestFile,
   partNames,
   partPaths,
+  processesOf,
   runtimePaths,
   slowPaths,
   suiteOf,
@@ -99,6 +100,16 @@ test("the lists of paths name system tests that exist", () => {
   const files = testFiles("full").filter((file) => suiteOf(file) !== "quick");
   const lists = [exclusiveFiles, fullOnlyPaths, runtimePaths, slowPaths, ...Object.values(partPaths)];
   expect(lists.flat().filter((path) => !files.some((file) => file.startsWith(path)))).toEqual([]);
+});
+
+test("each system test file runs once, slow ones first, and only those of rest/ share a process", () => {
+  const files = testFiles("full").filter((file) => suiteOf(file) !== "quick");
+  const processes = processesOf(files);
+  expect(processes.flat().toSorted()).toEqual(files);
+  expect(processes[0]![0]).toStartWith(slowPaths[0]!);
+  expect(processes).toContainEqual(["test/rest/document.test.ts"]);
+  const sharing = processes.filter((group) => group.length > 1).flat();
+  expect(new Set(sharing.map((file) => dirname(file)))).toEqual(new Set(["test/rest"]));
 });
 
 test.each(["robustness", "kubernetes"])("without Go, the part %s fails and names it", (part) => {

@@ -32,8 +32,9 @@ async function simulate(cores: number, idleCores: number) {
 }
 
 test.each([
-  { cores: 2, idleCores: 0.1, expected: 2 },
-  { cores: 2, idleCores: 1.5, expected: 4 },
+  { cores: 1, idleCores: 0, expected: 1 },
+  { cores: 2, idleCores: 0.1, expected: 3 },
+  { cores: 2, idleCores: 0.3, expected: 6 },
   { cores: 64, idleCores: 60, expected: 8 },
 ])("$cores cores, $idleCores idle: $expected jobs at once, each in its own lane", async (machine) => {
   expect(await simulate(machine.cores, machine.idleCores)).toBe(machine.expected);

@@ -16,14 +16,15 @@ const thisMachine: Machine = {
   cores: availableParallelism(),
   async measureIdleCores() {
     const [idleBeforeMs, startMs] = [idleMs(), performance.now()];
-    await Bun.sleep(1_000);
+    await Bun.sleep(400);
     return (idleMs() - idleBeforeMs) / (performance.now() - startMs);
   },
 };
 
 /**
- * Starts the jobs in order: one per core, and up to two per core while half a core is idle. The upper limit also
- * protects a container that sees the idle cores of its host. `run` must not reject.
+ * Starts the jobs in order: three per two cores, because a test file waits for more than a third of its time, and up to
+ * three per core while a quarter of a core is idle. The upper limit also protects a container that sees the idle cores
+ * of its host. `run` must not reject.
  */
 export async function runInLanes<Job>(
   jobs: readonly Job[],
@@ -31,14 +32,15 @@ export async function runInLanes<Job>(
   machine = thisMachine,
 ): Promise<void> {
   const running = new Map<number, Promise<unknown>>();
-  const cores = Math.min(machine.cores, lanesMax / 2);
+  const jobsMin = Math.floor(1.5 * Math.min(machine.cores, lanesMax / 2));
+  const jobsMax = Math.min(3 * machine.cores, lanesMax);
   for (const job of jobs) {
-    while (running.size >= cores) {
+    while (running.size >= jobsMin) {
       const idleCores = await Promise.race([
         machine.measureIdleCores(),
         Promise.race(running.values()).then(() => 0),
       ]);
-      if (idleCores >= 0.5 && running.size < 2 * cores) break;
+      if (idleCores >= 0.25 && running.size < jobsMax) break;
     }
     let lane = 0;
     while (running.has(lane)) lane++;

@@ -129,14 +129,36 @@ export const slowPaths: readonly string[] = [
   "test/differential/",
   "test/terminal/etcdctl",
   "test/fuzz/",
+  "test/rest/round-trip",
+  "test/rest/document",
   "test/console/",
   "test/compat/migration/",
+  "test/rest/",
   "test/faults/",
+  "test/compat/upgrade",
+  "test/compat/users",
+  "test/conformance/",
   "test/terminal/",
   "test/compat/",
+  "test/deploy/",
 ];
 
-export function longestFirst(files: readonly string[]): string[] {
-  const rank = (file: string): number => [...slowPaths, ""].findIndex((path) => file.startsWith(path));
-  return files.toSorted((a, b) => rank(a) - rank(b));
+/**
+ * These files mostly run members in their own process. Loading and JIT-compiling the sources costs more than many of
+ * their tests, so they share processes, unless `slowPaths` names them.
+ */
+const sharingFolder = "test/rest/";
+const filesPerProcessMax = 8;
+
+/** Divides system test files between processes, and returns these in the order in which they should start. */
+export function processesOf(files: readonly string[]): string[][] {
+  const pathOf = (file: string): string => slowPaths.find((path) => file.startsWith(path)) ?? "";
+  const byPath = Map.groupBy(files, pathOf);
+  return [...slowPaths, ""].flatMap((path) => {
+    const found = byPath.get(path) ?? [];
+    const size = path === sharingFolder ? filesPerProcessMax : 1;
+    return Array.from({ length: Math.ceil(found.length / size) }, (_, at) =>
+      found.slice(at * size, (at + 1) * size),
+    );
+  });
 }
