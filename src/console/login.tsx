@@ -5,7 +5,8 @@ import type { Problem } from "../api/http/problem";
 import { NoticeBox } from "./components/boxes";
 import { Button, LinkButton } from "./components/button";
 import { ClusterName } from "./components/cluster-name";
-import { Field, Form, TextInput } from "./components/form";
+import { Form } from "./components/form";
+import { TextField } from "./components/text-field";
 import type { Page, PageContent, PageRequest } from "./page";
 import { address } from "./query";
 import { plainText } from "./words";
@@ -67,24 +68,19 @@ export function loginPage(
         {issuers.length > 0 && <p class="muted sign-in-or">or with a password</p>}
         <input type="hidden" name="to" value={to} />
         {needsUser && (
-          <Field
+          <TextField
             label="User"
-            for="user"
+            name="user"
             help={request.hasAdminToken ? "Leave empty to sign in with the admin token." : undefined}
-          >
-            <TextInput
-              id="user"
-              name="user"
-              value={user}
-              width={36}
-              autocomplete="username"
-              autofocus={user === "" && issuers.length === 0}
-            />
-          </Field>
+            value={user}
+            width={36}
+            autocomplete="username"
+            autofocus={user === "" && issuers.length === 0}
+          />
         )}
-        <Field
+        <TextField
           label={needsUser ? "Password" : "Admin token"}
-          for="token"
+          name="token"
           help={
             needsUser ? undefined : (
               <>
@@ -93,18 +89,12 @@ export function loginPage(
             )
           }
           problem={problem?.message}
-        >
-          <TextInput
-            id="token"
-            name="token"
-            type="password"
-            width={36}
-            autocomplete="current-password"
-            required={!needsUser}
-            autofocus={!needsUser || user !== ""}
-            invalid={problem !== undefined}
-          />
-        </Field>
+          type="password"
+          width={36}
+          autocomplete="current-password"
+          required={!needsUser}
+          autofocus={!needsUser || user !== ""}
+        />
         <Button kind={issuers.length === 0 ? "primary" : "secondary"}>Sign in</Button>
       </Form>
     ),

@@ -91,6 +91,15 @@ export function LinkButton({
   );
 }
 
+/** Leaves a form without submitting it. */
+export function CancelButton({ href }: { readonly href: string }): Html {
+  return (
+    <LinkButton kind="quiet" href={href}>
+      Cancel
+    </LinkButton>
+  );
+}
+
 function classesOf(kind: ButtonKind, iconOnly: boolean, more?: string): string {
   return `button ${kind}${iconOnly ? " icon-only" : ""}${more === undefined ? "" : ` ${more}`}`;
 }

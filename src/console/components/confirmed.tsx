@@ -2,7 +2,7 @@
 /** The preview of a change: its effect, the form that confirms it, and the equivalent commands. */
 import type { Child, Html } from "../html";
 import type { PageRequest } from "../page";
-import { Button, LinkButton } from "./button";
+import { Button, CancelButton } from "./button";
 import { Form } from "./form";
 import { type Command, Commands } from "./values";
 
@@ -37,9 +37,7 @@ export function Confirmed({
           <Button kind={refused === true ? "secondary" : danger === true ? "danger" : "primary"}>
             {verb}
           </Button>
-          <LinkButton kind="quiet" href={back}>
-            Cancel
-          </LinkButton>
+          <CancelButton href={back} />
         </div>
       </Form>
       <Commands of={commands} />

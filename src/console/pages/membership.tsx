@@ -14,7 +14,8 @@ import { Problem } from "../../api/http/problem";
 import { NoticeBox, Panel, Section } from "../components/boxes";
 import { Button } from "../components/button";
 import { Confirmed } from "../components/confirmed";
-import { Field, QueryForm, TextInput } from "../components/form";
+import { QueryForm } from "../components/form";
+import { TextField } from "../components/text-field";
 import { QuorumChange } from "../components/quorum";
 import { type Command, shellQuoted } from "../components/values";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../page";
@@ -151,55 +152,36 @@ async function addContent(request: PageRequest): Promise<PageContent> {
       <>
         <div class="narrow-page">
           <QueryForm action="/members/add">
-            <Field
+            <TextField
               label="Peer URL"
-              for="url"
+              name="url"
               problem={wrong}
               help="The URL that other members connect to. Separate multiple URLs with commas."
-            >
-              <TextInput
-                id="url"
-                name="url"
-                mono
-                width={36}
-                value={text}
-                placeholder="http://db-4:2380"
-                required
-                invalid={wrong !== undefined}
-              />
-            </Field>
-            <Field
+              mono
+              width={36}
+              value={text}
+              placeholder="http://db-4:2380"
+              required
+              autocomplete="on"
+            />
+            <TextField
               label="Name"
-              for="name"
+              name="name"
               problem={settingProblems.name}
               help={`Used in the start command. Default: ${newMemberSettings(view, []).name}.`}
-            >
-              <TextInput
-                id="name"
-                name="name"
-                mono
-                width={16}
-                value={name}
-                autocomplete="off"
-                invalid={settingProblems.name !== undefined}
-              />
-            </Field>
-            <Field
+              mono
+              width={16}
+              value={name}
+            />
+            <TextField
               label="Client URL"
-              for="client"
+              name="client"
               problem={settingProblems.clientUrl}
               help="The URL that clients connect to. Default: port 2379 on the host of the peer URL."
-            >
-              <TextInput
-                id="client"
-                name="client"
-                mono
-                width={36}
-                value={clientUrl}
-                autocomplete="off"
-                invalid={settingProblems.clientUrl !== undefined}
-              />
-            </Field>
+              mono
+              width={36}
+              value={clientUrl}
+            />
             <fieldset class="choices">
               <legend>Add as</legend>
               <label class="checkbox">
@@ -420,17 +402,14 @@ async function removeContent(request: PageRequest, problem?: string): Promise<Pa
           </>
         }
       >
-        <Field label={`Type ${name} to confirm`} for="confirm" problem={problem}>
-          <TextInput
-            id="confirm"
-            name="confirm"
-            mono
-            width={20}
-            required
-            autocomplete="off"
-            invalid={problem !== undefined}
-          />
-        </Field>
+        <TextField
+          label={`Type ${name} to confirm`}
+          name="confirm"
+          problem={problem}
+          mono
+          width={20}
+          required
+        />
       </Confirmed>
     ),
   };

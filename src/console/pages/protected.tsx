@@ -6,8 +6,9 @@ import { wildcardWarning } from "../../base/text/wildcard";
 import { confirmationOf } from "../../service/safeguards/protection";
 import { Empty, Section } from "../components/boxes";
 import { Button } from "../components/button";
-import { Field, Form, TextInput } from "../components/form";
+import { Form } from "../components/form";
 import { Table } from "../components/table";
+import { TextField } from "../components/text-field";
 import { Bytes, type Command, Commands, Mono } from "../components/values";
 import type { Action, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
@@ -89,23 +90,18 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
         </div>
         <Section title="Protect a prefix">
           <Form request={request} action="/protected/add" inPlace>
-            <Field
+            <TextField
               label="Prefix"
-              for="prefix"
+              name="prefix"
               problem={problem}
               help="Applications that delete ranges in this prefix will get an error."
-            >
-              <TextInput
-                id="prefix"
-                name="prefix"
-                value={typed}
-                mono
-                width={36}
-                placeholder="/registry/"
-                required
-                invalid={problem !== undefined}
-              />
-            </Field>
+              value={typed}
+              mono
+              width={36}
+              placeholder="/registry/"
+              required
+              autocomplete="on"
+            />
             <Button kind="primary" icon="shield-check">
               Protect prefix
             </Button>

@@ -3,7 +3,7 @@
 import { countOf } from "../../../base/text/format";
 import { faultOfNewName, faultOfNewPassword } from "../../../service/auth/credential-rules";
 import { Disclosure } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
+import { Button, CancelButton } from "../../components/button";
 import { Form, QueryForm } from "../../components/form";
 import { TextField } from "../../components/text-field";
 import { type Command, Commands } from "../../components/values";
@@ -190,9 +190,7 @@ export function Confirmation(properties: {
         {children}
         <div class="actions">
           <Button kind="danger">{verb}</Button>
-          <LinkButton kind="quiet" href={back}>
-            Cancel
-          </LinkButton>
+          <CancelButton href={back} />
         </div>
       </Form>
       <Commands of={asCommands(command)} />

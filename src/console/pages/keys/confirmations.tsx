@@ -4,7 +4,7 @@
  * For a large deletion, the user must also type the key count.
  */
 import { fromBinaryString } from "../../../base/bytes";
-import { Field, TextInput } from "../../components/form";
+import { TextField } from "../../components/text-field";
 import type { Form } from "../../form";
 import type { Html } from "../../html";
 import type { PageRequest, PostRequest } from "../../page";
@@ -40,23 +40,15 @@ export function ProtectedFields({
     const typed = "form" in request ? request.form.text(name) : undefined;
     const isWrong = typed !== undefined && typed.trim() !== wordOf(prefix);
     return (
-      <Field
+      <TextField
         label={`${wordOf(prefix)} is protected`}
-        for={name}
+        name={name}
         help={`Type ${wordOf(prefix)} to confirm the deletion.`}
         problem={isWrong ? "The prefix does not match. Nothing was deleted." : undefined}
-      >
-        <TextInput
-          id={name}
-          name={name}
-          value={typed}
-          mono
-          width={32}
-          required
-          autocomplete="off"
-          invalid={isWrong}
-        />
-      </Field>
+        value={typed}
+        mono
+        required
+      />
     );
   });
   return <>{fields}</>;
@@ -80,21 +72,14 @@ export function CountField({
   const typed = "form" in request ? request.form.text("typed") : undefined;
   const isWrong = "form" in request && typed !== undefined && !isCountTyped(request.form, count);
   return (
-    <Field
+    <TextField
       label={`Type ${count} to confirm`}
-      for="typed"
+      name="typed"
       help="The number of keys that will be deleted."
       problem={isWrong ? `The number does not match ${count}. Nothing was deleted.` : undefined}
-    >
-      <TextInput
-        id="typed"
-        name="typed"
-        value={typed}
-        width={12}
-        required
-        autocomplete="off"
-        invalid={isWrong}
-      />
-    </Field>
+      value={typed}
+      width={12}
+      required
+    />
   );
 }

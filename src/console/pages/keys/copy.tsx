@@ -7,7 +7,8 @@ import { countSelected, type Selection } from "../../../bulk/selection";
 import { Problem } from "../../../api/http/problem";
 import { Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
-import { Checkbox, Field, Form, TextInput } from "../../components/form";
+import { Checkbox, Form } from "../../components/form";
+import { TextField } from "../../components/text-field";
 import { Bytes, type Command, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { Query } from "../../query";
@@ -75,27 +76,22 @@ async function formContent(
           <Form request={request} action={`${pathOf(verb)}/preview`} class="narrow selection compares">
             <input type="hidden" name="selection" value={selectionQuery(selection)} />
             <p>{`Source: ${selectionText(selection)}`}</p>
-            <Field
+            <TextField
               label={label}
-              for="to"
+              name="to"
               problem={problem}
               help={
                 verb === "Copy"
                   ? "Only values are copied, not leases or history."
                   : "Values and leases are moved. History remains under the old names."
               }
-            >
-              <TextInput
-                id="to"
-                name="to"
-                mono
-                width={48}
-                value={form?.text("to") ?? `${verb === "Copy" ? "copy-of-" : ""}${fieldText(prefix) ?? ""}`}
-                required
-                autofocus
-                invalid={problem !== undefined}
-              />
-            </Field>
+              mono
+              width={48}
+              value={form?.text("to") ?? `${verb === "Copy" ? "copy-of-" : ""}${fieldText(prefix) ?? ""}`}
+              required
+              autofocus
+              autocomplete="on"
+            />
             <Checkbox name="overwrite" checked={form?.text("overwrite") !== undefined}>
               Overwrite existing keys
             </Checkbox>

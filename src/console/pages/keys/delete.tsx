@@ -7,7 +7,7 @@ import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/byte
 import { Problem } from "../../../api/http/problem";
 
 import { Empty, NoticeBox } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
+import { Button, CancelButton, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
 import { Amount, Bytes, type Command, Commands } from "../../components/values";
 import type { Html } from "../../html";
@@ -254,9 +254,7 @@ function Confirm({ request, plan }: { readonly request: PageRequest; readonly pl
         >
           {`Delete ${plural(count, "key")}`}
         </Button>
-        <LinkButton href={backHref(targets)} kind="quiet">
-          Cancel
-        </LinkButton>
+        <CancelButton href={backHref(targets)} />
       </div>
     </Form>
   );

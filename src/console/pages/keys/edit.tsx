@@ -8,9 +8,10 @@ import { hex16 } from "../../../base/ids";
 import { Problem } from "../../../api/http/problem";
 import { base64UrlDecode } from "../../../api/http/raw-target";
 import { Disclosure, NoticeBox } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
+import { Button, CancelButton, LinkButton } from "../../components/button";
 import { DiffView } from "../../components/content";
-import { Checkbox, Field, Form, TextArea, TextInput } from "../../components/form";
+import { Checkbox, Field, Form, TextArea } from "../../components/form";
+import { TextField } from "../../components/text-field";
 import { Bytes, Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
@@ -134,9 +135,7 @@ function editContent(
             <div class="actions">
               <Button kind="primary">Review change</Button>
               <kbd class="needs-script wide-only">Ctrl Enter</kbd>
-              <LinkButton href={keyHref(key)} kind="quiet">
-                Cancel
-              </LinkButton>
+              <CancelButton href={keyHref(key)} />
             </div>
           </Form>
         ) : (
@@ -246,23 +245,18 @@ function newContent(
         <Form request={request} action="/key/preview" class="editor">
           <input type="hidden" name="new" value="1" />
           <input type="hidden" name="line-ends" value="lf" />
-          <Field
+          <TextField
             label="Key"
-            for="key"
+            name="key"
             help="The full key, including its prefix. Slashes separate levels."
             problem={wrong?.problem}
-          >
-            <TextInput
-              id="key"
-              name="key"
-              mono
-              width={60}
-              value={wrong?.key ?? start ?? ""}
-              required
-              autofocus
-              invalid={wrong !== undefined}
-            />
-          </Field>
+            mono
+            width={60}
+            value={wrong?.key ?? start ?? ""}
+            required
+            autofocus
+            autocomplete="on"
+          />
           <Field label="Value" for="value" help="Saved exactly as entered, with LF line endings.">
             <Numbered>
               <TextArea id="value" name="value" value={wrong?.value ?? ""} rows={8} />

@@ -7,7 +7,7 @@ import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 
 import { Problem } from "../../../api/http/problem";
 import { Empty, NoticeBox } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
+import { Button, CancelButton, LinkButton } from "../../components/button";
 
 import { Form, QueryForm } from "../../components/form";
 import { type Column, Table } from "../../components/table";
@@ -382,9 +382,7 @@ export const restoreKey: Page = {
               <input type="hidden" name="keep-lease" value="on" />
               <div class="actions">
                 <Button kind="primary">Restore this value</Button>
-                <LinkButton href={keyHref(key, "/history")} kind="quiet">
-                  Cancel
-                </LinkButton>
+                <CancelButton href={keyHref(key, "/history")} />
               </div>
             </Form>
           )}

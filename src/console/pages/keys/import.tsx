@@ -14,7 +14,8 @@ import { type ImportOptions, type ImportPlan, planImport } from "../../../bulk/i
 import { Problem } from "../../../api/http/problem";
 import { plainLine } from "../../../values/visible";
 import { Button } from "../../components/button";
-import { Checkbox, Field, Form, Select, TextInput } from "../../components/form";
+import { Checkbox, Field, Form, Select } from "../../components/form";
+import { TextField } from "../../components/text-field";
 import { type Command, Commands, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { StaleNotice } from "./banners";
@@ -81,19 +82,14 @@ function importContent(
               aria-describedby={problem === undefined ? "file-help" : "file-problem"}
             />
           </Field>
-          <Field
+          <TextField
             label="Key prefix"
-            for="prefix"
+            name="prefix"
             help="Optional. Prepended to every key, for example config/prod/"
-          >
-            <TextInput
-              id="prefix"
-              name="prefix"
-              mono
-              width={32}
-              value={Buffer.from(options.prefix).toString()}
-            />
-          </Field>
+            mono
+            value={Buffer.from(options.prefix).toString()}
+            autocomplete="on"
+          />
           <Field label="Format" for="format">
             <Select id="format" name="format" value={options.format} options={formatOptions} />
           </Field>

@@ -9,10 +9,11 @@ import { keyBounds } from "../../../service/browse/key-scanner";
 import { leaseSorts, type ListedLease } from "../../../service/browse/lease-browser";
 import { Problem } from "../../../api/http/problem";
 import { Empty, NoticeBox, Section } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
-import { Field, Form, QueryForm, Select, TextInput } from "../../components/form";
+import { Button, CancelButton, LinkButton } from "../../components/button";
+import { Field, Form, QueryForm, Select } from "../../components/form";
 import { Live } from "../../components/live";
 import { Table } from "../../components/table";
+import { TextField } from "../../components/text-field";
 import { Commands, Fact, Facts, Meter } from "../../components/values";
 import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
@@ -93,9 +94,14 @@ const list = leasePage("/leases", "leases", async (request, { leases, staleNotic
     body: (
       <>
         <QueryForm action="/leases" class="inline filter key-filter" role="search">
-          <Field label="Key or lease ID" for="find">
-            <TextInput id="find" name="find" type="search" mono width={32} value={fieldText(find)} />
-          </Field>
+          <TextField
+            label="Key or lease ID"
+            name="find"
+            type="search"
+            mono
+            value={fieldText(find)}
+            autocomplete="on"
+          />
           <Field label="Sort by" for="sort">
             <Select id="sort" name="sort" value={sort} options={sortOptions} />
           </Field>
@@ -306,9 +312,7 @@ async function revokeContent(request: PageRequest, hasGrown = false): Promise<Pa
               <Button kind="danger" reason={fresh ? undefined : "This member cannot reach a leader."}>
                 Revoke lease
               </Button>
-              <LinkButton href={leaseHref(id)} kind="quiet">
-                Cancel
-              </LinkButton>
+              <CancelButton href={leaseHref(id)} />
             </div>
           </Form>
           <div class="section">
@@ -350,22 +354,17 @@ function grantContent(request: PageRequest, ttl = "600", problem?: string): Page
     body: (
       <>
         <Form request={request} action="/leases/new" inPlace class="narrow">
-          <Field
+          <TextField
             label="TTL"
-            for="ttl"
+            name="ttl"
             problem={problem}
             help="For example 600, 10m or 7d. The console does not renew the lease. To attach a key, use a put in a transaction."
-          >
-            <TextInput
-              id="ttl"
-              name="ttl"
-              value={ttl}
-              width={12}
-              required
-              autofocus
-              invalid={problem !== undefined}
-            />
-          </Field>
+            value={ttl}
+            width={12}
+            required
+            autofocus
+            autocomplete="on"
+          />
           <Button kind="primary">Grant lease</Button>
         </Form>
         <div class="section">

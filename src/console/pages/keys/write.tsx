@@ -8,7 +8,7 @@ import { hex16 } from "../../../base/ids";
 import { breachText } from "../../../base/domain/quota";
 import { byteField } from "../../../api/http/byte-fields";
 import { NoticeBox } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
+import { Button, CancelButton, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
 import { ChangeTag } from "./difference";
 import { Amount, Bytes, Commands, Fact, Facts } from "../../components/values";
@@ -178,9 +178,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
                 >
                   {button}
                 </Button>
-                <LinkButton href="/ui/keys" kind="quiet">
-                  Cancel
-                </LinkButton>
+                <CancelButton href="/ui/keys" />
               </div>
             </Form>
             <div class="section">

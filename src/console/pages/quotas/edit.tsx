@@ -12,7 +12,8 @@ import {
 } from "../../../service/quotas/quota-input";
 import { Section } from "../../components/boxes";
 import { Button } from "../../components/button";
-import { Checkbox, Field, Form, Select, TextInput } from "../../components/form";
+import { Checkbox, Field, Form, Select } from "../../components/form";
+import { TextField } from "../../components/text-field";
 import { commandAction, FormCommand } from "../../components/form-command";
 import { type Command, shellQuoted } from "../../components/values";
 import type { Html } from "../../html";
@@ -149,36 +150,31 @@ function content(request: PageRequest, draft: Draft, error?: BadQuota): PageCont
                   ]}
                 />
               </Field>
-              <Field
+              <TextField
                 label="Prefix or user"
-                for="name"
+                name="name"
                 problem={targetProblem}
                 help="If a quota already exists, limits that you leave empty are not changed."
-              >
-                <TextInput
-                  id="name"
-                  name="name"
-                  value={Buffer.from(bytesOf(target)).toString()}
-                  mono
-                  width={28}
-                  placeholder="/registry/events/"
-                  required
-                  invalid={targetProblem !== undefined}
-                />
-              </Field>
+                value={Buffer.from(bytesOf(target)).toString()}
+                mono
+                width={28}
+                placeholder="/registry/events/"
+                required
+                autocomplete="on"
+              />
             </div>
           )}
           <div class="quota-fields">
             {shown.map(([field, label, help]) => (
-              <Field label={label} for={field} help={help} problem={problemOf(field, label)}>
-                <TextInput
-                  id={field}
-                  name={field}
-                  value={texts[field]}
-                  width={12}
-                  invalid={error?.field === field}
-                />
-              </Field>
+              <TextField
+                label={label}
+                name={field}
+                help={help}
+                problem={problemOf(field, label)}
+                value={texts[field]}
+                width={12}
+                autocomplete="on"
+              />
             ))}
           </div>
           <Checkbox name="warnOnly" checked={Boolean(texts.warnOnly)}>

@@ -2,7 +2,8 @@
 /** The page with all quotas that the reader may see. */
 import { toBinaryString } from "../../../base/bytes";
 import { Button, LinkButton } from "../../components/button";
-import { Field, QueryForm, TextInput } from "../../components/form";
+import { QueryForm } from "../../components/form";
+import { TextField } from "../../components/text-field";
 import { Live } from "../../components/live";
 import { Commands } from "../../components/values";
 import type { Page } from "../../page";
@@ -34,9 +35,15 @@ export const quotasPage: Page = {
       body: (
         <>
           <QueryForm action="/space/quotas" class="inline quota-filter" role="search">
-            <Field label="Prefix or user contains" for="filter">
-              <TextInput id="filter" name="filter" type="search" value={filter} mono width={18} />
-            </Field>
+            <TextField
+              label="Prefix or user contains"
+              name="filter"
+              type="search"
+              value={filter}
+              mono
+              width={18}
+              autocomplete="on"
+            />
             <Button>Filter quotas</Button>
           </QueryForm>
           <Live id="quotas" as="div" still>

@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { CompactionRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
-import { Button, LinkButton } from "../../components/button";
+import { Button, CancelButton } from "../../components/button";
 import { Field, Form, TextInput } from "../../components/form";
 import { Live } from "../../components/live";
 import { State } from "../../components/state";
@@ -209,9 +209,7 @@ async function consequences(request: PageRequest, revision: number): Promise<Htm
           name="revision"
           value={String(revision)}
         >{`Compact at revision ${revision}`}</Button>
-        <LinkButton href="/ui/space" kind="quiet">
-          Cancel
-        </LinkButton>
+        <CancelButton href="/ui/space" />
       </div>
 
       <Commands of={[keelson(request, "space compact --yes", String(revision))]} />
@@ -281,9 +279,7 @@ const defragmentPreview: Page = {
           <Form request={request} action="/space/defragment">
             <div class="actions">
               <Button kind="primary">Defragment</Button>
-              <LinkButton href="/ui/space" kind="quiet">
-                Cancel
-              </LinkButton>
+              <CancelButton href="/ui/space" />
             </div>
           </Form>
           <Commands
