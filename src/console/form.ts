@@ -45,7 +45,7 @@ export class Form {
 
   /** All fields with this name, for example the ticked check boxes. */
   all(name: string): readonly string[] {
-    return (this.#fields.get(name) ?? []).map((bytes) => utf8.decode(bytes));
+    return this.allBytes(name).map((bytes) => utf8.decode(bytes));
   }
 
   allBytes(name: string): readonly Uint8Array[] {

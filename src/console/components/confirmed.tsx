@@ -19,7 +19,7 @@ export function Confirmed({
 }: {
   readonly request: PageRequest;
   readonly action: string;
-  readonly effect: Child;
+  readonly effect?: Child;
   readonly danger?: boolean;
   /** Whether the leader would refuse the change. The button is still there, but it is not highlighted. */
   readonly refused?: boolean;

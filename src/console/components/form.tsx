@@ -156,7 +156,6 @@ export function TextArea({
   value,
   rows = 6,
   invalid,
-  readonly,
   autofocus,
 }: {
   readonly id: string;
@@ -164,7 +163,6 @@ export function TextArea({
   readonly value: string;
   readonly rows?: number;
   readonly invalid?: boolean;
-  readonly readonly?: boolean;
   readonly autofocus?: boolean;
 }): Html {
   return (
@@ -175,7 +173,6 @@ export function TextArea({
       class="input mono"
       spellcheck="false"
       wrap="off"
-      readonly={readonly}
       autofocus={autofocus}
       aria-invalid={invalid === true ? "true" : undefined}
       aria-describedby={invalid === true ? `${id}-problem` : `${id}-help`}

@@ -126,15 +126,7 @@ export function Mono({
 /**
  * The bytes of a key or value, with invisible characters made visible. Long ones are shortened in the middle.
  */
-export function Bytes({
-  of,
-  bytesMax = 120,
-  lines,
-}: {
-  readonly of: Uint8Array;
-  readonly bytesMax?: number;
-  readonly lines?: boolean;
-}): Html {
+export function Bytes({ of, bytesMax = 120 }: { readonly of: Uint8Array; readonly bytesMax?: number }): Html {
   if (of.length === 0) return <span class="unknown">empty</span>;
   const half = Math.ceil(bytesMax / 2);
   const parts =
@@ -143,7 +135,7 @@ export function Bytes({
     <bdi class="bytes">
       {parts.map((part, at) => [
         at === 1 && <span class="cut">…</span>,
-        piecesOf(part, lines).map(({ text, named }) => (named ? <span class="named">{text}</span> : text)),
+        piecesOf(part).map(({ text, named }) => (named ? <span class="named">{text}</span> : text)),
       ])}
     </bdi>
   );

@@ -3,12 +3,13 @@
 import { countOf } from "../../../base/text/format";
 import { faultOfNewName, faultOfNewPassword } from "../../../service/auth/credential-rules";
 import { Disclosure } from "../../components/boxes";
-import { Button, CancelButton } from "../../components/button";
-import { Form, QueryForm } from "../../components/form";
+import { Button } from "../../components/button";
+import { QueryForm } from "../../components/form";
 import { TextField } from "../../components/text-field";
 import { type Command, Commands } from "../../components/values";
+import { Confirmed } from "../../components/confirmed";
 import type { Form as PostedForm } from "../../form";
-import type { Child, Html } from "../../html";
+import type { Html } from "../../html";
 import type { Notice } from "../../notices";
 import type { Outcome, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
@@ -174,30 +175,6 @@ export function Hidden({ fields }: { readonly fields: Readonly<Record<string, st
   );
 }
 
-/** The confirmation form for a deletion or revocation. */
-export function Confirmation(properties: {
-  readonly request: PageRequest;
-  readonly action: string;
-  readonly verb: string;
-  readonly back: string;
-  readonly command: string | undefined;
-  readonly children?: Child;
-}): Html {
-  const { request, action, verb, back, command, children } = properties;
-  return (
-    <div class="stack narrow-page">
-      <Form request={request} action={action}>
-        {children}
-        <div class="actions">
-          <Button kind="danger">{verb}</Button>
-          <CancelButton href={back} />
-        </div>
-      </Form>
-      <Commands of={asCommands(command)} />
-    </div>
-  );
-}
-
 /** The page that asks before a user or a role is deleted. */
 export function deletionContent(
   request: PageRequest,
@@ -210,16 +187,17 @@ export function deletionContent(
     title: verb,
     trail: trails[kind],
     body: (
-      <Confirmation
+      <Confirmed
         request={request}
         action={`/${kind}/delete`}
         verb={verb}
         back={address(`/ui/${kind}`, { name })}
-        command={ctl(request, `${kind} delete`, name)}
+        danger
+        commands={asCommands(ctl(request, `${kind} delete`, name))}
       >
         <Hidden fields={{ name }} />
         {effect}
-      </Confirmation>
+      </Confirmed>
     ),
   };
 }

@@ -3,10 +3,11 @@
 import type { RemainingAccess } from "../../../service/auth/revocation";
 import { LinkButton } from "../../components/button";
 import { State } from "../../components/state";
+import { Confirmed } from "../../components/confirmed";
 import type { Html } from "../../html";
 import type { Action, Page } from "../../page";
 import { plainText } from "../../words";
-import { Confirmation, ctl, done, Hidden, userHref } from "./parts";
+import { asCommands, ctl, done, Hidden, userHref } from "./parts";
 import { trail, userOf } from "./users";
 
 const route = { section: "users", permission: "root", path: "/user/revoke-credentials" } as const;
@@ -34,12 +35,13 @@ export const revocationPage: Page = {
       title: `Revoke credentials of ${plainText(name)}`,
       trail,
       body: (
-        <Confirmation
+        <Confirmed
           request={request}
           action={route.path}
           verb="Revoke credentials"
           back={userHref(name)}
-          command={ctl(request, "user revoke-credentials", name)}
+          danger
+          commands={asCommands(ctl(request, "user revoke-credentials", name))}
         >
           <Hidden fields={{ name }} />
           <p>
@@ -51,7 +53,7 @@ export const revocationPage: Page = {
           {kind === "user" && user === name && (
             <State tone="warn">This is your own account. You will be signed out.</State>
           )}
-        </Confirmation>
+        </Confirmed>
       ),
     };
   },

@@ -9,13 +9,13 @@ import { Checkbox, Form } from "../../components/form";
 import { Step } from "../../components/steps";
 import { TextField } from "../../components/text-field";
 import { Commands } from "../../components/values";
+import { Confirmed } from "../../components/confirmed";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { lockedOutClients } from "./locked-out";
 import {
   again,
   asCommands,
-  Confirmation,
   ctl,
   done,
   hasProblems,
@@ -165,12 +165,13 @@ function disableContent(request: PageRequest, problem?: string): PageContent {
     title,
     trail,
     body: (
-      <Confirmation
+      <Confirmed
         request={request}
         action="/users/disable"
         verb={title}
         back="/ui/users"
-        command={ctl(request, "auth disable")}
+        danger
+        commands={asCommands(ctl(request, "auth disable"))}
       >
         <p>
           Any client that can connect to a member will be able to read and write all keys. Users and roles are
@@ -178,7 +179,7 @@ function disableContent(request: PageRequest, problem?: string): PageContent {
         </p>
         <p>{`All users will be signed out. The console will ${request.hasAdminToken ? "require the admin token" : "accept only local connections"}.`}</p>
         <TextField label="Type “off” to confirm" name="confirm" mono width={12} required problem={problem} />
-      </Confirmation>
+      </Confirmed>
     ),
   };
 }
