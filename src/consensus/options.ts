@@ -82,8 +82,6 @@ export interface BriefStatus {
   readonly configuration: Configuration;
   /** The member that leadership is being handed to, or `noMember`. */
   readonly transferee: MemberId;
-  /** True on a leader that has committed an entry of its own term. */
-  readonly committedInTerm: boolean;
 }
 
 export interface Status extends BriefStatus {

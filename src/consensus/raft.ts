@@ -16,7 +16,6 @@ import {
   tickWithoutLead,
 } from "./follower";
 import {
-  committedInTerm,
   leaderAfterChange,
   leaderOnAppendAnswer,
   leaderOnHeartbeatAnswer,
@@ -315,7 +314,6 @@ export class Raft {
       startIndex: log.startIndex,
       configuration: core.configuration,
       transferee: leadership?.transferee ?? noMember,
-      committedInTerm: committedInTerm(core),
     };
   }
 

@@ -6,12 +6,8 @@ import type { Catalogue } from "./catalogue";
 /** /proc/self/stat gives CPU time in ticks of 10 ms, whatever timer frequency the kernel uses. */
 const ticksPerSecond = 100;
 
-async function readProc(path: string): Promise<string> {
-  try {
-    return await readFile(path, "utf8");
-  } catch {
-    return "";
-  }
+function readProc(path: string): Promise<string> {
+  return readFile(path, "utf8").catch(() => "");
 }
 
 /** Reads a soft limit from the text of /proc/self/limits. Returns 0 when it is not listed. */

@@ -6,7 +6,6 @@ import { encodeInt64 } from "../../proto/wire";
 import {
   encodeRecord,
   encodeTombstone,
-  isTombstone,
   parseRecord,
   recordValue,
   storedTombstone,
@@ -46,7 +45,6 @@ test("records match the protobuf library's encoding, and round-trip", () => {
         expect(fields).toMatchObject({ create: created, mod, version, lease: leaseId });
         expect(record.subarray(fields.keyStart, fields.keyEnd)).toEqual(key);
         expect(recordValue(record)).toEqual(value);
-        expect(isTombstone(record)).toBe(false);
         message.value = new Uint8Array(0);
         expect(withoutValue(record)).toEqual(toBinary(KeyValueSchema, message));
       },
@@ -62,7 +60,6 @@ test("tombstones keep key and mod revision, and etcd's stored form only the key"
       const message = create(KeyValueSchema, { key, modRevision: BigInt(mod) });
       expect(record).toEqual(toBinary(KeyValueSchema, message));
       expect(parseRecord(record)).toMatchObject({ create: 0, mod, version: 0, lease: 0n });
-      expect(isTombstone(record)).toBe(true);
       expect(storedTombstone(record)).toEqual(toBinary(KeyValueSchema, create(KeyValueSchema, { key })));
     }),
   );

@@ -131,11 +131,6 @@ function keyEndOf(record: Uint8Array): number {
   return keyStart + readVarint(record, 1, keyStart);
 }
 
-/** True for the record of a delete. */
-export function isTombstone(record: Uint8Array): boolean {
-  return record[keyEndOf(record)] !== createTag;
-}
-
 /** The value inside a record, without copying it. */
 export function recordValue(record: Uint8Array): Uint8Array {
   const fields = parseRecord(record);

@@ -13,8 +13,8 @@ import { bodyBytesMax, type GatewayCore, writeError } from "./call";
 import { StreamGatewayCall } from "./stream";
 import { UnaryGatewayCall } from "./unary";
 
-/** Default for {@link GatewayOptions.bufferedBytesMax}. */
-const bufferedBytesMaxDefault = 128 * 1024 * 1024;
+/** Limits the total size of all requests that are still arriving or waiting for a handler. */
+const bufferedBytesMax = 128 * 1024 * 1024;
 /** Default for {@link GatewayOptions.answerBytesMax}: half of the limit for all protocols. */
 const answerBytesMaxDefault = Math.floor(unreadRangeBytesMax / 2);
 
@@ -29,8 +29,6 @@ export interface GatewayOptions {
   readonly electionTimeoutMs?: number;
   /** etcd's --max-request-bytes. Applies to the encoded message, not to its JSON text. Default 1.5 MiB. */
   readonly requestBytesMax?: number;
-  /** Limits the total size of all requests that are still arriving or waiting for a handler. Default 128 MiB. */
-  readonly bufferedBytesMax?: number;
   /**
    * Limits the total size of all large responses that are being sent. Above the limit, further large range requests are
    * refused. Default 1 GiB, less on small machines.
@@ -84,7 +82,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     deadlines: new Deadlines(),
     calls: new Set(),
     leaderWatch: new LeaderWatch(admission.member),
-    requests: new ByteBudget(options.bufferedBytesMax ?? bufferedBytesMaxDefault),
+    requests: new ByteBudget(bufferedBytesMax),
     responses: new ByteBudget(options.answerBytesMax ?? answerBytesMaxDefault, unreadResponses),
   };
   const leaderCheck = setInterval(() => core.leaderWatch.check(), options.electionTimeoutMs ?? 1000);

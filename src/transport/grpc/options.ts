@@ -64,26 +64,9 @@ export interface GrpcServerOptions {
 }
 
 /** The options with all defaults filled in. */
-export interface Settings {
-  readonly methods: BoundMethods;
-  readonly admission: Admission;
-  readonly electionTimeoutMs: number;
+export interface Settings extends Required<Omit<GrpcServerOptions, "requestBytesMax" | "certificateOf">> {
   readonly messageBytesMax: number;
-  readonly maxConcurrentStreams: number;
-  readonly keepaliveMinTimeMs: number;
-  readonly keepaliveIntervalMs: number;
-  readonly keepaliveTimeoutMs: number;
-  readonly headerListBytesMax: number;
-  readonly connectionBufferedBytesMax: number;
-  readonly bufferedBytesMax: number;
-  readonly connectionAnswerBytesMax: number;
-  readonly responses: ByteBudget;
-  readonly unreadAnswerMs: number;
-  readonly responseBytesInFlightMax: number;
-  readonly observer: GrpcObserver;
-  readonly log: TransportLog;
-  readonly certificateOf: ((socket: Duplex) => ClientCertificate | undefined) | undefined;
-  readonly onFatal: (error: Error) => void;
+  readonly certificateOf: GrpcServerOptions["certificateOf"];
 }
 
 export function withDefaults(options: GrpcServerOptions): Settings {

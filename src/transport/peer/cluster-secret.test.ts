@@ -10,7 +10,7 @@ import { readClientTls } from "../../client/tls";
 import { systemClock } from "../../base/system";
 import { outgoingTls } from "../tls/security";
 import { TestCa, tlsSettings } from "../tls/test-support";
-import { readClusterSecrets, Secret } from "./cluster-secret";
+import { readSecretFile, Secret } from "./cluster-secret";
 import { managedRequestBytesMax, managedRequestsAtOnceMax } from "./limits";
 import { managedPath, sendManagedRequest } from "./managed-requests";
 import { SecretGate } from "./secret-gate";
@@ -205,7 +205,7 @@ describe("requests of managed mode", () => {
 describe("the secret file", () => {
   const read = (content: string | Buffer, warn?: (warning: string) => void) => {
     writeFileSync(join(directory, "secret"), content);
-    return readClusterSecrets(join(directory, "secret"), warn);
+    return readSecretFile(join(directory, "secret"), false, warn).proofs;
   };
   const accepts = (secrets: readonly Secret[], [dialer]: readonly Secret[]): boolean =>
     secrets.some((secret) => secret.verifies("dialer", hello, dialer!.prove("dialer", hello)));

@@ -39,14 +39,6 @@ export class Secret {
   }
 }
 
-/**
- * Reads one secret per line. A member uses the first and accepts all. Errors never contain the file's content.
- * `warn` is called for a paste mistake, and if release 0.3.0 uses another secret from the same file.
- */
-export function readClusterSecrets(path: string, warn?: Warn): readonly Secret[] {
-  return readSecretFile(path, false, warn).proofs;
-}
-
 export interface SecretFile {
   readonly proofs: readonly Secret[];
   /** Identifies each secret to the other members. Keep the ids confidential: they would allow offline guessing. */
@@ -57,7 +49,11 @@ export interface SecretFile {
   readonly cas: CaSecrets | undefined;
 }
 
-/** Reads the file once, because it may be a pipe. See {@link readClusterSecrets}. */
+/**
+ * Reads one secret per line. A member uses the first and accepts all. Errors never contain the file's content.
+ * `warn` is called for a paste mistake, and if release 0.3.0 uses another secret from the same file.
+ * The file is read once, because it may be a pipe.
+ */
 export function readSecretFile(path: string, isSecure: boolean, warn?: Warn): SecretFile {
   const content = naming(path, () => readSmallFile(path, fileBytesMax));
   const cas = isSecure ? readRandomSecrets(path, content) : undefined;

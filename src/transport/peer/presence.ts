@@ -1,5 +1,5 @@
 /** Tracks which members are connected to this one, since when, and each member's incarnation (process run). */
-import { hexId, type MemberId } from "../../base/ids";
+import type { MemberId } from "../../base/ids";
 import type { Hello, LaneName } from "./handshake";
 
 /** A connection on which a member sends messages. */
@@ -101,11 +101,6 @@ export class Presence {
       this.#earlier.delete(id);
       for (const lane of lanes) lane.dismiss();
     }
-  }
-
-  /** The member and its process, for log lines. */
-  describe(id: MemberId): string {
-    return `${hexId(id)}/${hexId(this.#members.get(id)?.incarnation ?? 0n)}`;
   }
 
   /** For each member, the incarnation ids of its last few processes before the current one. */

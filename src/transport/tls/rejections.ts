@@ -3,6 +3,7 @@ import { addressText } from "../../client/x509/host-names";
 import { keyUsageFix } from "../../client/x509/key-usage";
 import type { Certificate } from "../../client/x509/parse";
 import { type Logger, OncePerMinute } from "../../base/log";
+import { formatRemote } from "../remote-address";
 
 /** The listener on which a connection arrived, by etcd's name for it. */
 export type EndpointKind = "client" | "peer";
@@ -40,7 +41,7 @@ export class Rejections {
     if (error !== "EOF") this.onRejected?.(connection);
     this.#seldom.run(`${remoteAddress} ${error.replaceAll(/\d+/g, "#")}`, (suppressed) =>
       this.log[level](`rejected connection on ${this.endpoint} endpoint`, {
-        "remote-addr": remotePort === undefined ? remoteAddress : withPort(remoteAddress, remotePort),
+        "remote-addr": remotePort === undefined ? remoteAddress : formatRemote({ remoteAddress, remotePort }),
         "server-name": serverName,
         ...(certificate !== undefined && {
           "ip-addresses": certificate.names.addresses.map(addressText),
@@ -51,11 +52,6 @@ export class Rejections {
       }),
     );
   }
-}
-
-function withPort(address: string, port: number): string {
-  const plain = address.replace(/^::ffff:(?=\d+\.)/, "");
-  return plain.includes(":") ? `[${plain}]:${port}` : `${plain}:${port}`;
 }
 
 /** Maps Bun's TLS error codes to the messages of Go's TLS library, which etcd logs. */
