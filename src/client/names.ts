@@ -37,16 +37,13 @@ const denials: ReadonlySet<string | undefined> = new Set([
 ]);
 
 export class Names {
-  readonly #sources: NameSources;
   /** The last addresses found for each name. They are used while DNS does not answer. */
   readonly #known = new Map<string, readonly Address[]>();
   readonly #asked = new Map<string, Promise<readonly Address[]>>();
   readonly #bySystem = new Map<string, { readonly atMs: number; readonly found: readonly Address[] }>();
   #systemIsAsked = false;
 
-  constructor(sources: NameSources) {
-    this.#sources = sources;
-  }
+  constructor(private readonly sources: NameSources) {}
 
   /**
    * The addresses of a host, at least one, in the order to try them. Rejects with an error that has a `code`,
@@ -77,7 +74,7 @@ export class Names {
 
   async #find(host: string): Promise<readonly Address[]> {
     try {
-      const found = await this.#sources.ask(host);
+      const found = await this.sources.ask(host);
       remember(this.#known, host, found);
       return found;
     } catch (error) {
@@ -91,7 +88,7 @@ export class Names {
 
   /** Looks up one name at a time, so that at most one thread of the pool is blocked. */
   async #findBySystem(host: string): Promise<readonly Address[]> {
-    const { askSystem, monotonicMs } = this.#sources;
+    const { askSystem, monotonicMs } = this.sources;
     const before = this.#bySystem.get(host);
     if (before !== undefined && monotonicMs() < before.atMs + systemAnswerMs) return before.found;
     if (this.#systemIsAsked) return [];

@@ -78,20 +78,17 @@ function checkPool(pool: SharedPool, user: string, usage: PoolUsage): void {
 }
 
 export class LiveRooms {
-  readonly #options: LiveOptions;
   readonly #rooms = new Map<string, Room>();
   #watchers = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
   #release: (() => void) | undefined;
   #stopped = false;
 
-  constructor(options: LiveOptions) {
-    this.#options = options;
-  }
+  constructor(private readonly options: LiveOptions) {}
 
   /** Renders a page's `<Live>` elements once, for browsers that cannot keep a connection open. May throw a Problem. */
   async once(target: string, { call, origin }: Viewer): Promise<string> {
-    const cells = await this.#options.render(target, call, origin);
+    const cells = await this.options.render(target, call, origin);
     if (cells === undefined) throw new Problem("not-found", "This page has no live updates.");
     return cells.map(({ id, text }) => partial(id, text)).join("");
   }
@@ -113,7 +110,7 @@ export class LiveRooms {
     if (known === undefined) {
       if (
         target.length > targetCharactersMax ||
-        (await this.#options.render(target, viewer.call, viewer.origin)) === undefined
+        (await this.options.render(target, viewer.call, viewer.origin)) === undefined
       ) {
         throw new Problem("not-found", "This page has no live updates.");
       }
@@ -131,7 +128,7 @@ export class LiveRooms {
         this.#watchers++;
         this.#run();
         viewer.onClose(end);
-        writer.write(event(this.#options.bootId, "boot"));
+        writer.write(event(this.options.bootId, "boot"));
         void this.#update(this.#rooms.get(name)!);
       });
     };
@@ -151,7 +148,7 @@ export class LiveRooms {
 
   #run(): void {
     if (this.#timer !== undefined) return;
-    this.#release = this.#options.keepAsking();
+    this.#release = this.options.keepAsking();
     this.#timer = setInterval(() => {
       for (const room of this.#rooms.values()) void this.#update(room);
     }, paceMs);
@@ -176,7 +173,7 @@ export class LiveRooms {
       }
     }
     if (call === undefined) return;
-    const cells = (await this.#options.render(room.target, call, room.origin)) ?? [];
+    const cells = (await this.options.render(room.target, call, room.origin)) ?? [];
     const before = room.cells;
     room.cells = new Map(cells.map(({ id, text }) => [id, text]));
     let all: string | undefined;

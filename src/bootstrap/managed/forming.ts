@@ -39,41 +39,28 @@ const withStaleList = ({ reason, message }: Waiting): Waiting =>
 export class Forming {
   /** The fingerprint of the volume's data, while that is an offline restore that waits to form a cluster. */
   restoredData: string | undefined;
-  readonly #options: NodeOptions;
-  readonly #io: NodeIo;
-  readonly #volume: Volume;
-  readonly #incarnation: string;
-  readonly #restoreProgress: RestoreProgress;
-  readonly #contacts: Contacts;
   #listeningSinceMs: number | undefined;
   /** The founders that discovery has given without interruption, and the restore point that was chosen for them. */
   #candidate:
     { readonly founders: Founder[]; readonly sinceMs: number; restore?: Formation["restore"] } | undefined;
 
   constructor(
-    options: NodeOptions,
-    io: NodeIo,
-    volume: Volume,
-    contacts: Contacts,
-    incarnation: string,
-    restoreProgress: RestoreProgress,
-  ) {
-    this.#options = options;
-    this.#io = io;
-    this.#volume = volume;
-    this.#contacts = contacts;
-    this.#incarnation = incarnation;
-    this.#restoreProgress = restoreProgress;
-  }
+    private readonly options: NodeOptions,
+    private readonly io: NodeIo,
+    private readonly volume: Volume,
+    private readonly contacts: Contacts,
+    private readonly incarnation: string,
+    private readonly restoreProgress: RestoreProgress,
+  ) {}
 
   /** Joins the founders if a peer has founded a cluster with this volume. Returns false otherwise. */
   async follow({ answers }: Survey): Promise<boolean> {
-    const { volumeId, promise } = this.#volume.note;
+    const { volumeId, promise } = this.volume.note;
     for (const { founded } of answers.values()) {
       if (founded === undefined || !founded.founders.some((one) => one.volumeId === volumeId)) continue;
       if (restoredDataOf(founded) !== this.restoredData) continue;
       if (promise !== undefined && !isSameFormation(promise.formation, founded)) continue;
-      await this.#volume.store({ volumeId, founded });
+      await this.volume.store({ volumeId, founded });
       return true;
     }
     return false;
@@ -84,7 +71,7 @@ export class Forming {
    * Resolves with undefined if the next step can follow at once.
    */
   async advance(survey: Survey): Promise<Waiting | undefined> {
-    const volume = this.#volume;
+    const { volume } = this;
     const { promise, ...rest } = volume.note;
     const wanted = await this.#wanted(survey);
     if (promise === undefined) {
@@ -118,12 +105,12 @@ export class Forming {
   }
 
   #others({ founders }: Formation): Founder[] {
-    return founders.filter(({ volumeId }) => volumeId !== this.#volume.note.volumeId);
+    return founders.filter(({ volumeId }) => volumeId !== this.volume.note.volumeId);
   }
 
   /** The formation that this volume would promise now. */
   async #wanted(survey: Survey): Promise<Formation | Waiting> {
-    const { clock, restore } = this.#io;
+    const { clock, restore } = this.io;
     const peers = peersOf(survey);
     this.#listeningSinceMs ??= clock.monotonicMs();
     const obstacle = this.#obstacle(survey, peers, restore?.source);
@@ -140,23 +127,23 @@ export class Forming {
     if (!hasFounders(this.#candidate)) this.#candidate = { founders, sinceMs: clock.monotonicMs() };
     const candidate = this.#candidate!;
     const all = `all expected members ${restoredData === undefined ? "are empty" : "have responded"}`;
-    if (clock.monotonicMs() - candidate.sinceMs < this.#options.settleMs)
+    if (clock.monotonicMs() - candidate.sinceMs < this.options.settleMs)
       return wait("forming", `${all}; waiting for the DNS records to stabilize`);
-    if (clock.monotonicMs() - this.#listeningSinceMs < listenMs(this.#options.size))
+    if (clock.monotonicMs() - this.#listeningSinceMs < listenMs(this.options.size))
       return wait("forming", `${all}; listening for an existing cluster`);
     if (restoredData !== undefined)
       return { founders, restore: { source: offlineSource, point: restoredData } };
-    if (restore === undefined) return (await this.#io.checkEmptyStart?.()) ?? { founders };
+    if (restore === undefined) return (await this.io.checkEmptyStart?.()) ?? { founders };
     const { source } = restore;
     const first = peers[0]!;
     const proposed = first.promise?.formation;
     if (hasFounders(proposed) && proposed?.restore?.source === source)
       return { founders, restore: proposed.restore };
-    if (first.incarnation !== this.#incarnation)
+    if (first.incarnation !== this.incarnation)
       return wait("restore", `waiting for ${first.name} to choose a backup in ${source}; see its log`);
     try {
       if (candidate.restore?.source !== source)
-        candidate.restore = { source, point: await restore.choose(this.#restoreProgress) };
+        candidate.restore = { source, point: await restore.choose(this.restoreProgress) };
     } catch (error) {
       return restoreFailure(source, error);
     }
@@ -164,7 +151,7 @@ export class Forming {
   }
 
   #obstacle(survey: Survey, peers: readonly Hello[], source: string | undefined): Waiting | undefined {
-    const options = this.#options;
+    const { options } = this;
     const { size } = options;
     const namesOf = (test: (peer: Hello) => boolean) =>
       peers
@@ -183,7 +170,7 @@ export class Forming {
         `not forming a new cluster, because ${used} has data but no running member; see the log on that host`,
       );
     }
-    if (this.#contacts.isClaimed)
+    if (this.contacts.isClaimed)
       return wait(
         "discovery",
         `not forming a new cluster, because an existing one has or had a member at this address; see ${survey.announcers.toSorted().join(", ") || "its members"}`,
@@ -195,7 +182,7 @@ export class Forming {
       );
     const incomplete = incompleteness(survey);
     if (incomplete !== undefined) return withStaleList(incomplete);
-    if (!peers.some(({ incarnation }) => incarnation === this.#incarnation)) return notListed(options);
+    if (!peers.some(({ incarnation }) => incarnation === this.incarnation)) return notListed(options);
     const starting = namesOf(({ volume }) => volume === "unknown");
     if (starting !== "") return wait("forming", `waiting for ${starting} to start`);
     const duplicate = duplicateAmong(peers);
@@ -216,7 +203,7 @@ export class Forming {
     const otherSource = namesOf(({ restoreSource }) => restoreSource !== source);
     if (otherSource !== "" && restoredData === undefined)
       return wait("restore", `--restore-from differs on ${otherSource}; use the same value on all members`);
-    const { seen } = this.#volume.note;
+    const { seen } = this.volume.note;
     const gone = (seen?.peers === options.peers ? seen.voterUrls : []).filter(
       (url) => !peers.some(({ peerUrls }) => peerUrls.includes(url)),
     );

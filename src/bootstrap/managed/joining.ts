@@ -27,26 +27,20 @@ export function memberNote(
 }
 
 export class Joining {
-  readonly #options: NodeOptions;
-  readonly #io: NodeIo;
-  readonly #volume: Volume;
-  readonly #incarnation: string;
   /** Never stored, and dropped once a log may exist: a log that was lost must not come back empty under its id. */
   #memberId: string | undefined;
   #replaces: string | undefined;
 
-  constructor(options: NodeOptions, io: NodeIo, volume: Volume, incarnation: string) {
-    this.#options = options;
-    this.#io = io;
-    this.#volume = volume;
-    this.#incarnation = incarnation;
-  }
+  constructor(
+    private readonly options: NodeOptions,
+    private readonly io: NodeIo,
+    private readonly volume: Volume,
+    private readonly incarnation: string,
+  ) {}
 
   /** Asks once. At least one peer of `survey` must run a member. Resolves with undefined if there is no need to wait. */
   async advance(survey: Survey, reason: string, hasDiverged: boolean): Promise<Waiting | undefined> {
-    const options = this.#options;
-    const io = this.#io;
-    const volume = this.#volume;
+    const { options, io, volume } = this;
     const clusterId = volume.note.member?.clusterId;
     const found = [...survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>
       cluster ? [{ url, memberId, incarnation, ...cluster }] : [],
@@ -88,7 +82,7 @@ export class Joining {
         };
       // A list without this member is probably that of another cluster, unless it leaves room for more.
       const isListed = survey.discovered.some(
-        (url) => options.peerUrls.includes(url) || survey.answers.get(url)?.incarnation === this.#incarnation,
+        (url) => options.peerUrls.includes(url) || survey.answers.get(url)?.incarnation === this.incarnation,
       );
       const isClaimed = wanted.some(({ url }) => survey.announcers.includes(url));
       if (!isListed && !isClaimed && options.hasPartialList !== true) return notListed(options);
@@ -143,12 +137,12 @@ export class Joining {
 
   /** Sets the old data aside, and creates the log of the new learner. */
   async #begin(plan: JoinPlan, fork: Fork | undefined, reason: string, hasDiverged: boolean): Promise<void> {
-    const { dataDirectory, logSegmentBytes: segmentBytes } = this.#options;
-    const { disk } = this.#io;
-    const volume = this.#volume;
+    const { dataDirectory, logSegmentBytes: segmentBytes } = this.options;
+    const { disk } = this.io;
+    const { volume } = this;
     const note = {
       volumeId: volume.note.volumeId,
-      member: memberNote(plan, this.#options),
+      member: memberNote(plan, this.options),
       // The leader sends only addresses. The names are stored once this member has caught up.
       members: plan.members.map(({ peerUrls }) => ({ name: "", peerUrls: [...peerUrls] })),
       wasAdmitted: true,
@@ -176,16 +170,16 @@ export class Joining {
     this.#memberId = undefined;
     this.#replaces = undefined;
     await (await createLog({ directory: volume.logDirectory, disk, identity: plan, segmentBytes })).close();
-    this.#io.log("info", "managed mode: admitted as a learner", { memberId: hexId(plan.memberId), reason });
+    this.io.log("info", "managed mode: admitted as a learner", { memberId: hexId(plan.memberId), reason });
   }
 
   /** Also continues after a crash. */
   async finishSettingAside(): Promise<void> {
-    const { settingAside, ...rest } = this.#volume.note;
+    const { settingAside, ...rest } = this.volume.note;
     if (settingAside === undefined) return;
-    const folder = await this.#volume.moveAside(settingAside);
-    await this.#volume.store(rest);
+    const folder = await this.volume.moveAside(settingAside);
+    await this.volume.store(rest);
     const until = isKept(folder) ? "you delete it" : "this member is promoted again";
-    this.#io.log("warn", `managed mode: the old data is retained until ${until}`, { folder });
+    this.io.log("warn", `managed mode: the old data is retained until ${until}`, { folder });
   }
 }

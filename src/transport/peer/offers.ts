@@ -18,9 +18,6 @@ import { offersUsedMax, pageHeadBytesMax, retryRefusedMs } from "./limits";
 const missedChecksMax = 2;
 
 export class Offers {
-  readonly #context: PeerContext;
-  readonly #to: MemberId;
-  readonly #take: (socket: Socket) => void;
   /** A connection that is open or being opened, but not used yet. */
   #spare: { readonly cancel: () => void; readonly sinceMs: number } | undefined;
   readonly #used = new Set<Socket>();
@@ -29,11 +26,11 @@ export class Offers {
   #retryAtMs = 0;
 
   /** `take` is called with a reverse connection as soon as the member `to` starts sending on it. */
-  constructor(context: PeerContext, to: MemberId, take: (socket: Socket) => void) {
-    this.#context = context;
-    this.#to = to;
-    this.#take = take;
-  }
+  constructor(
+    private readonly context: PeerContext,
+    private readonly to: MemberId,
+    private readonly take: (socket: Socket) => void,
+  ) {}
 
   /**
    * Opens a reverse connection if the other member needs one.
@@ -59,7 +56,7 @@ export class Offers {
    * firewall may have dropped the idle connection without this member noticing.
    */
   #dropUnused(): void {
-    const { options, dialTimeoutMs } = this.#context;
+    const { options, dialTimeoutMs } = this.context;
     if (this.#spare === undefined) return;
     // Allow two dial timeouts, because the other member may first try another address or an older connection.
     if (options.clock.monotonicMs() - this.#spare.sinceMs < 2 * dialTimeoutMs) return;
@@ -75,7 +72,7 @@ export class Offers {
 
   /** Keeps one unused connection ready, because the other member may need another one at any time. */
   #open(): void {
-    const { options, dialTimeoutMs } = this.#context;
+    const { options, dialTimeoutMs } = this.context;
     const { clock } = options;
     if (this.#url === undefined || this.#spare !== undefined || this.#used.size >= offersUsedMax) return;
     if (clock.monotonicMs() < this.#retryAtMs) return;
@@ -95,7 +92,7 @@ export class Offers {
   }
 
   #offer(socket: Socket, authority: string, failed: (isRefused?: boolean) => void): () => void {
-    const { options, identity, dialTimeoutMs } = this.#context;
+    const { options, identity, dialTimeoutMs } = this.context;
     let head = "";
     let accepted = false;
     const forget = (): void => {
@@ -138,7 +135,7 @@ export class Offers {
       ["user-agent", userAgent],
       ["connection", "upgrade"],
       ["upgrade", "keelson-peer"],
-      ...helloHeaders(identity, this.#to),
+      ...helloHeaders(identity, this.to),
     ];
     const lines = fields.map(([name, value]) => `${name}: ${value}\r\n`).join("");
     socket.write(`POST ${offerPath} HTTP/1.1\r\n${lines}\r\n`);
@@ -149,7 +146,7 @@ export class Offers {
     this.#spare = undefined;
     this.#used.add(socket);
     socket.on("close", () => this.#used.delete(socket));
-    this.#take(socket);
+    this.take(socket);
     socket.resume();
     this.#open();
   }
