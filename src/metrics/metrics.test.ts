@@ -185,7 +185,7 @@ test("the files of the operating system are read", () => {
 test("the stall monitor measures a stall, and reports none in an idle loop", async () => {
   const metrics = createMetrics();
   const reported: number[] = [];
-  const monitor = startStallMonitor({
+  const stop = startStallMonitor({
     histogram: metrics.keelson.stall,
     longest: metrics.keelson.longestStall,
     reportMs: 50,
@@ -195,10 +195,7 @@ test("the stall monitor measures a stall, and reports none in an idle loop", asy
   const until = performance.now() + 80;
   while (performance.now() < until);
   await new Promise((resolve) => setTimeout(resolve, 30));
-  monitor.stop();
-  expect(monitor.longestMs()).toBeGreaterThan(70);
+  stop();
   expect(reported.length).toBeGreaterThanOrEqual(1);
   expect(metrics.keelson.longestStall.value).toBeGreaterThan(0.07);
-  monitor.reset();
-  expect(monitor.longestMs()).toBe(0);
 });

@@ -12,24 +12,17 @@ const alertForMs = 1_000;
 /** Even on an idle machine a timer can fire this late, so shorter delays are ignored. */
 const noiseMs = 2;
 
-interface StallMonitor {
-  /** The longest stall in milliseconds since the start or the last {@link reset}. */
-  longestMs(): number;
-  reset(): void;
-  stop(): void;
-}
-
 /**
  * Starts measuring. Only the time after the timer was due counts, so a stall can be underestimated by up to one timer
  * interval. `onStall` is called for stalls of at least `reportMs`. The timer does not keep the process alive.
+ * Returns a function that stops measuring.
  */
 export function startStallMonitor(options: {
-  readonly histogram?: Histogram;
-  readonly longest?: Gauge;
-  readonly reportMs?: number;
-  readonly onStall?: (stallMs: number) => void;
-}): StallMonitor {
-  let longestMs = 0;
+  readonly histogram: Histogram;
+  readonly longest: Gauge;
+  readonly reportMs: number;
+  readonly onStall: (stallMs: number) => void;
+}): () => void {
   let lastMs = performance.now();
   let alertUntilMs = lastMs + alertForMs;
   let paceMs = alertPaceMs;
@@ -41,19 +34,10 @@ export function startStallMonitor(options: {
     paceMs = nowMs < alertUntilMs ? alertPaceMs : calmPaceMs;
     timer = setTimeout(check, paceMs).unref();
     if (stallMs < noiseMs) return;
-    options.histogram?.observe(stallMs / 1000);
-    if (stallMs > longestMs) {
-      longestMs = stallMs;
-      options.longest?.set(Math.max(options.longest.value, stallMs / 1000));
-    }
-    if (stallMs >= (options.reportMs ?? Infinity)) options.onStall?.(stallMs);
+    options.histogram.observe(stallMs / 1000);
+    options.longest.set(Math.max(options.longest.value, stallMs / 1000));
+    if (stallMs >= options.reportMs) options.onStall(stallMs);
   };
   let timer = setTimeout(check, paceMs).unref();
-  return {
-    longestMs: () => longestMs,
-    reset: () => {
-      longestMs = 0;
-    },
-    stop: () => clearTimeout(timer),
-  };
+  return () => clearTimeout(timer);
 }

@@ -10,7 +10,7 @@ export class RuntimeMonitor {
   /** Starts the idle collector and the stall monitor. Returns a function that stops them. */
   start(member: MemberWith<"cluster">, metrics: Metrics, heartbeatIntervalMs: number): () => void {
     const stopIdleCollector = startIdleCollector();
-    const stallMonitor = startStallMonitor({
+    const stopStallMonitor = startStallMonitor({
       histogram: metrics.keelson.stall,
       longest: metrics.keelson.longestStall,
       // A leader that was blocked for longer than a heartbeat interval sent its heartbeats too late.
@@ -21,7 +21,7 @@ export class RuntimeMonitor {
       },
     });
     return () => {
-      stallMonitor.stop();
+      stopStallMonitor();
       stopIdleCollector();
     };
   }

@@ -3,8 +3,7 @@
  * the gRPC server. Any other connection goes to the HTTP/1.1 server. A port may be limited to one protocol:
  * --listen-client-http-urls and --listen-metrics-urls serve only HTTP/1.1.
  */
-import { createServer } from "node:net";
-import type { Server, Socket } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
 import { assert } from "../base/assert";
@@ -102,8 +101,6 @@ interface ListenerCounts {
   readonly refused: number;
   /** Closed because the first bytes did not arrive in time. */
   readonly timedOut: number;
-  /** Socket errors. An error on a client's socket is counted but not logged. */
-  readonly errors: number;
 }
 
 export interface Listener {
@@ -181,7 +178,6 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
   #accepted = 0;
   #refused = 0;
   #timedOut = 0;
-  #errors = 0;
 
   constructor(options: PortOptions) {
     this.#options = options;
@@ -219,7 +215,6 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
     this.urls.push(await bind(server, url));
     this.#bound.set(address, this.urls.at(-1)!);
     server.on("error", (error) => {
-      this.#errors++;
       this.#options.log?.("a listening socket failed", { url, error: error.message });
     });
     this.#servers.push(server);
@@ -246,7 +241,6 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
       accepted: this.#accepted,
       refused: this.#refused,
       timedOut: this.#timedOut,
-      errors: this.#errors,
     };
   }
 
@@ -269,9 +263,8 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
 
   #accept(socket: Socket, schemes: Schemes): void {
     this.#accepted++;
-    socket.on("error", () => {
-      this.#errors++;
-    });
+    // An error on a client's socket is not logged.
+    socket.on("error", () => {});
     if (!this.#admitsConnection()) {
       this.#refused++;
       this.#options.onLimit?.(socket);
@@ -377,7 +370,6 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
       socket.unshift(seen);
       socket.resume();
     } catch (error) {
-      this.#errors++;
       this.#options.log?.("could not accept a connection", { error: String(error) });
       socket.destroy();
     }

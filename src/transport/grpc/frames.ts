@@ -4,7 +4,7 @@
  */
 import { GrpcCode, StoreError } from "../../base/errors";
 import { allocateWithMargins } from "../../proto/codec/margins";
-import { readUint32, writeUint32 } from "../../proto/http2/protocol";
+import { readUint32 } from "../../proto/http2/protocol";
 
 export const prefixBytes = 5;
 
@@ -135,16 +135,3 @@ export class FrameReader {
 }
 
 const none = Buffer.alloc(0);
-
-/** Copies a message with its prefix into one buffer. Meant for small messages. */
-export function frame(chunks: readonly Uint8Array[], totalBytes: number): Buffer {
-  const framed = Buffer.allocUnsafe(prefixBytes + totalBytes);
-  framed[0] = 0;
-  writeUint32(framed, 1, totalBytes);
-  let offset = prefixBytes;
-  for (const chunk of chunks) {
-    framed.set(chunk, offset);
-    offset += chunk.length;
-  }
-  return framed;
-}

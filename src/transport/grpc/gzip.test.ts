@@ -2,10 +2,11 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as grpc from "@grpc/grpc-js";
 import { gunzipSync, gzipSync } from "node:zlib";
-import type { RangeRequest, WatchRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import {
+  type RangeRequest,
   RangeRequestSchema,
   RangeResponseSchema,
+  type WatchRequestSchema,
   WatchRequestSchema as WatchRequestDesc,
   WatchResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
@@ -13,10 +14,9 @@ import { FakeCall } from "../../service/test-support";
 import { type ServerStream } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { bindMethods } from "../../api/methods";
-import { frame, compressedFlag, prefixBytes } from "./frames";
+import { compressedFlag, prefixBytes } from "./frames";
 import { Gzip } from "./gzip";
-import type { Running } from "./test-support";
-import { grpcHeaders, message, raw, session, start } from "./test-support";
+import { grpcHeaders, message, raw, type Running, session, start } from "./test-support";
 
 const rangePath = "/etcdserverpb.KV/Range";
 const watchPath = "/etcdserverpb.Watch/Watch";
@@ -56,7 +56,7 @@ function rangeOf(bytes: number): Uint8Array {
 
 function compressed(bytes: Uint8Array): Buffer {
   const body = gzipSync(bytes);
-  const framed = frame([body], body.length);
+  const framed = message(body);
   framed[0] = compressedFlag;
   return framed;
 }

@@ -2,18 +2,20 @@ import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { connect } from "node:http2";
 import fc from "fast-check";
-import { RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
-import type { WatchRequestSchema, WatchResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import {
+  RangeResponseSchema,
+  type WatchRequestSchema,
+  type WatchResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
 import type { ServerStream } from "../../api/call";
 import { ByteBudget } from "../../base/byte-budget";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { bindMethods } from "../../api/methods";
 import { Deadlines } from "../../api/deadlines";
-import { FrameReader, frame } from "./frames";
+import { FrameReader } from "./frames";
 import { encodeGrpcMessage, grpcContentType, parseTimeoutMs } from "./metadata";
 import { PingPolicy } from "./connection";
-import type { Running } from "./test-support";
-import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./test-support";
+import { grpcHeaders, message, raw, type Running, session, start, tcp, wireFrames } from "./test-support";
 import { until } from "../../../test/tools/until";
 import { ignorePauses, steadySleep } from "../../../test/tools/pauses";
 
@@ -353,7 +355,7 @@ describe("frames", () => {
         fc.array(fc.uint8Array({ maxLength: 30 }), { maxLength: 6 }),
         fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 40 }),
         (messages, cuts) => {
-          const wire = Buffer.concat(messages.map((one) => frame([one], one.length)));
+          const wire = Buffer.concat(messages.map((one) => message(one)));
           const reader = new FrameReader(1_000, false);
           const out: Uint8Array[] = [];
           for (let at = 0, i = 0; at < wire.length; i++) {

@@ -1,13 +1,10 @@
 /** A raw HTTP/2 client and a running server for tests. */
-import { connect } from "node:http2";
-import type { ClientHttp2Session, OutgoingHttpHeaders } from "node:http2";
-import type { Socket } from "node:net";
-import { createConnection } from "node:net";
-import { frame } from "./frames";
+import { type ClientHttp2Session, connect, type OutgoingHttpHeaders } from "node:http2";
+import { createConnection, type Socket } from "node:net";
+import { prefixBytes } from "./frames";
 import type { GrpcServerOptions } from "./options";
 import { GrpcServer } from "./server";
-import type { Listener } from "../listener";
-import { listen } from "../listener";
+import { listen, type Listener } from "../listener";
 
 export interface Running {
   readonly server: GrpcServer;
@@ -54,8 +51,11 @@ export function grpcHeaders(path: string, more: OutgoingHttpHeaders = {}): Outgo
   };
 }
 
+/** Puts the prefix of an uncompressed gRPC message before these bytes. */
 export function message(bytes: Uint8Array): Buffer {
-  return frame([bytes], bytes.length);
+  const prefix = Buffer.alloc(prefixBytes);
+  prefix.writeUInt32BE(bytes.length, 1);
+  return Buffer.concat([prefix, bytes]);
 }
 
 export function session(url: string): ClientHttp2Session {
