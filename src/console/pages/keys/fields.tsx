@@ -4,7 +4,6 @@ import { fromBinaryString } from "../../../base/bytes";
 import type { SearchText } from "../../../service/browse/key-search";
 import { Problem } from "../../../api/http/problem";
 import { Checkbox, Field, TextInput } from "../../components/form";
-import { TextField } from "../../components/text-field";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
@@ -29,15 +28,9 @@ export function PrefixField({
       </span>
     </div>
   ) : (
-    <TextField
-      label={label}
-      name="prefix"
-      mono
-      value={text}
-      width={26}
-      placeholder="all keys"
-      autocomplete="on"
-    />
+    <Field label={label} for="prefix">
+      <TextInput id="prefix" name="prefix" mono value={text} width={26} placeholder="all keys" />
+    </Field>
   );
 }
 

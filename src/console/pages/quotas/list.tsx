@@ -2,8 +2,7 @@
 /** The page with all quotas that the reader may see. */
 import { toBinaryString } from "../../../base/bytes";
 import { Button, LinkButton } from "../../components/button";
-import { QueryForm } from "../../components/form";
-import { TextField } from "../../components/text-field";
+import { Field, QueryForm, TextInput } from "../../components/form";
 import { Live } from "../../components/live";
 import { Commands } from "../../components/values";
 import type { Page } from "../../page";
@@ -35,15 +34,9 @@ export const quotasPage: Page = {
       body: (
         <>
           <QueryForm action="/space/quotas" class="inline quota-filter" role="search">
-            <TextField
-              label="Prefix or user contains"
-              name="filter"
-              type="search"
-              value={filter}
-              mono
-              width={18}
-              autocomplete="on"
-            />
+            <Field label="Prefix or user contains" for="filter">
+              <TextInput id="filter" name="filter" type="search" value={filter} mono width={18} />
+            </Field>
             <Button>Filter quotas</Button>
           </QueryForm>
           <Live id="quotas" as="div" still>
