@@ -214,11 +214,13 @@ test("a snapshot is shown by its time and member, and an undo leaves one notice"
   await press("Continue");
   await follow("Preview the whole store");
   await expectOrigin();
+  await page.getByLabel("Also restore users").check();
   await page.getByLabel("to confirm").fill("replace");
   await press("Restore the whole store");
   await page.getByText("The whole store was restored").waitFor();
   await expectOrigin();
   await press("Preview undo");
+  expect(await page.getByLabel("Also restore users").isChecked()).toBe(true);
   await page.getByLabel("to confirm").fill("replace");
   await press("Undo the restore");
   await page.getByText("The restore was undone").waitFor();

@@ -52,7 +52,7 @@ function AccessList({ title, lines }: { readonly title: string; readonly lines: 
 
 async function replaceContent(
   request: PageRequest,
-  withUsers = false,
+  withUsers: boolean,
   problem?: string,
 ): Promise<PageContent> {
   if (previewOf(request).origin.kind === "history")
@@ -141,7 +141,14 @@ async function replaceContent(
 export const replacePage: Page = {
   ...forRoot,
   path: "/restore/:id/replace",
-  render: (request) => replaceContent(request),
+  render(request) {
+    const { origin } = previewOf(request);
+    // An undo covers users if the restore did, as in `keelson restore --undo`.
+    const undone = request.services.restores
+      .list()
+      .find(({ id }) => origin.kind === "undo" && id === origin.restore);
+    return replaceContent(request, undone?.withUsers ?? false);
+  },
 };
 
 export const replaceStore: Action = {
