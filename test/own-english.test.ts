@@ -9,14 +9,6 @@ import { join } from "node:path";
 import { Glob } from "bun";
 import { isTestFile } from "./tools/suites";
 
-/** Files that still break the rule. */
-const unfinished = new Set<string>([
-  "src/bootstrap/managed/node.ts",
-  "src/console/pages/keys/import.tsx",
-  "src/console/pages/restore/from-backups.tsx",
-  "src/server/process/exit-reason.ts",
-]);
-
 /** Texts that Keelson also writes, but cannot reword, because a format, etcd or a released API defines them. */
 const fixedTexts: readonly string[] = [
   // etcd, gRPC and Go
@@ -124,7 +116,7 @@ test("no code decides by matching Keelson's own English", () => {
   const found = ownEnglishMatches(
     new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")])),
   );
-  expect(found.filter((line) => !unfinished.has(line.split(":")[0]!))).toEqual([]);
+  expect(found).toEqual([]);
 });
 
 test.each([

@@ -5,7 +5,7 @@ import { containsIdentity } from "../../../base/crypto/age/keys";
 import { isRefusal } from "../../../base/errors";
 import type { BackupSchedule } from "../../../destination/options";
 import { Problem } from "../../../api/http/problem";
-import { Button, LinkButton } from "../../components/button";
+import { Button, CancelButton, LinkButton } from "../../components/button";
 import { Field, Form, TextArea, TextInput } from "../../components/form";
 import { commandAction, FormCommand } from "../../components/form-command";
 import { type Command, Commands } from "../../components/values";
@@ -90,9 +90,7 @@ function formOf(request: PageRequest, values: Values, version: number, bad?: Bad
           )}
           <div class="actions">
             <Button kind="primary">Test and save</Button>
-            <LinkButton kind="quiet" href="/ui/backups">
-              Cancel
-            </LinkButton>
+            <CancelButton href="/ui/backups" />
           </div>
         </Form>
         <FormCommand form="schedule" action="/backups/schedule" of={saveCommands(request, values)} />
@@ -186,9 +184,7 @@ export const stopPage: Page = {
         <Form request={request} action="/backups/stop">
           <div class="actions">
             <Button kind="danger">Stop backups</Button>
-            <LinkButton kind="quiet" href="/ui/backups">
-              Cancel
-            </LinkButton>
+            <CancelButton href="/ui/backups" />
           </div>
         </Form>
         <Commands of={[stopCommand(request), curl(request.origin, "/backups/schedule", "-X DELETE")]} />

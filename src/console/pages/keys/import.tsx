@@ -72,7 +72,8 @@ function importContent(
             label="File"
             for="file"
             problem={problem}
-            help={`${supportedFormats} Nested keys are joined with “/”. Maximum: 32 MiB and ${countOf(importKeysMax)} keys.`}
+            // A problem with the format lists the formats itself.
+            help={`${problem === undefined ? `${supportedFormats} ` : ""}Nested keys are joined with “/”. Maximum: 32 MiB and ${countOf(importKeysMax)} keys.`}
           >
             <input
               id="file"
@@ -159,9 +160,7 @@ export const previewImport: Action = {
       read = await planImport(request, file.bytes, options);
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
-      // The help text below the field lists the formats.
-      const fix = error.details.fix?.replace(supportedFormats, "").trim();
-      return rejected([error.message, fix, "Nothing was imported."].filter(Boolean).join(" "));
+      return rejected([error.message, error.details.fix, "Nothing was imported."].filter(Boolean).join(" "));
     }
     const content = planContent(request, read.plan, {
       verb: "Import",
