@@ -88,7 +88,7 @@ export class Camera {
     await page.setViewportSize({ width: 1_200, height: 720 });
     await page.emulateMedia({ colorScheme: "light", reducedMotion: "reduce" });
     await page.locator("#connection[data-state=live]").waitFor();
-    await page.locator("#strip-verdict", { hasText: "Healthy" }).waitFor();
+    await page.locator(".strip-verdict", { hasText: "Healthy" }).waitFor();
     const image = new Bun.Image(await page.screenshot()).png({ palette: true, compressionLevel: 9 });
     await Bun.write(join(this.directory, `${name}.png`), await image.bytes());
     this.taken++;

@@ -27,7 +27,8 @@ export async function readme(camera: Camera): Promise<void> {
     await api.ok("PUT", "/moments/before-deploy", { prefix: "config/" });
     await api.put({ "config/log-level": "debug", "config/database/port": "5433" });
     await api.ok("DELETE", "/kv/config/database/host");
-    await page.goto(url + (await api.open({ at: "before-deploy" })).replace("/previews", "/ui/restore"));
+    const preview = (await api.open({ at: "before-deploy" })).replace("/previews", "/ui/restore");
+    await page.goto(`${url}${preview}/copy?prefix=config/`);
     await camera.picture("restore", page);
     await page.context().close();
   } finally {
