@@ -176,6 +176,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "kubernetes#limit-events": "protect-a-kubernetes-cluster-from-its-events",
     "kubernetes#host-many-control-planes": "host-many-control-planes-on-one-cluster",
   },
+  states: { "#conditions": "doctor-checks" },
   tls: {
     "#use-your-own-certificates": `create-certificates certificates-directory mutual-tls three-members-with-mutual-tls-and-users
       add-a-member-with-tls one-more-member clients client-certificates browsers from-http-to-https
