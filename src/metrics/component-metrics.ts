@@ -16,6 +16,11 @@ export const componentMetrics = {
     "name",
     "state",
   ),
+  keelson_availability_condition: gauge(
+    "Like keelson_condition, for quorum, managed mode, alarms, clients, latency, network and versions.",
+    "name",
+    "state",
+  ),
   keelson_read_only: gauge("Whether writes are being rejected (1), by reason.", "reason"),
   keelson_write_stall_seconds: gauge("Time for which writes have made no progress.", "cause"),
   keelson_cluster_voters: gauge("Number of voting members in the cluster."),

@@ -53,8 +53,8 @@ export function showEncryption(
   });
   exportValue(catalogue, "keelson_encryption_progress_ratio", () => encryption.status().progress);
   exportValue(catalogue, "keelson_encryption_failing", () => {
-    const { state, problem } = encryption.status();
-    return state !== "waiting" && problem !== undefined;
+    const { state, problem, masterKeyFailing } = encryption.status();
+    return masterKeyFailing === true || (state !== "waiting" && problem !== undefined);
   });
   exportSamples(catalogue, "keelson_encryption_master_key_info", () => {
     const { masterKeyId } = encryption.status();

@@ -1,5 +1,5 @@
 /** Writes what the table of conditions defines into the alert rules. The rest of that file is edited by hand. */
-import { conditionTable, entryOf } from "../base/domain/condition-table";
+import { conditionTable, entryOf, isAboutAvailability } from "../base/domain/condition-table";
 import { quotaWarningRatio } from "../base/domain/quota";
 
 const { certificates, disk, space } = conditionTable;
@@ -15,7 +15,9 @@ const thresholds = {
 };
 
 export function alertRulesFrom(rules: string): string {
-  const covered = Object.keys(conditionTable).filter((name) => entryOf(name)!.alerts !== undefined);
+  const covered = Object.keys(conditionTable).filter(
+    (name) => entryOf(name)!.alerts !== undefined && !isAboutAvailability({ name }),
+  );
   return Object.entries(thresholds).reduce(
     (text, [alert, value]) =>
       text.replace(new RegExp(`(alert: Keelson${alert}\\n[^]*? )[\\d.]+(?=\\n +for:)`), `$1${value}`),

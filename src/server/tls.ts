@@ -62,7 +62,7 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
           endpoint,
           ofClient: "ofClient" in more,
           file,
-          role: roleOf(file, files!.settings),
+          role: "ofClient" in more ? "a client certificate in use" : roleOf(file, files!.settings),
           atMs,
           days: (atMs - Date.now()) / dayMs,
         }),
@@ -104,7 +104,8 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
       metrics.onScrape(() => {
         // A client certificate that is no longer in use must not keep its alert firing.
         metrics.keelson.certificateDays.clear();
-        for (const { endpoint, file, role, days } of expiries()) {
+        // Of the certificates that share a label, the first to expire is set last.
+        for (const { endpoint, file, role, days } of expiries().sort((a, b) => b.days - a.days)) {
           metrics.keelson.certificateDays.of(endpoint, isOpenToAll() ? file : role).set(days);
         }
       }),

@@ -171,7 +171,10 @@ test("a client certificate that expires soon is reported once it is used", async
   await credentials("--client=web", "--days=10");
   expect((await ask(m1, "/api/v1/kv/a", { method: "PUT" }, clientTls("web"))).status).toBe(403);
   await logs(m1, "a client certificate expires soon");
-  expect(await (await ask(m1, "/metrics")).text()).toMatch(/expiry_days.*client certificate of web"\} 9\./);
+  // The metrics need no login, so they do not name the user.
+  const metrics = await (await ask(m1, "/metrics")).text();
+  expect(metrics).toMatch(/expiry_days.*a client certificate in use"\} 9\./);
+  expect(metrics).not.toContain("of web");
   expect((await cluster.run("doctor")).out).toMatch(
     /client certificate of web on m1 expires.*keelson credentials/,
   );

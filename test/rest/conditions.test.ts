@@ -99,6 +99,13 @@ test("the built-in conditions are documented, and the same in the status, doctor
   });
 });
 
+test("the conditions of availability stay out of what the rules and commands of release 0.5.0 read", async () => {
+  const verifiedQuorum = 'keelson_availability_condition{name="quorum",state="verified"} 1';
+  await until("the quorum is verified", async () => (await get(0, "/metrics")).includes(verifiedQuorum));
+  expect(await get(0, "/metrics")).not.toContain('keelson_condition{name="quorum"');
+  expect((await overviewOf()).conditions!.map(({ name }) => name)).not.toContain("quorum");
+});
+
 test("safe-to-stop has the members check again whether they could restart", async () => {
   await until("m0 can be stopped", async () => (await stopAnswer("m0")).startsWith("Safe"));
   recheck = async () => void (planted = failed("restart-files", "A file is missing.", "Restore it."));

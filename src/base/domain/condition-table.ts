@@ -275,3 +275,11 @@ export type ConditionName = keyof typeof conditionTable;
 export function entryOf(name: string): ConditionEntry | undefined {
   return Object.hasOwn(conditionTable, name) ? conditionTable[name as ConditionName] : undefined;
 }
+
+/**
+ * Programs and alert rules of release 0.5.0 would take these conditions for further failures. So REST does not list
+ * them, and they have a metric of their own.
+ */
+export function isAboutAvailability({ name }: { readonly name: string }): boolean {
+  return ["quorum", "managed", "alarms", "clients", "speed", "ports", "versions"].includes(name);
+}

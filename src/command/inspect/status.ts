@@ -10,6 +10,7 @@ import {
   statesText,
   usesEncryption,
 } from "../../service/status/encryption-summary";
+import { availabilityConditions } from "../../service/status/conditions/availability";
 import { conditionCounts, isProblem } from "../../service/status/conditions/list";
 import { copyKind } from "../../service/status/last-backup";
 import type { MemberReport as Member } from "../../service/status/report";
@@ -227,7 +228,9 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
     ...head,
     ...rest,
     ...encryption.flatMap((text, at) => fact(at === 0 ? "Encryption" : "", safe(text))),
-    ...(conditions === undefined ? [] : fact("Checks", safe(conditionCounts(conditions)))),
+    ...(conditions === undefined
+      ? []
+      : fact("Checks", safe(conditionCounts([...availabilityConditions(overview), ...conditions])))),
     ...firstSteps(overview, screen),
   ];
 }

@@ -112,7 +112,7 @@ test.each<[Change, string]>([
         reasons: [],
       },
     },
-    "fail: Migration: Read-only.",
+    "fail: Migration: Read-only.\nunknown: Latency is not judged while writes fail.",
   ],
   [
     { lastBackup: { takenAt: time, revision: "9", place: "stored on m1" } },

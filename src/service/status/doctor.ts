@@ -95,7 +95,6 @@ interface Examined {
 export function examineCluster({ overview, problems }: Examined): Finding[] {
   const { conditions = measuredConditions(overview) } = overview;
   const members = answeringIn(overview);
-  // They are derived again, because an older server does not list them, and no server knows `problems`.
   const derived = availabilityConditions(overview, { problems });
   // Releases have different settings, so these are compared only when the versions agree.
   const isOneRelease = derived.some(({ name, state }) => name === "versions" && state === "verified");
@@ -104,10 +103,7 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
   const providers = issuers(members);
   // These warnings are printed once, under their released check names.
   const detailed: Record<string, Condition[]> = { "shared-settings": differences, "issuer-keys": providers };
-  const listed = conditions.filter(
-    ({ name, advisory }) =>
-      !derived.some((one) => one.name === name) && !(advisory && detailed[name]?.length),
-  );
+  const listed = conditions.filter(({ name, advisory }) => !(advisory && detailed[name]?.length));
   return shownGroups([...derived, ...older, ...differences, ...providers, ...listed]).map((group) =>
     findingOf({ ...group[0]!, text: sentenceOf(group) }),
   );

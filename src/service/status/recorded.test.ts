@@ -4,9 +4,6 @@ import { examineCluster } from "./doctor";
 import { assessed, situations } from "./test-support";
 import recorded from "./testdata/recorded.json";
 
-/** These were checks of doctor alone. They are still compared as its findings. */
-const added = new Set(["quorum", "managed", "alarms", "clients", "speed", "ports", "versions"]);
-
 test.each(Object.keys(situations) as (keyof typeof situations)[])("%s", (name) => {
   const { report } = assessed(situations[name]);
   const findings = examineCluster({ overview: report, problems: [] });
@@ -15,10 +12,7 @@ test.each(Object.keys(situations) as (keyof typeof situations)[])("%s", (name) =
     list.filter((one) => name === "sound" || !sound.some((same) => Bun.deepEquals(one, same)));
   expect<unknown>({
     verdict: report.verdict,
-    conditions: changed(
-      report.conditions!.filter((one) => !added.has(one.name)),
-      recorded.sound.conditions,
-    ),
+    conditions: changed(report.conditions!, recorded.sound.conditions),
     findings: changed(findings, recorded.sound.findings),
   }).toEqual(recorded[name]);
 });

@@ -1,6 +1,7 @@
 /** The state of the cluster as JSON. REST returns it, and `conditions/` reads it. */
 import type { ScheduleReport } from "../../backup/health";
 import type { Condition } from "../../base/domain/condition";
+import { isAboutAvailability } from "../../base/domain/condition-table";
 import { type ManagedSummary, managedSummaryOf } from "../managed/state";
 import type { Deployment } from "./advice";
 import type { ClusterView, ViewFacts } from "./cluster-view";
@@ -192,5 +193,6 @@ export function verdictReportOf({ remedies: _remedies, ...verdict }: Verdict): C
 
 export function reportOf(view: ClusterView, nowMs: number, examination: Examination): ClusterReport {
   const verdict = verdictReportOf(view.verdict);
-  return { ...reportedFacts(view, nowMs, examination), verdict, conditions: [...view.conditions] };
+  const conditions = view.conditions.filter((one) => !isAboutAvailability(one));
+  return { ...reportedFacts(view, nowMs, examination), verdict, conditions };
 }

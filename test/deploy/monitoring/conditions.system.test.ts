@@ -1,6 +1,11 @@
 /** Every condition has the same state in the status, in doctor, in the console, in the metric and in the alert rules. */
 import { expect, test } from "bun:test";
-import { type ConditionName, conditionTable, entryOf } from "../../../src/base/domain/condition-table";
+import {
+  type ConditionName,
+  conditionTable,
+  entryOf,
+  isAboutAvailability,
+} from "../../../src/base/domain/condition-table";
 import { plainScreen } from "../../../src/command/framework/screen";
 import { statusLines } from "../../../src/command/inspect/status";
 import { Conditions } from "../../../src/console/pages/conditions";
@@ -43,6 +48,8 @@ const derived: readonly Row[] = [
     "warn",
     "SlowDisk",
   ],
+  ["speed", "two of three are down", "not-checked", "unknown", "MemberDown NoLeader"],
+  ["ports", "two of three are down", "not-checked", "unknown", "MemberDown NoLeader"],
   ["ports", "client URL on loopback", "warning", "warn", ""],
   ["versions", "upgrade", "warning", "warn", ""],
   ["scrub", "damaged", "failed", "warn", "DatabaseDamaged"],
@@ -143,7 +150,10 @@ function scraped(view: ClusterView, tested: string): Member[] {
     const entries = [
       ...conditionSamples(own)
         .filter(({ value }) => value === 1)
-        .map(({ labels }) => [`keelson_condition{name="${labels.name}",state="${labels.state}"}`, 1]),
+        .map(({ labels }) => [
+          `keelson_${isAboutAvailability(labels) ? "availability_" : ""}condition{name="${labels.name}",state="${labels.state}"}`,
+          1,
+        ]),
       ...alarms.map(({ type }) => [`keelson_read_only{reason="${type}"}`, 1]),
       ...(managed?.waiting ?? []).map(({ reason }) => [`keelson_managed_waiting{reason="${reason}"}`, 1]),
     ];
@@ -180,7 +190,9 @@ function scraped(view: ClusterView, tested: string): Member[] {
 
 test.each(rows)("$title", ({ name, outcome, doctor, view, report }) => {
   const isUnhealthy = outcome === "failed" || outcome === "overdue";
-  expect(report.verdict.kind === "healthy").toBe(!isUnhealthy);
+  // Here another condition is the reason.
+  const isExplained = outcome === "not-checked" && report.leader === null;
+  expect(report.verdict.kind === "healthy").toBe(!isUnhealthy && !isExplained);
   const checks = statusLines(report, plainScreen).find((line) => line.startsWith("Checks"))!;
   const problems = checks.matchAll(/\d+ (failed|overdue|warning)s? \((.*?)\)/g);
   const listedAs = problems.find(([, , names]) => names!.split(", ").includes(name))?.[1];

@@ -195,11 +195,12 @@ export const copyPage: Page = {
           <p class="lead">
             {`This restores the old value of ${plural(counts.changed + counts.deleted - expired, "key")} from ${sourceText(request, preview)}.`}
             {expired > 0 && ` It skips ${plural(expired, "key")} whose lease has expired.`}
+            {prefix.length > 0 && " Keys outside this prefix are not changed."}
           </p>
           <p class="lead">
             <strong>{newerKeysText(!deleteAdded)}</strong>{" "}
             {counts.added === 0
-              ? "There are none."
+              ? `There are none${prefix.length > 0 ? " under this prefix" : ""}.`
               : rejection === undefined && <a href={otherHref}>{otherText}</a>}
           </p>
           <CountFacts of={counts} />

@@ -1,6 +1,6 @@
 /**
  * The conditions that say which part of the cluster the verdict is about. Like `measured.ts`, they read only the report,
- * so that doctor can derive them for an older server.
+ * because commands derive them from it.
  */
 import {
   type Condition,
@@ -33,7 +33,7 @@ export function availabilityConditions(
   report: ClusterReport,
   doctor?: { problems: readonly string[] | undefined },
 ): Condition[] {
-  const { verdict, alarms, members } = report;
+  const { alarms, members } = report;
   const [answering, deployment] = [answeringIn(report), deploymentIn(report)];
   const raised = alarms.map(({ type, member }) =>
     judgeAlarm(type, members.find(({ id }) => id === member)?.name || member, deployment),
@@ -43,10 +43,8 @@ export function availabilityConditions(
     ...managedMode(report),
     ...problemsOr(raised, noAlarms),
     clients(report),
-    verdict.slowness === undefined
-      ? verified("speed", "No slow members.")
-      : failed("speed", verdict.slowness.sentence, `${verdict.slowness.fix} ${conditionTable.speed.remedy}`),
-    ...ports(answering, doctor?.problems),
+    speed(report),
+    ...ports(answering, doctor?.problems, members.length),
     versions(answering, doctor !== undefined),
   ];
 }
@@ -146,7 +144,18 @@ function clients(overview: ClusterReport): Condition {
   return (canWrite(overview) ? failed : critical)("clients", `${label}: ${sentence}`, reasons.join(" "));
 }
 
-function ports(members: readonly Answering[], problems: readonly string[] | undefined): Condition[] {
+function speed(report: ClusterReport): Condition {
+  const { slowness } = report.verdict;
+  if (!canWrite(report)) return notChecked("speed", "Latency is not judged while writes fail.");
+  if (slowness === undefined) return verified("speed", "No slow members.");
+  return failed("speed", slowness.sentence, `${slowness.fix} ${conditionTable.speed.remedy}`);
+}
+
+function ports(
+  members: readonly Answering[],
+  problems: readonly string[] | undefined,
+  total: number,
+): Condition[] {
   const cut = members.flatMap((to) => {
     const from = members.filter(({ id, figures }) => id !== to.id && !figures.reaches.includes(to.id));
     const text = `${names(from)} cannot reach ${nameOf(to)} at ${to.peerUrls.join(", ")}.`;
@@ -174,7 +183,7 @@ function ports(members: readonly Answering[], problems: readonly string[] | unde
         ),
       ),
     ],
-    verified(
+    (members.length < 2 && total > 1 ? notChecked : verified)(
       "ports",
       (problems === undefined ? "" : "All endpoints respond. ") +
         (members.length > 1 ? `${named(members)} can reach each other.` : "No peer connections to check."),
