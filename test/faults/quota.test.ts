@@ -28,7 +28,8 @@ test("with a retention of 10 s, a full store recovers automatically and writes c
     };
     const etcdctl = await cluster.etcdctl();
     const startedAtMs = Date.now();
-    await until("the store is full", async () => !(await write()));
+    // Without pauses, because the store fills up only if the quota is written within the retention.
+    while (await write()) expect(writes * valueBytes).toBeLessThan(20 * quotaBytes);
     await until("the alarm", async () => (await etcdctl.ok(["alarm", "list"])).includes("NOSPACE"));
     await until("writes go on", write, 60_000);
     expect(Date.now() - startedAtMs).toBeGreaterThanOrEqual(10_000);
