@@ -50,11 +50,10 @@ async function shownBy(member: ClusterMember): Promise<string> {
     "/ui/members",
     `/ui/members/${memberId}`,
   ];
-  const texts = await Promise.all([
-    ...paths.map((path) => page(member, path)),
-    keelson("status", `--endpoints=${member.clientUrl}`),
-    keelson("doctor", "-w", "json", `--endpoints=${member.clientUrl}`),
-  ]);
+  const texts = await Promise.all(paths.map((path) => page(member, path)));
+  // Not beside the pages: on a busy machine, their first rendering can outlast the timeout of a command.
+  for (const words of [["status"], ["doctor"], ["doctor", "-w", "json"]])
+    texts.push(await keelson(...words, `--endpoints=${member.clientUrl}`));
   return [...texts, member.server!.log(), ringOf(member)].join("\n");
 }
 
