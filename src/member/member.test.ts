@@ -271,14 +271,14 @@ describe("a member performs I/O only through its ports", () => {
   });
 
   test("a full disk rejects writes with a clear error and serves reads until space is freed", () => {
-    const world = new World(3, { budgetBytes: 200 * 1024 ** 2 });
+    const world = new World(3, { budgetBytes: 20 * 1024 ** 2 });
     // The log is never truncated, so that it fills the disk.
     const member = world.start({ catchupEntries: 1_000_000 });
     let acknowledged = 0;
     let last: unknown;
     for (let i = 0; i < 400 && last === undefined; i++) {
       try {
-        world.clock.settle(member.write(put(`key-${i}`, "x".repeat(1_000_000))));
+        world.clock.settle(member.write(put(`key-${i}`, "x".repeat(100_000))));
         acknowledged++;
         world.clock.run(200);
       } catch (error) {

@@ -126,9 +126,11 @@ test.each([
   for (let i = 0; i < 6; i++) world.clock.settle(put(member, 1 + (i % 2), "/pods/a"));
   const request = create(WatchCreateRequestSchema, { key: Buffer.from("/pods/a"), prevKv: true });
   const received: (boolean | "canceled")[] = [];
+  const lastRevision = member.state.revision + puts;
   for (let i = 0; i < 300; i++) {
     const send = ({ chunks }: EncodedMessage): boolean => {
-      if (i < 299) return true;
+      // The others only make the fan-out large. Catching all of them up on large values would read gigabytes.
+      if (i < 299) return bytes < 1024 || member.state.revision < lastRevision;
       const { events, canceled } = fromBinary(WatchResponseSchema, Buffer.concat(chunks));
       received.push(...(canceled ? ["canceled" as const] : events.map(({ prevKv }) => prevKv !== undefined)));
       return true;
@@ -137,7 +139,7 @@ test.each([
   }
   const value = create(PutRequestSchema, { key: request.key, value: Buffer.alloc(bytes) });
   for (let i = 0; i < puts; i++) void member.write({ case: "put", value });
-  const compaction = create(CompactionRequestSchema, { revision: BigInt(member.state.revision + puts) });
+  const compaction = create(CompactionRequestSchema, { revision: BigInt(lastRevision) });
   world.clock.settle(member.write({ case: "compaction", value: compaction }));
   world.clock.run(500);
   expect(received).toEqual(Array.from({ length: puts }, () => true));
