@@ -206,8 +206,10 @@ test("a flood of unknown key ids causes few requests to the provider, and few lo
     );
     for (const status of await Promise.all(tokens.map(get))) expect(status).toEqual(rejected);
   }
+  // On a busy machine, any request may be logged as slow.
+  const lines = member.log.lines.slice(logged).filter(({ message }) => message !== "request stats");
   // After the first burst, each further request or line takes at least five seconds.
-  const further = Math.max(provider.requests.length - 5, member.log.lines.length - logged - 1);
+  const further = Math.max(provider.requests.length - 5, lines.length - 1);
   expect(performance.now() - startMs).toBeGreaterThan(further * 5_000);
   expect(await get(provider.token())).toEqual(accepted);
 });

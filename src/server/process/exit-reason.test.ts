@@ -45,11 +45,12 @@ test("a server survives an unhandled error, exits on a broken invariant, and nam
   writeFileSync(
     preload,
     `import { assert } from ${JSON.stringify(join(import.meta.dir, "../../base/assert.ts"))};
-    process.stdin.once("data", () => {
-      Promise.reject(new Error("a job failed"));
-      setTimeout(() => { throw new Error("a timer failed"); }, 10);
-      setTimeout(() => assert(false, "an invariant is broken"), 50);
-    });`,
+    const faults = [
+      () => void Promise.reject(new Error("a job failed")),
+      () => setTimeout(() => { throw new Error("a timer failed"); }),
+      () => setTimeout(() => assert(false, "an invariant is broken")),
+    ];
+    process.stdin.on("data", () => faults.shift()());`,
   );
   const data = join(folder, "data");
   const urls = ["--listen-client-urls=http://127.0.0.1:0", "--listen-peer-urls=http://127.0.0.1:0"];
@@ -63,11 +64,13 @@ test("a server survives an unhandled error, exits on a broken invariant, and nam
     ];
     await using child = Bun.spawn([...command, ...urls], { stdin: "pipe", stderr: "pipe", timeout: 100_000 });
     let text = "";
+    // Each of these lines in the log triggers the next fault.
+    const cues = ["ready to serve", "a job failed", "a timer failed"];
     for await (const piece of child.stderr) {
-      const wasReady = text.includes("ready to serve");
       text += Buffer.from(piece).toString();
-      if (!wasReady && text.includes("ready to serve"))
-        await Promise.all([child.stdin.write("go"), child.stdin.flush()]);
+      if (cues.length === 0 || !text.includes(cues[0]!)) continue;
+      cues.shift();
+      await Promise.all([child.stdin.write("go"), child.stdin.flush()]);
     }
     expect(await child.exited).toBe(1);
     return text

@@ -26,7 +26,7 @@ import type { Services } from "../../api/methods";
 import type { GatewayCall } from "./call";
 import { jsonPieces, jsonText } from "./answer-json";
 import { parseGatewayTimeout } from "./headers";
-import { withinDeadline } from "../../../test/tools/deadline";
+import { withinSteadyDeadline } from "../test-support";
 import { ignorePausesInEachTest, steadySleep } from "../../../test/tools/pauses";
 import { until } from "../../../test/tools/until";
 
@@ -417,7 +417,7 @@ describe("unary calls", () => {
 
   test("a body that never ends is aborted", async () => {
     const began = performance.now();
-    await withinDeadline(2_500, () =>
+    await withinSteadyDeadline(2_500, () =>
       httpServer.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{"),
     );
     expect(performance.now() - began).toBeGreaterThan(250);

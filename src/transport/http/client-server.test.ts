@@ -9,7 +9,7 @@ import { MetricsPage, shownCommandLine } from "./monitoring/pages";
 import { createClientHttpServer } from "./client-server";
 import { FakeHealth, runHttpServer, type RunningHttpServer } from "./test-support";
 import { splitTarget } from "./target";
-import { withinDeadline } from "../../../test/tools/deadline";
+import { withinSteadyDeadline } from "../test-support";
 import { ignorePauses, steadySleep } from "../../../test/tools/pauses";
 import { until } from "../../../test/tools/until";
 
@@ -483,7 +483,7 @@ describe("clients that misbehave", () => {
   test("incomplete headers and idle connections time out", async () => {
     using _pauses = ignorePauses();
     const strict = await runHttpServer({}, { timeouts: { headersMs: 100, idleMs: 150, bodyMs: 200 } });
-    const [slow, idle, body] = await withinDeadline(2_000, () =>
+    const [slow, idle, body] = await withinSteadyDeadline(2_000, () =>
       Promise.all([
         strict.raw("GET /health HTTP/1.1\r\nHost:"),
         strict.raw("GET /version HTTP/1.1\r\nHost: x\r\n\r\n"),

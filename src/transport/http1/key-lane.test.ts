@@ -12,6 +12,7 @@ import { answerBytes } from "./answer-bytes";
 import { KeyLane, type LaneHandler } from "./key-lane";
 import { headBytesMax, readFields, readHead } from "./request-head";
 import { withinDeadline } from "../../../test/tools/deadline";
+import { withinSteadyDeadline } from "../test-support";
 import { until } from "../../../test/tools/until";
 import { ignorePausesInEachTest } from "../../../test/tools/pauses";
 
@@ -285,7 +286,7 @@ describe("requests that are not plain", () => {
 
 describe("slow and flooding clients", () => {
   test("incomplete heads, incomplete bodies and idle connections time out", async () => {
-    const [head, body, silent] = await withinDeadline(3_000, () =>
+    const [head, body, silent] = await withinSteadyDeadline(3_000, () =>
       Promise.all([
         short.raw("GET /api/v1/kv/a HTTP/1.1\r\nHo"),
         short.raw("PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nab"),

@@ -14,7 +14,7 @@ import { encodeMessage } from "./codec";
 import { connectionsMax } from "./limits";
 import { clusterId, TestMember, type TestMemberOptions } from "./test-support";
 import { until } from "../../../test/tools/until";
-import { withinDeadline } from "../../../test/tools/deadline";
+import { withinSteadyDeadline } from "../test-support";
 import { ignorePausesInEachTest, steadySleep } from "../../../test/tools/pauses";
 
 ignorePausesInEachTest();
@@ -193,7 +193,7 @@ describe("the peer port", () => {
     const requests = "GET /members HTTP/1.1\r\nHost: a\r\n\r\n".repeat(10_000);
     const { socket, text } = await raw(member);
     socket.write(requests);
-    await withinDeadline(2_000, () => until("the connection ends", () => socket.closed));
+    await withinSteadyDeadline(2_000, () => until("the connection ends", () => socket.closed));
     expect(listed).toHaveBeenCalledTimes(1);
     expect(text().match(/HTTP\/1\.1 /g)).toHaveLength(1);
     expect(text()).toContain("connection: close\r\n");

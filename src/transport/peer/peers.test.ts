@@ -10,7 +10,7 @@ import { queueBytesMax, retryFirstMs, settledMs, sparesMax } from "./limits";
 import { systemClock } from "../../base/system";
 import { clusterId, TestMember, type TestMemberOptions, unusedUrl } from "./test-support";
 import { until } from "../../../test/tools/until";
-import { withinDeadline } from "../../../test/tools/deadline";
+import { withinSteadyDeadline } from "../test-support";
 import { ignorePausesInEachTest, steadySleep } from "../../../test/tools/pauses";
 
 ignorePausesInEachTest();
@@ -537,7 +537,7 @@ describe("a member whose address changed", () => {
 
   test("receives messages and files over reverse connections", async () => {
     const { one, two } = await moved();
-    await withinDeadline(2_000, () => connected(one, two));
+    await withinSteadyDeadline(2_000, () => connected(one, two));
     for (let round = 1; round <= 100; round++) {
       two.transport.send([two.heartbeat(one, round), two.append(one, round, 10_000)]);
       one.transport.send([one.heartbeat(two, round)]);
