@@ -26,13 +26,19 @@ export function put(key: string, value: string | Uint8Array = "value", lease = 0
 }
 
 /** Writes so much that the next checkpoint truncates all earlier entries of the log, and waits for it. */
-export function outrun(cluster: Cluster, member: Member, prefix = "k", valueBytes = 1_024): void {
+export function outrun(
+  cluster: Cluster,
+  member: Member,
+  prefix = "k",
+  valueBytes = 1_024,
+  waitMs = 70_000,
+): void {
   const value = new Uint8Array(valueBytes);
   for (let round = 0; round < 4; round++) {
     const writes = Array.from({ length: 20 }, (_, i) => member.write(put(`${prefix}${round}-${i}`, value)));
     cluster.clock.settle(Promise.all(writes));
   }
-  cluster.clock.run(70_000);
+  cluster.clock.run(waitMs);
 }
 
 /** Returns how often a member logged this message. */

@@ -5,6 +5,7 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { everything, installed, lagging, lines, outrun, put, sameState } from "../../../test/sim/lagging";
+import { memberDefaults } from "../../../test/sim/world";
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
 
@@ -19,13 +20,16 @@ function holdsAPast(member: Member, leader: Member): void {
   expect({ ...leader.state.keys.range(at), revision }).toEqual({ ...held, revision });
 }
 
+/** The logs are truncated early, because simulating an idle minute costs more than the installation. */
+const bounds = { ...memberDefaults.bounds, checkpointPauseMs: 2_000 };
+
 /**
  * Runs one installation in which the power fails after this many disk operations. Returns false if
  * the installation ended before.
  */
 function cutAfter(operations: number, seed: number): boolean {
-  const { cluster, leader, follower, node } = lagging({}, seed);
-  outrun(cluster, leader, "k", 12 * 1_024);
+  const { cluster, leader, follower, node } = lagging({ bounds }, seed);
+  outrun(cluster, leader, "k", 12 * 1_024, 2 * bounds.checkpointPauseMs);
   cluster.clock.settle(leader.write(put("last")));
   const { disk } = node.world;
   cluster.network.heal();
