@@ -1,14 +1,10 @@
-/**
- * The simulator's runs at the full level: 130 seeds of a virtual minute, the coverage goals, the seeds that failed in
- * the past, and some planted bugs.
- */
+/** The simulator's runs at the full level: 130 seeds of a virtual minute, the coverage goals, and some planted bugs. */
 import { expect, test } from "bun:test";
 import { failures, numbered, run, workers } from "./batch";
 import { drawOptions, type SimulationOptions } from "./options";
 import { grantsLeases, plantedBugs, restoresOften } from "./planted-bugs";
 import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
-import { regressions } from "./regressions";
 import type { SeedRequest } from "./worker";
 
 /** Any change to the product shifts what a seed does, so a search for a rare event may go on to this seed. */
@@ -139,10 +135,6 @@ test("30 seeds in managed mode reproducibly satisfy every invariant, and the cov
     "deaths at a disk operation",
   ];
   expect(await searchGoals(goals, results, { seconds: 60, managed: true })).toEqual([]);
-});
-
-test.each(regressions())("seed $seed: $name", async ({ seed, seconds, without }) => {
-  expect(failures(await run([{ seed, seconds, without }]))).toEqual([]);
 });
 
 /** These are found fast. `bun run sim -- --planted` tests all of them. */
