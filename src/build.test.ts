@@ -15,7 +15,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join, relative } from "node:path";
+import { dirname, join, relative, resolve } from "node:path";
+import { buildExecutable } from "../test/tools/executable";
 import { isTestFile } from "../test/tools/suites";
 import { deploymentFiles, deploymentKinds } from "./deploy/files";
 
@@ -36,10 +37,9 @@ async function run(command: readonly string[], cwd: string): Promise<{ code: num
 const build = (checkout: string, ...flags: string[]) =>
   run([process.execPath, join(checkout, "src/build.ts"), ...flags], checkout);
 
-beforeAll(async () => {
+beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), "keelson-build-"));
-  executable = join(folder, "made/keelson");
-  expect(await build(root, "--outfile", executable)).toMatchObject({ code: 0 });
+  executable = resolve(process.env["KEELSON_BINARY"] || buildExecutable());
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
