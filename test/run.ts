@@ -6,6 +6,7 @@
 import { availableParallelism } from "node:os";
 import { basename } from "node:path";
 import { parseArgs } from "node:util";
+import { shortRunSettings } from "./runtime/short-run";
 import { buildExecutable } from "./tools/executable";
 import { addTally, emptyTally, type Tally } from "./tools/junit";
 import { testTimeoutMs } from "./tools/level";
@@ -47,8 +48,16 @@ async function runQuick(files: readonly string[]): Promise<Tally> {
   return runTestProcess({
     name: suiteCommands.quick,
     files,
-    flags: ["--dots", `--parallel=${Math.min(availableParallelism(), lanesMax)}`],
-    env: { TEST_SUITE: "quick", TEST_LEVEL: level, PATH: quickPath() },
+    flags: [
+      "--dots",
+      // One more process than cores, because many tests wait for timers or for the disk.
+      `--parallel=${Math.min(availableParallelism() + 1, lanesMax)}`,
+      // Otherwise each file would load and JIT-compile the product again.
+      "--no-isolate",
+      // The timeout that `tools/preload.ts` sets applies only to the first file of a process.
+      `--timeout=${testTimeoutMs(level === "full")}`,
+    ],
+    env: { ...shortRunSettings, TEST_SUITE: "quick", TEST_LEVEL: level, PATH: quickPath() },
   });
 }
 

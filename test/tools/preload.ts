@@ -1,24 +1,30 @@
 /** Loaded before the tests (see `bunfig.toml`). */
-import { afterAll, setDefaultTimeout } from "bun:test";
+import { afterAll, jest, mock, setDefaultTimeout, setSystemTime } from "bun:test";
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { killChildren } from "./children";
-import { isFullLevel } from "./level";
+import { isFullLevel, testTimeoutMs } from "./level";
 
 // No test may use this machine's AWS credentials, or ask a cloud metadata service for some. Tests use mocks on loopback.
 for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
-// The timeout only detects hangs, so it is generous and the same for all tests.
-setDefaultTimeout(1000 * Number(process.env["TEST_TIMEOUT_SECONDS"] ?? (isFullLevel ? 1_500 : 600)));
+setDefaultTimeout(testTimeoutMs(isFullLevel));
 
 // A fixed seed makes property tests reproducible.
 fc.configureGlobal({ seed: Number(process.env["KEELSON_PROPERTY_SEED"] ?? 1) });
 
 // `bun test` calls no "exit" listeners.
 afterAll(killChildren);
+
+// The files of `npm test` share processes, where this runs after each file.
+afterAll(() => {
+  mock.restore();
+  jest.useRealTimers();
+  setSystemTime();
+});
 
 // Plain `bun test` has no runner that removes its temporary files.
 if (process.env["TEST_SUITE"] === undefined && process.env["KEELSON_TEST_KEEP"] === undefined) {
