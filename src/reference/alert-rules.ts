@@ -14,9 +14,13 @@ const thresholds = {
   CertificateExpiryImminent: certificates.levels.imminentDays,
 };
 
+/** These never fail, so the general alert need not skip them. */
+const onlyWarnings = new Set(["disk", "quotas"]);
+
 export function alertRulesFrom(rules: string): string {
   const covered = Object.keys(conditionTable).filter(
-    (name) => entryOf(name)!.alerts !== undefined && !isAboutAvailability({ name }),
+    (name) =>
+      entryOf(name)!.alerts !== undefined && !isAboutAvailability({ name }) && !onlyWarnings.has(name),
   );
   return Object.entries(thresholds).reduce(
     (text, [alert, value]) =>

@@ -91,7 +91,7 @@ groups:
       - alert: KeelsonConditionFailed
         expr: |
           max by (namespace, job, name) (
-            keelson_condition{job=~".*keelson.*", state="failed", name!~"scrub|backup|certificates|encryption|quotas|disk"}
+            keelson_condition{job=~".*keelson.*", state="failed", name!~"scrub|backup|certificates|encryption"}
           ) == 1
           unless on (namespace, job, name) label_replace(
             ALERTS{job=~".*keelson.*", alertname=~"Keelson(Quota|Disk)AlmostFull", alertstate="firing"}, "name", "space", "", ""
