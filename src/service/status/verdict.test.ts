@@ -277,3 +277,19 @@ test("deleted files are named instead of the stall that they cause", () => {
   members[1] = { ...members[1]!, hasLostData: false };
   expect(judge({ self: "1", members, alarms: [], conditions }).sentence).toContain("fsync");
 });
+
+test("without a quorum, an overdue comparison is not a reason, but other overdue checks are", () => {
+  const conditions = ["history", "restart-files"].map(
+    (name) =>
+      ({ name, member: "1", memberName: "n1", state: "not-checked", overdue: true, text: name }) as const,
+  );
+  const reasonsWith = (other: Partial<JudgedMember>) =>
+    judge({
+      self: "1",
+      members: [member("1"), member("2", other), member("3", gone)],
+      alarms: [],
+      conditions,
+    }).reasons.filter((reason) => reason.startsWith("n1: "));
+  expect(reasonsWith(gone)).toEqual(["n1: restart-files"]);
+  expect(reasonsWith({})).toEqual(["n1: history", "n1: restart-files"]);
+});

@@ -149,9 +149,14 @@ export function judge({ members, ...cluster }: Judged, sight: Visibility = fullV
   const own = members.find(({ id }) => id === cluster.self);
   if (own?.learner === true) notes.push(`${named([own])} is a learner and serves only serializable reads.`);
   notes.push(...serving.flatMap(scrubNotes));
+  // Without a quorum no comparison can run, so an overdue one is only a symptom.
+  const isSymptom = ({ name, overdue }: Condition): boolean =>
+    found.kind === "no-quorum" && overdue === true && ["history", "stored-state"].includes(name);
   // A more severe state must not hide a member's problem. Space and backups can wait until writes are possible again.
   const problems = conditions.filter((one) =>
-    one.member === undefined ? isUnhealthy(one) && canWrite({ verdict: found }) : isProblem(one),
+    one.member === undefined
+      ? isUnhealthy(one) && canWrite({ verdict: found })
+      : isProblem(one) && !isSymptom(one),
   );
   const reasons = new Set([...found.reasons, ...reasonsOf(problems), ...notes]);
   reasons.delete(found.sentence);
