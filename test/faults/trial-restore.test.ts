@@ -117,6 +117,25 @@ test("the member with the identity runs the daily trial, under any leader", asyn
   }
 });
 
+test("a member that does not respond is not said to lack the identity", async () => {
+  const folder = scratchDir("trial-silent");
+  const calendar = new Calendar(folder);
+  const flags = [...flagsFor(join(folder, "backups")), `--backup-recipient=${generateIdentity().recipient}`];
+  const cluster = await startCluster({ size: 3, flags, env: calendar.env });
+  try {
+    const leader = await cluster.leader();
+    await untilBackedUp(leader.clientUrl);
+    await cluster.members.find((member) => member !== leader)!.stop();
+    calendar.leap(2 * hourMs);
+    const expected = /^not-checked: .* a member that may have their identity has not responded/;
+    // The leader waits a minute for the stopped member.
+    const leaps = setInterval(() => calendar.leap(120_000), 3_000);
+    await untilCondition(leader.clientUrl, "trial-restore", expected).finally(() => clearInterval(leaps));
+  } finally {
+    await cluster.kill();
+  }
+});
+
 // The Raft log and the reserve of free space do not shrink with the quota, so these cannot be much smaller.
 test.each([
   ["compress tenfold", 0.1, 220, 96] as const,

@@ -46,6 +46,12 @@ const noIdentity: Obstacle = {
   isConfigured: true,
 };
 
+/** Unlike `noIdentity`, this lets the trial become overdue. */
+const unknownIdentity: Obstacle = {
+  reason: "backups are encrypted, and a member that may have their identity has not responded",
+  isConfigured: false,
+};
+
 export class TrialRestores {
   readonly #verifier: Verifier;
   readonly #space: RecoverySpace;
@@ -117,7 +123,9 @@ export class TrialRestores {
   /** Followers are asked first, because they have less to do. Returns an obstacle if no member takes on the trial. */
   async #assign(destination: string): Promise<Obstacle | undefined> {
     const { member } = this.parts;
-    const others = member.state.cluster.members().flatMap(({ ID }) => (ID === member.id ? [] : [ID]));
+    // A member without a name has never started.
+    const started = member.state.cluster.members().filter(({ name }) => name !== "");
+    const others = started.flatMap(({ ID }) => (ID === member.id ? [] : [ID]));
     const obstacles: Obstacle[] = [];
     for (const id of [...others, member.id]) {
       const answer = await member.calls
@@ -129,7 +137,8 @@ export class TrialRestores {
     }
     // Prefer the reason from a member that has the identity, because it is more specific.
     const best = obstacles.findLast(({ reason }) => reason !== noIdentity.reason) ?? obstacles[0];
-    return best ?? { reason: "no member has responded", isConfigured: false };
+    if (best === undefined) return { reason: "no member has responded", isConfigured: false };
+    return best.reason === noIdentity.reason && obstacles.length <= others.length ? unknownIdentity : best;
   }
 
   async #accept(destination: string): Promise<Obstacle | undefined> {
