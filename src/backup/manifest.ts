@@ -111,7 +111,7 @@ export function decodeManifest(file: string, bytes: Buffer): Backup {
   );
 }
 
-/** A later release wrote the file. A restore must not bypass it, as it may a corrupt one. */
+/** A newer release wrote the manifest. A restore may skip a corrupt manifest, but must fail on this one. */
 export class NewerFormat extends BackupError {}
 
 export function refuseNewerFormat(file: string, format: number, newest = backupFormat): void {

@@ -10,7 +10,7 @@ const unknownCaCodes: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * A problem that is permanent unless it ends within seconds. A server rejects a client certificate by closing the
+ * A failure that is retried only briefly, because it rarely clears. A server rejects a client certificate by closing the
  * connection, as it may also do while it stops. The client's own files may be in the middle of a renewal.
  */
 export class LikelyPermanent extends Error {}

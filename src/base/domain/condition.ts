@@ -16,7 +16,7 @@ export interface Condition {
   readonly remedy?: string;
   /** Replaces the text and the remedy in the verdict. */
   readonly summary?: string;
-  /** The cause for programs, if the state does not say enough. */
+  /** A machine-readable cause, such as "master-key". */
   readonly reason?: string;
   /** The master keys that the condition concerns. */
   readonly keyIds?: string[];

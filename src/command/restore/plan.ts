@@ -126,7 +126,7 @@ export function planLines(plan: Plan): string[] {
 }
 
 function addedKeyLines({ mode, scope, counts, deletesAdded }: Plan): string[] {
-  // A single key that existed at the restore point is overwritten, so no flag makes a difference.
+  // A single key that existed at the restore point is overwritten, so --keep-added has no effect.
   if (scope.kind === "key" && counts.added === 0) return newerKeysLines(scope, true);
   const keep = `To keep them, pass --keep-added${mode === "replace" ? ", which restores only keys" : ""}.`;
   return [

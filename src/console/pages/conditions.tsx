@@ -35,7 +35,7 @@ function ageOf(group: Group, nowMs: number): string {
   return ageMs < 60_000 ? "just now" : `${written(spanOf(ageMs))} ago`;
 }
 
-/** The children follow the remedy. */
+/** A check's result and its remedy. `children` are appended to the remedy. */
 export function Result(props: {
   readonly text: string;
   readonly remedy: string | undefined;

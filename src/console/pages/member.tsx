@@ -287,7 +287,7 @@ function figure(id: string, label: string, content: Child, still = false): Child
   );
 }
 
-/** Of a member that does not respond, only what the leader knows now is shown. */
+/** For an unreachable member, shows only the leader's current information. */
 function Replication({ member: shown, view, nowMs }: Shown): Html {
   const status = isFresh(shown) ? shown.status : undefined;
   const follower = followerOf(view, shown.id);

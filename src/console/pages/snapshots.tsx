@@ -39,7 +39,7 @@ export function listOf({ services, call }: PageRequest): ReturnType<typeof servi
   return services.snapshots.list(answerTimeoutMs, (id) => silent.has(id));
 }
 
-/** Identifies a snapshot to the reader: "taken at TIME on member m1". Its name has both, so it need not exist anymore. */
+/** Identifies a snapshot to the reader: "taken at TIME on member m1". Both come from its name, so this works after deletion. */
 export function snapshotOrigin({ services, call }: PageRequest, name: string): string {
   const member = nameOfId(services.status.view(call), hex16(snapshotOwner(name)));
   return `taken at ${formatTime(snapshotTimeMs(name))} on member ${member}`;

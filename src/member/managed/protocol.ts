@@ -48,10 +48,10 @@ export const waitReasons = [
 ] as const;
 export type WaitReason = (typeof waitReasons)[number];
 
-/** The cases of a reason that have their own advice or retry interval. */
+/** More specific causes of a wait, each with its own advice or retry interval. */
 export type WaitCause = "members-down" | "members-idle" | "force-spent" | "has-backups" | "restore-failed";
 
-/** The machine of a voter whose process responds, but runs no member. */
+/** A voter whose process responds, but has not started its member, for example because it has no data. */
 const IdlePeerShape = Type.Object({ name: Type.String(), isEmpty: Type.Boolean() });
 export type IdlePeer = Static<typeof IdlePeerShape>;
 

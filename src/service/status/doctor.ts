@@ -32,7 +32,7 @@ export function severityOf({ state, informational }: Finding): Finding["state"] 
   return informational === true ? "info" : state;
 }
 
-/** What is displayed: the findings that need attention, the worst first, and apart from them the others. */
+/** Splits findings into problems (worst first), unchecked ones and passes. */
 export function triaged(findings: readonly Finding[]) {
   const { fail = [], warn = [], info = [], unknown = [], ok = [] } = Object.groupBy(findings, severityOf);
   const counts = `${plural(fail.length, "failure")}, ${plural(warn.length, "warning")}`;

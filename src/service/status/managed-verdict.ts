@@ -20,7 +20,7 @@ function startAdvice(deployment: Deployment, down: readonly JudgedMember[]): str
   return hasPods(deployment) ? `Check why the pods are not running (${named(down)})` : `Start ${named(down)}`;
 }
 
-/** Empty unless the members that are down are those that lowering the replicas would stop. */
+/** Advice for a StatefulSet that was scaled down directly. Empty unless only the last pods are down. */
 function loweredAdvice(
   { members }: ManagedState,
   deployment: Deployment,

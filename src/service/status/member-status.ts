@@ -110,7 +110,7 @@ export const MemberStatusShape = Type.Object({
   /** The growth that remains once automatic compaction limits the history, and when that is at the latest. */
   lastingGrowth: Type.Optional(Type.Object({ bytesPerDay: Type.Number(), afterMs: Type.Number() })),
   diskFreeBytes: Type.Optional(Type.Number()),
-  /** Of the fuller one of the disks of the data and of the log. */
+  /** The free fraction of the data disk or the log disk, whichever is lower. */
   diskFreeShare: Type.Optional(Type.Number()),
   isDamaged: Type.Optional(Type.Boolean()),
   /** The verification of all rows of the database. Absent on older releases, which verify them at startup. */

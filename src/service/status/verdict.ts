@@ -239,8 +239,9 @@ interface Cluster extends Required<Judged> {
   readonly spare: number;
   /** The broken connection that lowers `spare`. */
   readonly cut: string | undefined;
-  /** One sentence for each member that is out of service, and the remaining ones about the leader and connections. */
+  /** One sentence for each member that is out of service. */
   readonly absences: readonly string[];
+  /** Sentences about a missing leader or a broken connection. */
   readonly notes: readonly string[];
   /** What the failed and overdue conditions say. */
   readonly dangers: readonly string[];

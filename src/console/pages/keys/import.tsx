@@ -72,7 +72,7 @@ function importContent(
             label="File"
             for="file"
             problem={problem}
-            // A problem with the format lists the formats itself.
+            // The error message for an invalid file already lists the formats.
             help={`${problem === undefined ? `${supportedFormats} ` : ""}Nested keys are joined with “/”. Maximum: 32 MiB and ${countOf(importKeysMax)} keys.`}
           >
             <input

@@ -58,7 +58,7 @@ export const choosePage: Page = {
     const [prefix, from] = [prefixOf(query), query.text("from")?.trim() || undefined];
     const source =
       sourceKinds.find((kind) => kind === query.text("source")) ??
-      // These parameters answer the first question.
+      // A link with any of these parameters skips the choice of the source.
       (from !== undefined || query.has("at") ? "point" : undefined);
     return source === undefined
       ? sourceContent(request, prefix)

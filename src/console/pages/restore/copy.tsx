@@ -172,7 +172,7 @@ export const copyPage: Page = {
     const query = { ...countsQuery(toBinaryString(prefix)), onlyDiffering: true, rowsMax: shownKeysMax };
     const { revision, counts, rows, next } = await request.services.previews.level(preview.id, query);
     const here = parameter("prefix", prefix);
-    // Going back to a point in time is expected to remove additions too.
+    // Users expect a point-in-time restore to delete newer keys too.
     const newer = request.query.text("newer") ?? (preview.origin.kind === "history" ? "delete" : "keep");
     const deleteAdded = newer === "delete";
     const wish = { kind: "prefix", name: query.prefix, deleteAdded } as const;

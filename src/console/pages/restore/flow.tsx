@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** What makes the pages of a restore one flow: its steps, each of which is a screen with one question. */
+/** The shared layout of the restore wizard. Each step is a screen with one question. */
 import { Button, LinkButton } from "../../components/button";
 import { type Command, Commands } from "../../components/values";
 import type { Child, Html } from "../../html";

@@ -1,6 +1,6 @@
 /**
- * The conditions that say which part of the cluster the verdict is about. Like `measured.ts`, they read only the report,
- * because commands derive them from it.
+ * The checks of quorum, managed mode, alarms, clients, latency, network and versions. They read only the JSON report,
+ * because REST does not list their results and commands compute them locally.
  */
 import {
   type Condition,
@@ -28,7 +28,7 @@ const singleMember: Condition = {
   reason: "single-member",
 };
 
-/** Only doctor passes `doctor`. Its `problems` are those of the endpoints that the command was given. */
+/** With `doctor`, the results are more detailed, and include the problems of the command's endpoints. */
 export function availabilityConditions(
   report: ClusterReport,
   doctor?: { problems: readonly string[] | undefined },

@@ -1,4 +1,4 @@
-/** The conditions that members report about themselves, in the format of release 0.5.0. */
+/** The wire format of the conditions that members send to each other. It must stay compatible with release 0.5.0. */
 import { type Static, Type } from "@sinclair/typebox";
 import { type Condition, warning } from "../../../base/domain/condition";
 import { oneOf } from "../../../member/requests/peer-json";
