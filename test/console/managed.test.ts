@@ -162,6 +162,10 @@ test("without a quorum, the status says how to recover, and only an upgrade that
   const { out } = await keelson("status", "");
   expect(out).toContain("--force-new-cluster-on=NAME");
   expect(out).not.toMatch(/replica|Helm/);
+  await until("doctor gives that advice once", async () => {
+    const { out: findings } = await keelson("doctor", "");
+    return findings.includes("See the quorum check.") && findings.split("force-new-cluster-on").length === 2;
+  });
   expect(await keelson("scale", "1 --current-replicas 2 --timeout 2s")).toMatchObject({ code: 1, out: "" });
   expect(await keelson("scale", "2 --current-replicas 1 --timeout 2s")).toMatchObject({
     code: 0,

@@ -121,7 +121,9 @@ function managedMode({ managed }: ClusterReport): Condition[] {
       : `The intended size is ${size}, and the cluster has ${plural(voters, "voting member")}${adding > 0 ? ` and is adding ${adding}` : ""}.`;
   const isAdding = adding > 0 && voters + adding === size;
   const expected = isAdding ? ["paused", "missing-members", "catching-up"] : ["paused"];
-  const waits = waiting.flatMap(({ reason, message }) => (expected.includes(reason) ? [] : [message]));
+  const waits = waiting
+    .filter(({ reason }) => !expected.includes(reason))
+    .map(({ reason, message }) => (reason === "no-quorum" ? "See the quorum check." : message));
   const fix = waits.join(" ") || (size === voters || isAdding ? "" : conditionTable.managed.remedy);
   const harmful = size === null ? "size-mismatch" : "not-managed";
   const isHarmful = voters + adding < (size ?? 0) || waiting.some(({ reason }) => reason === harmful);
