@@ -1,12 +1,13 @@
-/** A cluster of the previous release becomes a managed one by a single rolling restart. */
+/** A cluster becomes a managed one, or stops being one, by a single rolling restart. */
 import { expect, test } from "bun:test";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
+import { runCommand } from "../rest/commands";
 import { type ClusterMember } from "../tools/cluster";
 import { ClusterClient } from "../tools/cluster-client";
 import { newManagedCluster } from "../tools/managed-cluster";
 import { ensureReleased } from "../tools/released";
 import { Server } from "../tools/server";
-import { until } from "../tools/until";
+import { until, untilAnswered } from "../tools/until";
 
 test("a cluster of 0.2.0 becomes managed with a secret under a writer, and then repairs a wiped member", async () => {
   const release = ensureReleased("0.2.0");
@@ -66,5 +67,44 @@ test("a cluster of 0.2.0 becomes managed with a secret under a writer, and then 
     writing.abort();
     await cluster.kill();
     client.close();
+  }
+});
+
+test("every member reports a leader without --peers, until no member has the flag", async () => {
+  const cluster = await newManagedCluster({ size: 3 });
+  const restartWithoutPeers = async (member: ClusterMember): Promise<void> => {
+    await member.stop();
+    await member.start();
+  };
+  const failure = 'keelson_condition{name="shared-settings",state="failed"} 1';
+  const metricsOf = async ({ clientUrl }: ClusterMember) => (await fetch(`${clientUrl}/metrics`)).text();
+  const statusOf = async ({ clientUrl }: ClusterMember) => (await runCommand(clientUrl, ["status"])).out;
+  try {
+    const [first, ...others] = cluster.members as [ClusterMember, ...ClusterMember[]];
+    for (const member of cluster.members) {
+      // A cluster secret requires --peers.
+      const begin = cluster.managedFlags(member).filter((flag) => !flag.includes("secret"));
+      await member.launch({ begin });
+    }
+    const id = (await cluster.voters())[first.name]!;
+    await untilAnswered("it is managed", async () => (await statusOf(first)).includes("intended size 3"));
+    await restartWithoutPeers(first);
+    for (const member of cluster.members) {
+      await untilAnswered(`${member.name} reports it`, async () => {
+        const headers = { "content-type": "application/json" };
+        await fetch(`${first.clientUrl}/api/v1/members/${id}/lead`, { method: "POST", headers });
+        const status = await statusOf(member);
+        return (
+          status.startsWith("At risk: Managed mode is not active on the leader.") &&
+          status.includes(`Restart ${first.name} with --peers`) &&
+          (await metricsOf(member)).includes(failure)
+        );
+      });
+    }
+    for (const member of others) await restartWithoutPeers(member);
+    await untilAnswered("it is healthy", async () => (await statusOf(first)).startsWith("Healthy"));
+    expect(await metricsOf(first)).not.toContain(failure);
+  } finally {
+    await cluster.kill();
   }
 });

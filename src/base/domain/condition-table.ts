@@ -149,7 +149,7 @@ export const conditionTable = {
     remedy:
       "Check the identity provider, and its settings in the setup file. Cached keys and passwords keep working.",
   },
-  /** The members sign tokens with different keys. Warning: other settings differ. */
+  /** The members sign tokens with different keys, or the leader of a managed cluster runs without `--peers`. Warning: other settings differ. */
   "shared-settings": {
     title: "Shared settings",
     page: members,

@@ -4,7 +4,7 @@ import { isLoopbackUrl } from "../../base/net/loopback";
 import type { Visibility } from "./activity/visibility";
 import type { ClusterView, ViewFacts } from "./cluster-view";
 import { availabilityConditions } from "./conditions/availability";
-import { authDifferences, measuredConditions } from "./conditions/measured";
+import { authDifferences, measuredConditions, unmanagedLeader } from "./conditions/measured";
 import { receivedConditions } from "./conditions/reported";
 import { isFresh, type MemberView } from "./member-state";
 import { quotaReasons } from "./quota-findings";
@@ -18,6 +18,8 @@ interface Circumstances {
   readonly sight: Visibility;
   readonly isAuthEnabled: boolean;
   readonly isMigrationTarget: boolean;
+  /** True even on a member that was restarted without `--peers`, where `managed` is undefined. */
+  readonly hasManagedRecord: boolean;
 }
 
 function judgedMemberOf({ status, ...member }: MemberView): JudgedMember {
@@ -51,7 +53,7 @@ export function reportedConditions(
 
 export function assess(
   facts: ViewFacts,
-  { nowMs, examination, sight, isAuthEnabled, isMigrationTarget }: Circumstances,
+  { nowMs, examination, sight, isAuthEnabled, isMigrationTarget, hasManagedRecord }: Circumstances,
 ): ClusterView {
   const machines = new Map([
     ...facts.members.flatMap(({ id, status }) => (status?.machine ? [[id, status.machine] as const] : [])),
@@ -59,7 +61,11 @@ export function assess(
   ]);
   const members = facts.members.map(judgedMemberOf);
   const report = reportedFacts(facts, nowMs, { ...examination, machines });
-  const measured = [...measuredConditions(report), ...(isAuthEnabled ? [authDifferences(members)] : [])];
+  const measured = [
+    ...measuredConditions(report),
+    ...(isAuthEnabled ? [authDifferences(members)] : []),
+    ...(hasManagedRecord ? unmanagedLeader(members, facts.leader) : []),
+  ];
   const conditions = [
     ...measured.map((one) => listed(one, nowMs)),
     ...reportedConditions(facts.members, nowMs, sight.seesAll),

@@ -298,8 +298,14 @@ export class ClusterStatus {
       managed,
       events: withSteps(events, managed?.steps ?? [], self).slice(0, eventsShown),
     };
-    const [isAuthEnabled, isMigrationTarget] = [state.auth.enabled, state.migration.isRunning];
-    return assess(facts, { nowMs: wallMs, examination, sight, isAuthEnabled, isMigrationTarget });
+    return assess(facts, {
+      nowMs: wallMs,
+      examination,
+      sight,
+      isAuthEnabled: state.auth.enabled,
+      isMigrationTarget: state.migration.isRunning,
+      hasManagedRecord: this.#member.managed.record !== undefined,
+    });
   }
 
   /**

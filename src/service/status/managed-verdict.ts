@@ -90,9 +90,10 @@ export function downAdvice(
 export function managedFindings(managed: ManagedState): ManagedFindings {
   const { size, voters, isPaused, isShrinking, members, waiting } = managed;
   const concerns: ManagedFindings["concerns"] = [];
+  // The concern about the pause, `downAdvice` and `unmanagedLeader` say these already.
+  const said = new Set(["paused", "unreachable", ...(size === undefined ? [] : ["not-managed"])]);
   const advice = waiting
-    // The concern about the pause, and `downAdvice`, say these already.
-    .filter(({ reason, member }) => member !== undefined || (reason !== "paused" && reason !== "unreachable"))
+    .filter(({ reason, member }) => member !== undefined || !said.has(reason))
     .map((wait) => waitText(wait).replaceAll("`", ""));
   if (size === undefined) {
     if (waiting.some(({ reason }) => reason === "size-mismatch"))
@@ -110,8 +111,6 @@ export function managedFindings(managed: ManagedState): ManagedFindings {
       sentence: `The cluster has ${voters} of ${size} intended voting members${cause}.`,
     });
   }
-  if (waiting.some(({ reason }) => reason === "not-managed"))
-    concerns.push({ kind: "at-risk", sentence: "Managed mode is not active on the leader." });
   if (isPaused) {
     concerns.push({
       kind: "at-risk",

@@ -21,6 +21,7 @@ export interface Situation {
   readonly member?: Partial<MemberView>;
   readonly cluster?: Partial<ViewFacts>;
   readonly isMigrationTarget?: boolean;
+  readonly hasManagedRecord?: boolean;
 }
 
 const idOf = (number: number): string => String(number).padStart(16, "0");
@@ -82,7 +83,7 @@ function memberOf(number: number, numbers: readonly number[], situation: Situati
 
 /** The view of m1, and the thorough report that it gives to root. */
 export function assessed(situation: Situation) {
-  const { size = 3, cluster, isMigrationTarget = false } = situation;
+  const { size = 3, cluster, isMigrationTarget = false, hasManagedRecord = false } = situation;
   const numbers = Array.from({ length: size }, (_, at) => at + 1);
   const members = numbers.map((number) => memberOf(number, numbers, situation));
   const facts: ViewFacts = {
@@ -108,7 +109,8 @@ export function assessed(situation: Situation) {
   );
   const examination = { machines };
   const sight = fullVisibility;
-  const view = assess(facts, { nowMs, examination, sight, isAuthEnabled: true, isMigrationTarget });
+  const circumstances = { isAuthEnabled: true, isMigrationTarget, hasManagedRecord };
+  const view = assess(facts, { nowMs, examination, sight, ...circumstances });
   return { view, report: reportOf(view, nowMs, examination) };
 }
 

@@ -128,7 +128,16 @@ const reported = (Object.keys(conditionTable) as ConditionName[])
     ]),
   );
 
-const rows = [...derived, ...reported].map(([name, given, outcome, doctor, alerts]) => ({
+/** The members report this condition too, so it does not belong to `derived`. */
+const unmanagedLeader: Row = [
+  "shared-settings",
+  { status: { waiting: [] }, hasManagedRecord: true },
+  "failed",
+  "warn",
+  "ConditionFailed",
+];
+
+const rows = [...derived, ...reported, unmanagedLeader].map(([name, given, outcome, doctor, alerts]) => ({
   title: `${name} is ${outcome}${typeof given === "string" ? `: ${given}` : ""}`,
   name,
   outcome,

@@ -74,6 +74,18 @@ export function authDifferences(all: readonly JudgedMember[]): Condition {
   return { ...failed("authentication", `${text}.`), summary };
 }
 
+/**
+ * In a managed cluster, only the leader repairs and scales. If no member runs with `--peers`, the cluster has left
+ * managed mode.
+ */
+export function unmanagedLeader(all: readonly JudgedMember[], leader: string | undefined): Condition[] {
+  const members = all.filter(isFresh);
+  const lacking = members.filter(({ id, waiting }) => id === leader && waiting === undefined);
+  if (lacking.length === 0 || members.every(({ waiting }) => waiting === undefined)) return [];
+  const remedy = `Restart ${named(lacking)} with --peers to enable automatic repair and scaling.`;
+  return [failed("shared-settings", "Managed mode is not active on the leader.", remedy)];
+}
+
 function machinesOf(members: readonly Answering[]) {
   return members.flatMap((member) =>
     member.machine === undefined ? [] : [{ ...member.machine, name: nameOf(member) }],
