@@ -28,7 +28,10 @@ const problems: Readonly<Record<string, string>> = {
   ENOSPC: "no space left on device",
   EDQUOT: "disk quota exceeded",
   EACCES: "permission denied",
-  EROFS: 'the file system is read-only; for an installed service, run "keelson init systemd --install" again',
+  // A rejected schedule is not stored, so the installer would not learn of the directory by itself.
+  EROFS:
+    'the file system is read-only; for an installed service, run "keelson init systemd --install" again, ' +
+    "with this directory in --apply-file or --backup-to",
   ENOTDIR: notDirectory,
   EEXIST: notDirectory,
 };
