@@ -32,15 +32,18 @@ function flagsFor(folder: string): string[] {
   return [`--backup-schedule=0 0 1 ${farMonth} *`, `--backup-to=${folder}`, "--backup-log-interval=1s"];
 }
 
+async function conditionsAt(url: string) {
+  type Shown = { name: string; memberName?: string; state: string; text: string; verifiedAt?: string };
+  return (await new RestoreClient(url).ok<{ conditions: Shown[] }>("GET", "/overview")).conditions;
+}
+
 /** Waits until the state and text of a condition match, and it was verified at `sinceMs` or later. */
 async function untilCondition(url: string, name: string, pattern: RegExp, sinceMs = 0): Promise<void> {
-  type Shown = { name: string; state: string; text: string; verifiedAt?: string };
   await untilAnswered(
     `${name} is ${pattern}`,
     async () => {
       await Bun.sleep(50);
-      const { conditions } = await new RestoreClient(url).ok<{ conditions: Shown[] }>("GET", "/overview");
-      const { state, text, verifiedAt = 0 } = conditions.find((one) => one.name === name)!;
+      const { state, text, verifiedAt = 0 } = (await conditionsAt(url)).find((one) => one.name === name)!;
       return pattern.test(`${state}: ${text}`) && new Date(verifiedAt).getTime() >= sinceMs;
     },
     60_000,
@@ -107,6 +110,10 @@ test("the member with the identity runs the daily trial, under any leader", asyn
     await untilCondition(url, "trial-restore", /^not-checked: .* no member has their identity/);
     await first.stop();
     await first.start({ flags: [`--restore-identity-file=${keyFile}`] });
+    // A member takes on trials only once its backup flags are applied. It reports its recovery space from then on.
+    await untilAnswered("the restarted member can run a trial", async () =>
+      (await conditionsAt(url)).some((one) => one.name === "recovery-space" && one.memberName === first.name),
+    );
     for (const hours of isFullLevel ? [2, 25, 365 * 24] : [2]) {
       calendar.leap(hours * hourMs);
       await untilCondition(url, "trial-restore", /^verified/, calendar.nowMs() - hourMs);
