@@ -253,4 +253,10 @@ test("a kubeadm cluster migrates as the manual says, without a lost write or a r
   await accepted("etcd has a leader", () => client.call("alarm", {}));
   expect(await first.probe(2381, "/livez")).toBe(true);
   expect(await first.probe(2381, "/readyz")).toBe(false);
+
+  // This is the last step of the manual's rollback.
+  const credentials = `--cacert ${tls.caFile} --cert ${tls.certFile} --key ${tls.keyFile}`;
+  await shell(`keelson ctl alarm disarm --endpoints https://${network}.1:2379 ${credentials}`).output();
+  await ready(first);
+  await accepted("etcd is writable", () => client.call("put", { key: Buffer.from("rolled-back") }));
 });
