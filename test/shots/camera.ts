@@ -85,7 +85,7 @@ export class Camera {
 
   /** A picture for the manual, in the ratio that its style sheet expects. A palette keeps the executable small. */
   async picture(name: string, page: Page): Promise<void> {
-    await page.setViewportSize({ width: 1_200, height: 720 });
+    await page.setViewportSize({ width: 1_200, height: 710 });
     await page.emulateMedia({ colorScheme: "light", reducedMotion: "reduce" });
     await page.locator("#connection[data-state=live]").waitFor();
     await page.locator(".strip-verdict", { hasText: "Healthy" }).waitFor();
