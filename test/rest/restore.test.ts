@@ -65,6 +65,26 @@ test("a prefix is compared exactly, follows the store through a compaction, and 
   );
 });
 
+test("keys that are deleted after the preview are skipped, even if the deletions are compacted", async () => {
+  await api.put({ "d/before": "1", "d/noticed": "1", "d/unnoticed": "1" });
+  await api.run("/snapshots");
+  const preview = await api.open();
+  await api.ok("DELETE", "/kv/d/before");
+  const { revision } = await api.ok("GET", `${preview}/keys?prefix=d/`);
+  await api.ok("DELETE", "/kv/d/noticed");
+  await api.ok("GET", `${preview}/keys?prefix=d/`);
+  await api.ok("DELETE", "/kv/d/unnoticed");
+  await api.put({ later: "1" });
+  await api.run("/maintenance/compact");
+  await api.run("/maintenance/defragment");
+  expect(await api.run(`${preview}/copy`, { prefix: "d/", revision })).toMatchObject({
+    written: 1,
+    firstConflicts: ["d/noticed", "d/unnoticed"],
+  });
+  expect(await api.run(`${preview}/copy`, { prefix: "d/" })).toMatchObject({ written: 2, conflicts: 0 });
+  await api.ok("DELETE", preview);
+});
+
 test("a prefix is restored with its leases, but without the locks of expired holders", async () => {
   for (const id of ["a1", "a2"]) await api.ok("POST", "/leases", { id, ttl: 600 });
   await api.put({ "lock/alive?lease=a1": "1", "lock/dead?lease=a2": "1" });

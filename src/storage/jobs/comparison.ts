@@ -56,7 +56,7 @@ export interface Difference {
   /** The key's encoded `KeyValue` from the snapshot. Undefined if the snapshot lacks the key. */
   readonly record: Uint8Array | undefined;
   readonly existsNow: boolean;
-  /** The revision at which the running store last wrote or deleted the key; 0 if unknown. */
+  /** The revision at which the running store last wrote or deleted the key, or a later one; 0 if never seen. */
   readonly writtenAt: Revision;
 }
 
@@ -111,10 +111,11 @@ export class Comparison {
     const { revision, compactedRevision, nextSequence } = journal.position;
     // Starts over if the database was replaced, or if compaction may have removed tombstones that were not read yet.
     const goesOn = path === this.#seen.path && compactedRevision <= this.#seen.revision;
+    // A key that is not found again was deleted, at the latest at the compacted revision. Without that revision, a
+    // restore would take the deletion for one that its preview has shown.
     if (!goesOn)
-      this.#keys.run(
-        "DROP INDEX IF EXISTS differing; UPDATE keys SET new_hash = NULL, new_at = NULL WHERE new_at IS NOT NULL",
-      );
+      this.#keys.run(`DROP INDEX IF EXISTS differing;
+        UPDATE keys SET new_hash = NULL, new_at = ${compactedRevision} WHERE new_hash IS NOT NULL`);
     this.#read("new", journal, goesOn ? this.#seen.sequence : 0, progress);
     this.#seen = { path, revision, sequence: nextSequence - 1 };
   }
