@@ -214,7 +214,9 @@ test("a snapshot is shown by its time and member, and an undo leaves one notice"
   await press("Continue");
   await follow("Preview the whole store");
   await expectOrigin();
+  await page.getByText("pending rollbacks are deleted, and an undo does not bring them back").waitFor();
   await page.getByLabel("Also restore users").check();
+  await page.locator("#replace-command", { hasText: "--with-users" }).waitFor();
   await page.getByLabel("to confirm").fill("replace");
   await press("Restore the whole store");
   await page.getByText("The whole store was restored").waitFor();
@@ -232,6 +234,31 @@ test("a snapshot is shown by its time and member, and an undo leaves one notice"
   await expectOrigin();
   expect(await page.getByRole("link", { name: "Discard the previous state" }).count()).toBe(2);
   await page.context().close();
+});
+
+test("the whole store is not replaced if access has changed, or another restore has run, since the preview", async () => {
+  await api.ok("POST", "/users", { name: "bob", password: "secret" });
+  await api.run("/snapshots");
+  const preview = await api.open();
+  const path = `${preview.replace("/previews", "/ui/restore")}/replace`;
+  const visitor = new Visitor(api.url);
+  const formNow = async () => (await visitor.get(path)).form(path);
+  const expectRejected = async (form: Awaited<ReturnType<typeof formNow>>, fingerprint: unknown) => {
+    const before = await api.restores();
+    const page = await visitor.submit(form, { confirmation: "replace", "with-users": "on" });
+    expect(page.text).toContain("after the preview");
+    const answer = await api.send("POST", `${preview}/restore`, { withUsers: true, fingerprint });
+    expect([answer.status, await answer.text()]).toEqual([409, expect.stringContaining("after the preview")]);
+    expect(await api.restores()).toEqual(before);
+  };
+
+  const [first, { fingerprint: withBob }] = [await formNow(), await api.ok("GET", preview)];
+  await api.send("DELETE", "/users/bob");
+  await expectRejected(first, withBob);
+
+  const [second, { fingerprint }] = [await formNow(), await api.ok("GET", preview)];
+  await api.run(`${preview}/restore`, { withUsers: false, fingerprint });
+  await expectRejected(second, fingerprint);
 });
 
 test("a streamed upload needs the form token of its session", async () => {

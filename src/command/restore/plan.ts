@@ -2,6 +2,7 @@
 import { countOf, plural } from "../../base/text/format";
 import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
+import { lostSafeguardsText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { plainScreen, table } from "../framework/screen";
 import type { Remote } from "../inspect/remote";
@@ -149,7 +150,8 @@ function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): strin
   const { users, authEnabled } = preview.holds!;
   return [
     "All keys and leases are replaced in one step; writes wait until it completes.",
-    "History is compacted, watches are canceled, and moments are deleted.",
+    "History is compacted, and watches are canceled.",
+    lostSafeguardsText,
     "Restart clients that hold locks.",
     withUsers
       ? `Users and roles are replaced: ${plural(users, "user")}, authentication ${authEnabled || preview.keepsAuth ? "enabled" : "DISABLED"}.`

@@ -232,9 +232,11 @@ class Session {
   }
 
   async #replace(plan: Plan): Promise<void> {
+    // With --yes, nobody has decided by the preview, and a script must not fail because a user was added meanwhile.
+    const fingerprint = this.call.flags.yes === true ? undefined : plan.preview.fingerprint;
     const result = await this.#start<{ restore: string; revision: string }>(
       "restore",
-      { withUsers: plan.withUsers },
+      { withUsers: plan.withUsers, fingerprint },
       { what: "the restore", checkWith: listCommandText },
     );
     this.#report(plan, result, [

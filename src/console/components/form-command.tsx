@@ -47,13 +47,13 @@ export function FormCommand({
 /** Creates the action `<path>/command`, which only renders the form's page again with the posted values. */
 export function commandAction(
   { path, section, permission }: Omit<Action, "run">,
-  content: (request: PostRequest) => PageContent,
+  content: (request: PostRequest) => PageContent | Promise<PageContent>,
 ): Action {
   return {
     path: `${path}/command`,
     section,
     permission,
     worksWithoutQuorum: true,
-    run: (request) => ({ kind: "page", content: content(request) }),
+    run: async (request) => ({ kind: "page", content: await content(request) }),
   };
 }

@@ -41,6 +41,7 @@ const PreviewShape = named("Preview", {
     Type.Literal(true, { description: "Present if a restore cannot disable authentication (--secure)." }),
   ),
   access: Type.Optional(AccessShape),
+  fingerprint: Type.Optional(Type.String({ description: "Pass this when you replace the whole store." })),
   holds: Type.Optional(
     named("PreviewContents", {
       revision: Decimal,
@@ -292,8 +293,10 @@ export const restoreOperations: readonly Operation[] = [
     write: "no",
     answers: { 200: { description: "The preview.", content: previewContent } },
     examples: [{ summary: "Preview status", target: "/previews/{id}", status: 200, ...newestPreview }],
-    handle: async ({ path: { id } }, { previews }) =>
-      json(200, { ...previewJson(previews.get(id)), access: await previews.access(id) }),
+    async handle({ path: { id } }, { previews }) {
+      const [preview, access] = [previewJson(previews.get(id)), await previews.access(id)];
+      return json(200, { ...preview, access, fingerprint: access && previews.fingerprintOf(access) });
+    },
   }),
   operation({
     ...ofPreview,
@@ -462,6 +465,11 @@ export const restoreOperations: readonly Operation[] = [
         withUsers: Type.Boolean({
           description: "Whether to also restore users, roles and the authentication setting.",
         }),
+        fingerprint: Type.Optional(
+          Type.String({
+            description: "The preview's. A later restore or change of `access` then rejects this.",
+          }),
+        ),
       }),
     },
     answers: { 202: acceptedAnswer },
@@ -474,8 +482,10 @@ export const restoreOperations: readonly Operation[] = [
         ...newestPreview,
       },
     ],
-    handle: (request, { previews }) =>
-      accepted(previews.restore(request.path.id, request.body.withUsers, request.call())),
+    async handle(request, { previews }) {
+      await previews.requireCurrent(request.path.id, request.body.fingerprint);
+      return accepted(previews.restore(request.path.id, request.body.withUsers, request.call()));
+    },
   }),
   operation({
     ...ofPreview,

@@ -5,3 +5,6 @@
 export function newerKeysText(areKept: boolean): string {
   return `Keys created after the restore point will be ${areKept ? "kept" : "deleted"}.`;
 }
+
+export const lostSafeguardsText =
+  "Moments and pending rollbacks are deleted, and an undo does not bring them back.";

@@ -6,7 +6,7 @@ import { copyKeys, copyPage, snapshotKeyPage, snapshotValue } from "./copy";
 import { openBackup } from "./open-backup";
 import { discardPage, discardState } from "./previous-state";
 import { cancelWork, progressPage } from "./progress";
-import { replacePage, replaceStore } from "./replace";
+import { replacePage, replaceStore, replaceStoreCommand } from "./replace";
 
 export const restorePages: readonly Page[] = [
   choosePage,
@@ -26,5 +26,6 @@ export const restoreActions: readonly Action[] = [
   cancelWork,
   copyKeys,
   replaceStore,
+  replaceStoreCommand,
   discardState,
 ];

@@ -2,11 +2,12 @@
 /** The preview of restoring the whole store, which is also that of an undo, and the action that replaces the store. */
 import { countOf } from "../../../base/text/format";
 import { countsQuery } from "../../../service/restore/previews";
-import { newerKeysText } from "../../../service/restore/wording";
+import { lostSafeguardsText, newerKeysText } from "../../../service/restore/wording";
 import { Problem } from "../../../api/http/problem";
 import { Section } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Checkbox, Form } from "../../components/form";
+import { commandAction, FormCommand } from "../../components/form-command";
 import { Table } from "../../components/table";
 import { TextField } from "../../components/text-field";
 import type { Html } from "../../html";
@@ -74,7 +75,7 @@ async function replaceContent(
     title: `Preview: ${verb.toLowerCase()}`,
     status: problem === undefined ? 200 : 422,
     body: (
-      <Screen step="Preview" commands={commands}>
+      <Screen step="Preview">
         <p class="lead">
           {`All members replace their keys and leases in one step, with those from ${sourceText(request, preview)}. `}
           The current state is retained, so you can undo this.
@@ -98,7 +99,7 @@ async function replaceContent(
               Leases and locks return to their state at the restore point. A newer lock is released even if
               its holder can still renew its lease, so restart the clients that hold locks.
             </li>
-            <li>Members, the backup schedule and protected prefixes are unchanged. Moments are deleted.</li>
+            <li>Members, the backup schedule and protected prefixes are unchanged. {lostSafeguardsText}</li>
           </ul>
         </Section>
         <Table
@@ -118,7 +119,8 @@ async function replaceContent(
         />
         <AccessList title="Access that is granted again if you restore users" lines={access.granted} />
         <AccessList title="Access that ends if you restore users" lines={access.ended} />
-        <Form request={request} action={`/restore/${preview.id}/replace`} class="decide">
+        <Form request={request} action={`/restore/${preview.id}/replace`} id="replace" class="decide">
+          <input type="hidden" name="fingerprint" value={request.services.previews.fingerprintOf(access)} />
           <Checkbox name="with-users" checked={withUsers}>
             {`Also restore users and roles, and the issuers for single sign-on. ${facts.authEnabled ? "To sign in, you will need a password that was valid when the snapshot was taken." : preview.keepsAuth ? "Authentication stays enabled." : "Authentication will be disabled."}`}
           </Checkbox>
@@ -133,6 +135,7 @@ async function replaceContent(
             <Button kind="danger">{verb}</Button>
           </StepButtons>
         </Form>
+        <FormCommand form="replace" action={`/restore/${preview.id}/replace`} of={commands} />
       </Screen>
     ),
   };
@@ -162,6 +165,7 @@ export const replaceStore: Action = {
       const problem = `Type "${confirmation}" to confirm. Nothing was changed.`;
       return { kind: "page", content: await replaceContent(request, withUsers, problem) };
     }
+    await services.previews.requireCurrent(preview.id, form.text("fingerprint"));
     const job = services.previews.restore(preview.id, withUsers, call);
     return {
       kind: "done",
@@ -171,3 +175,7 @@ export const replaceStore: Action = {
     };
   },
 };
+
+export const replaceStoreCommand = commandAction(replaceStore, (request) =>
+  replaceContent(request, request.form.text("with-users") !== undefined),
+);
