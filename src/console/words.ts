@@ -42,11 +42,11 @@ export function isSilent(member: MemberView): boolean {
   return member.name !== "" && !isFresh(member) && member.silentMs !== undefined;
 }
 
-/** A suffix such as " for 5 s" that says how long a member has been silent. Empty if the member is responding. */
+/** How long a member has been silent, or "". That is a lower bound, because members are polled only on demand. */
 export function silence(member: MemberView): string {
   return isFresh(member) || member.silentMs === undefined || member.name === ""
     ? ""
-    : ` for ${written(spanOf(member.silentMs))}`;
+    : ` for at least ${written(spanOf(member.silentMs))}`;
 }
 
 export function roleText(member: MemberView, view: ClusterView): string {

@@ -162,6 +162,10 @@ test("without a quorum, the status says how to recover, and only an upgrade that
   const { out } = await keelson("status", "");
   expect(out).toContain("--force-new-cluster-on=NAME");
   expect(out).not.toMatch(/replica|Helm/);
+  await until("the role of the stopped member is unknown", async () =>
+    new RegExp(`^${second.name} .*Unknown`, "m").test((await keelson("status", "")).out),
+  );
+  expect((await new Visitor(first.clientUrl).get("/ui/members")).text).toContain("Unreachable for at least");
   await until("doctor gives that advice once", async () => {
     const { out: findings } = await keelson("doctor", "");
     return findings.includes("See the quorum check.") && findings.split("force-new-cluster-on").length === 2;

@@ -17,10 +17,19 @@ import { memberFlags, type Model, modelOf } from "../member-flags";
 import type { Page, StoreAccess } from "../page";
 import { bytesOf, countOf, spanOf, written } from "../../base/text/format";
 import { followerOf, isFresh, lagWarningMs } from "../../service/status/member-state";
-import { findMember, isSilent, lagOf, listenUrls, nameOf, plainText, roleText, skewText } from "../words";
+import {
+  findMember,
+  isSilent,
+  lagOf,
+  listenUrls,
+  nameOf,
+  plainText,
+  roleText,
+  skewText,
+  silence,
+} from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";
-import { formatTime } from "../../base/text/time";
 import { isManaged } from "./managed";
 import { Feed, MemberStateWords, milliseconds, tripTo } from "./members";
 import type { LogLine } from "../../service/status/recent-log";
@@ -82,7 +91,7 @@ export const member: Page = {
               <Tag>{roleText(shown, view)}</Tag>
               {shown.id === view.self && <span class="muted">Serving this page</span>}
             </p>
-            {isSilent(shown) && <Silence member={shown} view={view} nowMs={nowMs} />}
+            {isSilent(shown) && <Silence member={shown} view={view} />}
             {shown.name === "" && (
               <p class="muted">
                 {follower?.snapshot === undefined ? (
@@ -203,12 +212,9 @@ interface Shown {
   readonly nowMs: number;
 }
 
-function Silence({ member: shown, view, nowMs }: Shown): Html {
+function Silence({ member: shown, view }: Omit<Shown, "nowMs">): Html {
   return (
-    <NoticeBox
-      tone="bad"
-      title={`${nameOf(shown)} has been unreachable since ${formatTime(nowMs - (shown.silentMs ?? 0))}`}
-    >
+    <NoticeBox tone="bad" title={`${nameOf(shown)} has been unreachable${silence(shown)}`}>
       {view.verdict.kind === "no-quorum" ? (
         <p>
           A member cannot be replaced without a quorum. <a href="/ui/">Overview</a> shows what to do.
