@@ -292,7 +292,7 @@ export const refusals = {
   /** The next two errors exist only in Keelson. They concern managed mode; see `member/managed`. */
   notManaged: {
     code: GrpcCode.failedPrecondition,
-    text: "keelson: the cluster is not in managed mode: start all members with --peers and the same --cluster-size",
+    text: "keelson: managed mode is not active on this member: start all members with --peers and the same --cluster-size",
   },
   badClusterSize: {
     code: GrpcCode.invalidArgument,

@@ -70,7 +70,7 @@ test("a cluster of 0.2.0 becomes managed with a secret under a writer, and then 
   }
 });
 
-test("every member reports a leader without --peers, until no member has the flag", async () => {
+test("every member reports a follower or a leader without --peers, until no member has the flag", async () => {
   const cluster = await newManagedCluster({ size: 3 });
   const restartWithoutPeers = async (member: ClusterMember): Promise<void> => {
     await member.stop();
@@ -86,20 +86,23 @@ test("every member reports a leader without --peers, until no member has the fla
       const begin = cluster.managedFlags(member).filter((flag) => !flag.includes("secret"));
       await member.launch({ begin });
     }
-    const id = (await cluster.voters())[first.name]!;
+    const ids = await cluster.voters();
     await untilAnswered("it is managed", async () => (await statusOf(first)).includes("intended size 3"));
     await restartWithoutPeers(first);
-    for (const member of cluster.members) {
-      await untilAnswered(`${member.name} reports it`, async () => {
-        const headers = { "content-type": "application/json" };
-        await fetch(`${first.clientUrl}/api/v1/members/${id}/lead`, { method: "POST", headers });
-        const status = await statusOf(member);
-        return (
-          status.startsWith("At risk: Managed mode is not active on the leader.") &&
-          status.includes(`Restart ${first.name} with --peers`) &&
-          (await metricsOf(member)).includes(failure)
-        );
-      });
+    for (const leader of [others[0]!, first]) {
+      const headers = { "content-type": "application/json" };
+      const url = `${first.clientUrl}/api/v1/members/${ids[leader.name]}/lead`;
+      await untilAnswered("the leader moves", async () => (await fetch(url, { method: "POST", headers })).ok);
+      for (const member of cluster.members) {
+        await untilAnswered(`${member.name} reports it`, async () => {
+          const status = await statusOf(member);
+          return (
+            status.startsWith(`At risk: Managed mode is not active on ${first.name}.`) &&
+            status.includes(`Restart ${first.name} with --peers`) &&
+            (await metricsOf(member)).includes(failure)
+          );
+        });
+      }
     }
     for (const member of others) await restartWithoutPeers(member);
     await untilAnswered("it is healthy", async () => (await statusOf(first)).startsWith("Healthy"));

@@ -72,7 +72,7 @@ export const conditionTable = {
   },
   /** Warning: the members run different versions. Doctor also lists the differences of `shared-settings` here. */
   versions: {
-    title: "Versions and settings",
+    title: "Versions",
     page: members,
     remedy: "Complete the upgrade, one member at a time.",
   },
@@ -149,7 +149,7 @@ export const conditionTable = {
     remedy:
       "Check the identity provider, and its settings in the setup file. Cached keys and passwords keep working.",
   },
-  /** The members sign tokens with different keys, or the leader of a managed cluster runs without `--peers`. Warning: other settings differ. */
+  /** The members sign tokens with different keys, or a member of a managed cluster runs without `--peers`. Warning: other settings differ. */
   "shared-settings": {
     title: "Shared settings",
     page: members,

@@ -11,7 +11,7 @@ export class Unavailable extends Error {
 }
 
 export const notManagedText =
-  "the cluster is not in managed mode: start all members with --peers and the same --cluster-size";
+  "managed mode is not active on this member: start all members with --peers and the same --cluster-size";
 
 export class ManagedClient {
   readonly #remote: Remote;

@@ -32,7 +32,7 @@ const route = { section: "members", permission: "root" } as const;
 
 export function notManaged(title: string): PageContent {
   const body = (
-    <Empty title="This cluster is not in managed mode.">
+    <Empty title="Managed mode is not active on this member.">
       <p>Start all members with --peers to enable automatic scaling and repair.</p>
       <LinkButton href="/ui/help/members">Open the manual</LinkButton>
     </Empty>

@@ -4,7 +4,7 @@ import { isLoopbackUrl } from "../../base/net/loopback";
 import type { Visibility } from "./activity/visibility";
 import type { ClusterView, ViewFacts } from "./cluster-view";
 import { availabilityConditions } from "./conditions/availability";
-import { authDifferences, measuredConditions, unmanagedLeader } from "./conditions/measured";
+import { authDifferences, measuredConditions, unmanagedMembers } from "./conditions/measured";
 import { receivedConditions } from "./conditions/reported";
 import { isFresh, type MemberView } from "./member-state";
 import { quotaReasons } from "./quota-findings";
@@ -64,7 +64,7 @@ export function assess(
   const measured = [
     ...measuredConditions(report),
     ...(isAuthEnabled ? [authDifferences(members)] : []),
-    ...(hasManagedRecord ? unmanagedLeader(members, facts.leader) : []),
+    ...(hasManagedRecord ? unmanagedMembers(members) : []),
   ];
   const conditions = [
     ...measured.map((one) => listed(one, nowMs)),

@@ -90,7 +90,7 @@ export function downAdvice(
 export function managedFindings(managed: ManagedState): ManagedFindings {
   const { size, voters, isPaused, isShrinking, members, waiting } = managed;
   const concerns: ManagedFindings["concerns"] = [];
-  // The concern about the pause, `downAdvice` and `unmanagedLeader` say these already.
+  // The concern about the pause, `downAdvice` and `unmanagedMembers` say these already.
   const said = new Set(["paused", "unreachable", ...(size === undefined ? [] : ["not-managed"])]);
   const advice = waiting
     .filter(({ reason, member }) => member !== undefined || !said.has(reason))

@@ -129,7 +129,7 @@ const reported = (Object.keys(conditionTable) as ConditionName[])
   );
 
 /** The members report this condition too, so it does not belong to `derived`. */
-const unmanagedLeader: Row = [
+const unmanagedMembers: Row = [
   "shared-settings",
   { status: { waiting: [] }, hasManagedRecord: true },
   "failed",
@@ -137,7 +137,7 @@ const unmanagedLeader: Row = [
   "ConditionFailed",
 ];
 
-const rows = [...derived, ...reported, unmanagedLeader].map(([name, given, outcome, doctor, alerts]) => ({
+const rows = [...derived, ...reported, unmanagedMembers].map(([name, given, outcome, doctor, alerts]) => ({
   title: `${name} is ${outcome}${typeof given === "string" ? `: ${given}` : ""}`,
   name,
   outcome,

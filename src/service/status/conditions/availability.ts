@@ -112,7 +112,7 @@ function quorum(
   );
 }
 
-function managedMode({ managed }: ClusterReport): Condition[] {
+function managedMode({ managed, members }: ClusterReport): Condition[] {
   if (managed === undefined) return [];
   const { size, voters, adding = 0, paused, waiting } = managed;
   const text =
@@ -132,7 +132,7 @@ function managedMode({ managed }: ClusterReport): Condition[] {
       ...(paused ? [failed("managed", "Managed mode is paused.", "Run keelson managed resume.")] : []),
       ...(fix === "" ? [] : [(isHarmful ? failed : warning)("managed", text, fix)]),
     ],
-    verified("managed", text),
+    (members.some(({ state }) => state === "checking") ? notChecked : verified)("managed", text),
   );
 }
 

@@ -75,15 +75,15 @@ export function authDifferences(all: readonly JudgedMember[]): Condition {
 }
 
 /**
- * In a managed cluster, only the leader repairs and scales. If no member runs with `--peers`, the cluster has left
- * managed mode.
+ * Without `--peers`, a member is not repaired, and repairs no other while it leads. If no member has the flag, the
+ * cluster has left managed mode.
  */
-export function unmanagedLeader(all: readonly JudgedMember[], leader: string | undefined): Condition[] {
+export function unmanagedMembers(all: readonly JudgedMember[]): Condition[] {
   const members = all.filter(isFresh);
-  const lacking = members.filter(({ id, waiting }) => id === leader && waiting === undefined);
-  if (lacking.length === 0 || members.every(({ waiting }) => waiting === undefined)) return [];
+  const lacking = members.filter(({ waiting }) => waiting === undefined);
+  if (lacking.length === 0 || lacking.length === members.length) return [];
   const remedy = `Restart ${named(lacking)} with --peers to enable automatic repair and scaling.`;
-  return [failed("shared-settings", "Managed mode is not active on the leader.", remedy)];
+  return [failed("shared-settings", `Managed mode is not active on ${named(lacking)}.`, remedy)];
 }
 
 function machinesOf(members: readonly Answering[]) {
