@@ -114,18 +114,25 @@ export function processTree(pid: number): number[] {
   }
 }
 
+/**
+ * Reading the kernel's table takes 100 ms on a busy machine. With one read for each connection, a cluster's first
+ * connections would time out and be dialled again faster than they are looked up.
+ */
+let socketTable = { lines: [] as string[], readAtMs: -Infinity };
+/** A port is not reused for the same destination within this time. */
+const socketTableAgeMsMax = 1_000;
+
 /** The inode of a loopback connection's socket, as seen from the side that dialled. */
 function dialledInode(dialPort: number, listenPort: number): string | undefined {
   const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, "0");
   const wanted = ` 0100007F:${hex(dialPort)} 0100007F:${hex(listenPort)} `;
+  if (performance.now() - socketTable.readAtMs > socketTableAgeMsMax) socketTable.lines = [];
   // The kernel lists the table page by page, and can skip a line if other sockets close meanwhile.
-  for (let attempt = 0; attempt < 3; attempt++) {
-    const line = readFileSync("/proc/net/tcp", "latin1")
-      .split("\n")
-      .find((text) => text.includes(wanted));
-    if (line !== undefined) return line.trim().split(/\s+/)[9];
+  for (let reads = 0; ; reads++) {
+    const line = socketTable.lines.find((text) => text.includes(wanted));
+    if (line !== undefined || reads === 3) return line?.trim().split(/\s+/)[9];
+    socketTable = { lines: readFileSync("/proc/net/tcp", "latin1").split("\n"), readAtMs: performance.now() };
   }
-  return undefined;
 }
 
 function holdsSocket(pid: number, inode: string): boolean {
