@@ -80,7 +80,7 @@ test.each<[string, string, Partial<ManagedJson> | number]>([
 });
 
 test.each<[string, Partial<ManagedJson> | number]>([
-  ["not in managed mode", { managed: false, size: null }],
+  ["managed mode is not active", { managed: false, size: null }],
   ["Log in with --user or --token-file", 401],
 ])("a rejection is not retried: %s", async (text, answer) => {
   const error = expect.stringContaining(text);
