@@ -467,7 +467,8 @@ export const restoreOperations: readonly Operation[] = [
         }),
         fingerprint: Type.Optional(
           Type.String({
-            description: "The preview's. A later restore or change of `access` then rejects this.",
+            description:
+              "The preview's `fingerprint`. The request is rejected if a restore has run since, or if `access` has changed.",
           }),
         ),
       }),
