@@ -42,7 +42,7 @@ export function isSilent(member: MemberView): boolean {
   return member.name !== "" && !isFresh(member) && member.silentMs !== undefined;
 }
 
-/** How long a member has been silent, or "". That is a lower bound, because members are polled only on demand. */
+/** A suffix with the time a member has been unreachable. It is a lower bound, because polling is on demand. */
 export function silence(member: MemberView): string {
   return isFresh(member) || member.silentMs === undefined || member.name === ""
     ? ""
@@ -50,7 +50,7 @@ export function silence(member: MemberView): string {
 }
 
 export function roleText(member: MemberView, view: ClusterView): string {
-  // On the other side of a partition, it may be the leader.
+  // An unreachable member may be the leader on the other side of a partition.
   if (view.leader === undefined && !member.learner && !isFresh(member)) return "Unknown";
   return roleLabels[roleOf(member, view)];
 }

@@ -28,7 +28,7 @@ const problems: Readonly<Record<string, string>> = {
   ENOSPC: "no space left on device",
   EDQUOT: "disk quota exceeded",
   EACCES: "permission denied",
-  // A rejected schedule is not stored, so the installer would not learn of the directory by itself.
+  // The installer reads backup directories from the stored schedule, and this error prevents storing it.
   EROFS:
     'the file system is read-only; for an installed service, run "keelson init systemd --install" again, ' +
     "with this directory in --apply-file or --backup-to",

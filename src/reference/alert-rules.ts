@@ -14,7 +14,7 @@ const thresholds = {
   CertificateExpiryImminent: certificates.levels.imminentDays,
 };
 
-/** These never fail, so the general alert need not skip them. */
+/** These conditions only warn, so `KeelsonConditionFailed` does not need to exclude them. */
 const onlyWarnings = new Set(["disk", "quotas"]);
 
 export function alertRulesFrom(rules: string): string {

@@ -104,7 +104,7 @@ export function openTls(options: ServerOptions, log: Logger, secrets?: CaSecrets
       metrics.onScrape(() => {
         // A client certificate that is no longer in use must not keep its alert firing.
         metrics.keelson.certificateDays.clear();
-        // Of the certificates that share a label, the first to expire is set last.
+        // If certificates share a label, the earliest expiry is set last, so that it is the one exported.
         for (const { endpoint, file, role, days } of expiries().sort((a, b) => b.days - a.days)) {
           metrics.keelson.certificateDays.of(endpoint, isOpenToAll() ? file : role).set(days);
         }

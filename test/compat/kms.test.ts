@@ -51,7 +51,7 @@ async function shownBy(member: ClusterMember): Promise<string> {
     `/ui/members/${memberId}`,
   ];
   const texts = await Promise.all(paths.map((path) => page(member, path)));
-  // Not beside the pages: on a busy machine, their first rendering can outlast the timeout of a command.
+  // Run these after the page requests: on a busy machine, a page's first rendering can make a command time out.
   for (const words of [["status"], ["doctor"], ["doctor", "-w", "json"]])
     texts.push(await keelson(...words, `--endpoints=${member.clientUrl}`));
   return [...texts, member.server!.log(), ringOf(member)].join("\n");

@@ -214,7 +214,7 @@ test("a snapshot is shown by its time and member, and an undo leaves one notice"
   await press("Continue");
   await follow("Preview the whole store");
   await expectOrigin();
-  await page.getByText("pending rollbacks are deleted, and an undo does not bring them back").waitFor();
+  await page.getByText("pending rollbacks are permanently deleted").waitFor();
   await page.getByLabel("Also restore users").check();
   await page.locator("#replace-command", { hasText: "--with-users" }).waitFor();
   await page.getByLabel("to confirm").fill("replace");

@@ -28,7 +28,7 @@ test("with a retention of 10 s, a full store recovers automatically and writes c
     };
     const etcdctl = await cluster.etcdctl();
     const startedAtMs = Date.now();
-    // Without pauses, because the store fills up only if the quota is written within the retention.
+    // Write without pausing: the store only fills up if writes outpace automatic compaction.
     while (await write()) expect(writes * valueBytes).toBeLessThan(20 * quotaBytes);
     await until("the alarm", async () => (await etcdctl.ok(["alarm", "list"])).includes("NOSPACE"));
     await until("writes go on", write, 60_000);

@@ -1,9 +1,9 @@
 import { runtimeSettings } from "../../src/server/process/runtime-settings";
 
-/** Variables for the runtime that save CPU time in processes which run much code, but little of it for long. */
+/** Runtime settings that reduce CPU time in test processes, which load a lot of code but have few hot loops. */
 export const shortRunSettings: Readonly<Record<string, string>> = {
-  // At the default of 64,000, the top tier of the JIT compiler takes more time than its code saves.
+  // Delay top-tier JIT compilation (default 64,000), which costs more than it saves in short runs.
   BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",
-  // Freed memory is kept as long as in a server.
+  // Return freed memory to the OS after the same delay as the server does.
   ...Object.fromEntries(Object.entries(runtimeSettings).filter(([name]) => name.startsWith("MIMALLOC_"))),
 };

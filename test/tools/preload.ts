@@ -19,7 +19,7 @@ fc.configureGlobal({ seed: Number(process.env["KEELSON_PROPERTY_SEED"] ?? 1) });
 // `bun test` calls no "exit" listeners.
 afterAll(killChildren);
 
-// The files of `npm test` share processes, where this runs after each file.
+// `npm test` runs several files in one process, and this hook runs after each file.
 afterAll(() => {
   mock.restore();
   jest.useRealTimers();

@@ -277,8 +277,8 @@ export function entryOf(name: string): ConditionEntry | undefined {
 }
 
 /**
- * Programs and alert rules of release 0.5.0 would take these conditions for further failures. So REST does not list
- * them, and they have a metric of their own.
+ * Programs and alert rules of release 0.5.0 would report these conditions as additional failures, so the REST API
+ * omits them and they are exported in a separate metric.
  */
 export function isAboutAvailability({ name }: { readonly name: string }): boolean {
   return ["quorum", "managed", "alarms", "clients", "speed", "ports", "versions"].includes(name);

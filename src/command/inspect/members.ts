@@ -14,7 +14,7 @@ export function nameOfId({ members }: { readonly members: readonly Named[] }, id
 
 /** Releases up to 0.2.0 do not report a role. A newer release may report one that is unknown here. */
 export function roleText({ id, learner, role, figures }: MemberReport, leader: string | null): string {
-  // On the other side of a partition, it may be the leader.
+  // An unreachable member may be the leader on the other side of a partition.
   if (leader === null && !learner && figures === null) return "Unknown";
   const found = role ?? (learner ? "learner" : id === leader ? "leader" : "follower");
   return roleLabels[found] ?? safe(found);

@@ -232,7 +232,7 @@ class Session {
   }
 
   async #replace(plan: Plan): Promise<void> {
-    // With --yes, nobody has decided by the preview, and a script must not fail because a user was added meanwhile.
+    // Skip the staleness check with --yes: no one reviews the preview, and concurrent user changes would fail scripts.
     const fingerprint = this.call.flags.yes === true ? undefined : plan.preview.fingerprint;
     const result = await this.#start<{ restore: string; revision: string }>(
       "restore",

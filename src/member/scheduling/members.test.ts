@@ -129,7 +129,7 @@ test.each([
   const lastRevision = member.state.revision + puts;
   for (let i = 0; i < 300; i++) {
     const send = ({ chunks }: EncodedMessage): boolean => {
-      // The others only make the fan-out large. Catching all of them up on large values would read gigabytes.
+      // The other watchers only add fan-out. Syncing all of them through the large values would read gigabytes.
       if (i < 299) return bytes < 1024 || member.state.revision < lastRevision;
       const { events, canceled } = fromBinary(WatchResponseSchema, Buffer.concat(chunks));
       received.push(...(canceled ? ["canceled" as const] : events.map(({ prevKv }) => prevKv !== undefined)));

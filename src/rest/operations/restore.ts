@@ -41,7 +41,7 @@ const PreviewShape = named("Preview", {
     Type.Literal(true, { description: "Present if a restore cannot disable authentication (--secure)." }),
   ),
   access: Type.Optional(AccessShape),
-  fingerprint: Type.Optional(Type.String({ description: "Pass this when you replace the whole store." })),
+  fingerprint: Type.Optional(Type.String({ description: "Used to detect a stale preview on restore." })),
   holds: Type.Optional(
     named("PreviewContents", {
       revision: Decimal,

@@ -322,21 +322,21 @@ export class Previews {
     return this.#use(held, (snapshot) => snapshots.whilePinned((path) => snapshot.access(path)));
   }
 
-  /** Changes when the store is replaced, or when a restore with users would no longer have the effects in `access`. */
+  /** Hashes the past restores and the access changes that a preview shows, to detect a stale confirmation. */
   fingerprintOf(access: RestoredAccess | undefined): string {
     const { member, restores } = this.#parts;
     const shown = [member.state.resetIndex, restores.list().map(({ id }) => id), access];
     return Bun.SHA256.hash(JSON.stringify(shown), "hex");
   }
 
-  /** Throws if a preview of the whole store that had this fingerprint is out of date. */
+  /** Throws if `fingerprint` is given and no longer matches the preview. */
   async requireCurrent(id: string, fingerprint: string | undefined): Promise<void> {
     if (fingerprint === undefined) return;
     await this.#parts.member.linearizable();
     if (fingerprint === this.fingerprintOf(await this.access(id))) return;
     throw new StoreError(
       GrpcCode.failedPrecondition,
-      "the store was replaced, or access was changed, after the preview; preview the restore again",
+      "the store was replaced or permissions changed after the preview; preview the restore again",
     );
   }
 

@@ -7,4 +7,4 @@ export function newerKeysText(areKept: boolean): string {
 }
 
 export const lostSafeguardsText =
-  "Moments and pending rollbacks are deleted, and an undo does not bring them back.";
+  "Moments and pending rollbacks are permanently deleted, even if you undo the restore.";

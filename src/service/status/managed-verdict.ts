@@ -90,10 +90,10 @@ export function downAdvice(
 export function managedFindings(managed: ManagedState): ManagedFindings {
   const { size, voters, isPaused, isShrinking, members, waiting } = managed;
   const concerns: ManagedFindings["concerns"] = [];
-  // The concern about the pause, `downAdvice` and `unmanagedMembers` say these already.
-  const said = new Set(["paused", "unreachable", ...(size === undefined ? [] : ["not-managed"])]);
+  // Skip reasons that the pause concern below, `downAdvice` or `unmanagedMembers` already reports.
+  const reported = new Set(["paused", "unreachable", ...(size === undefined ? [] : ["not-managed"])]);
   const advice = waiting
-    .filter(({ reason, member }) => member !== undefined || !said.has(reason))
+    .filter(({ reason, member }) => member !== undefined || !reported.has(reason))
     .map((wait) => waitText(wait).replaceAll("`", ""));
   if (size === undefined) {
     if (waiting.some(({ reason }) => reason === "size-mismatch"))

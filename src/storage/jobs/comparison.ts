@@ -56,7 +56,7 @@ export interface Difference {
   /** The key's encoded `KeyValue` from the snapshot. Undefined if the snapshot lacks the key. */
   readonly record: Uint8Array | undefined;
   readonly existsNow: boolean;
-  /** The revision at which the running store last wrote or deleted the key, or a later one; 0 if never seen. */
+  /** The revision of the key's last write or deletion (an upper bound if its tombstone was compacted); 0 if unknown. */
   readonly writtenAt: Revision;
 }
 
@@ -111,8 +111,8 @@ export class Comparison {
     const { revision, compactedRevision, nextSequence } = journal.position;
     // Starts over if the database was replaced, or if compaction may have removed tombstones that were not read yet.
     const goesOn = path === this.#seen.path && compactedRevision <= this.#seen.revision;
-    // A key that is not found again was deleted, at the latest at the compacted revision. Without that revision, a
-    // restore would take the deletion for one that its preview has shown.
+    // Mark every live key as deleted at the compacted revision; the rescan overwrites those that still exist. This lets
+    // a restore detect deletions that happened after its preview, even if their tombstones are gone.
     if (!goesOn)
       this.#keys.run(`DROP INDEX IF EXISTS differing;
         UPDATE keys SET new_hash = NULL, new_at = ${compactedRevision} WHERE new_hash IS NOT NULL`);

@@ -199,7 +199,7 @@ function scraped(view: ClusterView, tested: string): Member[] {
 
 test.each(rows)("$title", ({ name, outcome, doctor, view, report }) => {
   const isUnhealthy = outcome === "failed" || outcome === "overdue";
-  // Here another condition is the reason.
+  // Without a leader, the cluster is unhealthy because of the quorum condition, not this one.
   const isExplained = outcome === "not-checked" && report.leader === null;
   expect(report.verdict.kind === "healthy").toBe(!isUnhealthy && !isExplained);
   const checks = statusLines(report, plainScreen).find((line) => line.startsWith("Checks"))!;

@@ -1,6 +1,6 @@
 /**
- * The checks of quorum, managed mode, alarms, clients, latency, network and versions. They read only the JSON report,
- * because REST does not list their results and commands compute them locally.
+ * The checks of quorum, managed mode, alarms, clients, latency, network and versions. The REST API omits their results,
+ * so the CLI recomputes them. They must therefore depend only on the JSON report.
  */
 import {
   type Condition,

@@ -75,8 +75,8 @@ export function authDifferences(all: readonly JudgedMember[]): Condition {
 }
 
 /**
- * Without `--peers`, a member is not repaired, and repairs no other while it leads. If no member has the flag, the
- * cluster has left managed mode.
+ * Fails if only some members run with `--peers`. A member without it cannot be repaired, and disables all repair while
+ * it is the leader. If no member has the flag, managed mode was disabled on purpose.
  */
 export function unmanagedMembers(all: readonly JudgedMember[]): Condition[] {
   const members = all.filter(isFresh);
