@@ -103,6 +103,8 @@ export function countsQuery(prefix: string): LevelQuery {
   return { prefix, delimiter: "", from: "", onlyDiffering: false, rowsMax: 0 };
 }
 
+const failedPrecondition = (text: string): StoreError => new StoreError(GrpcCode.failedPrecondition, text);
+
 export class Previews {
   readonly #parts: PreviewsParts;
   readonly #folder: string;
@@ -222,10 +224,7 @@ export class Previews {
       await this.#removeFiles(received);
       if (!(error instanceof DatabaseFullError) && (error as { code?: unknown }).code !== "ENOSPC")
         throw error;
-      throw new StoreError(
-        GrpcCode.failedPrecondition,
-        `not enough disk space for the snapshot: ${messageOf(error)}`,
-      );
+      throw failedPrecondition(`not enough disk space for the snapshot: ${messageOf(error)}`);
     }
   }
 
@@ -334,8 +333,7 @@ export class Previews {
     if (fingerprint === undefined) return;
     await this.#parts.member.linearizable();
     if (fingerprint === this.fingerprintOf(await this.access(id))) return;
-    throw new StoreError(
-      GrpcCode.failedPrecondition,
+    throw failedPrecondition(
       "the store was replaced or permissions changed after the preview; preview the restore again",
     );
   }
@@ -357,22 +355,16 @@ export class Previews {
     const held = this.#ready(id, wish.name);
     const order = { ...wish, seenRevision: Math.min(seenRevision ?? Infinity, member.state.revision) };
     const rejection = await this.#protectionProblem(id, order);
-    if (rejection !== undefined) throw new StoreError(GrpcCode.failedPrecondition, rejection);
+    if (rejection !== undefined) throw failedPrecondition(rejection);
     // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored
     // after `seenRevision`, because restored keys keep their old mod revisions.
     const { resetIndex } = member.state;
-    if (held.resetIndex !== resetIndex) {
-      throw new StoreError(
-        GrpcCode.failedPrecondition,
+    if (held.resetIndex !== resetIndex)
+      throw failedPrecondition(
         "the store was reset for a migration after the snapshot was opened; close the snapshot and open it again",
       );
-    }
-    if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision)) {
-      throw new StoreError(
-        GrpcCode.failedPrecondition,
-        "the store was replaced after the comparison; compare again",
-      );
-    }
+    if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision))
+      throw failedPrecondition("the store was replaced after the comparison; compare again");
     return jobs.start("copy back", call, (job) =>
       this.#use(held, async (snapshot) => {
         const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
@@ -423,12 +415,10 @@ export class Previews {
   restore(id: string, withUsers: boolean, call: Call): JobView {
     const held = this.#ready(id);
     const { source, origin, facts, keepsAuth } = held.preview;
-    if (origin.kind === "history") {
-      throw new StoreError(
-        GrpcCode.failedPrecondition,
+    if (origin.kind === "history")
+      throw failedPrecondition(
         "cannot replace the store from retained history, which does not include leases or users; restore only the keys",
       );
-    }
     return this.#parts.restores.start(call, (replace) =>
       this.#use(held, async (snapshot) => {
         const { bytes, digest, dataKeys } = await snapshot.prove();
@@ -475,12 +465,8 @@ export class Previews {
   /** Closes a preview, or cancels it if it is still being opened. */
   close(id: string): void {
     const held = this.#find(id);
-    if (held.users > 0 && held.preview.facts !== undefined) {
-      throw new StoreError(
-        GrpcCode.failedPrecondition,
-        "the snapshot is in use; wait for the job to finish, or cancel it",
-      );
-    }
+    if (held.users > 0 && held.preview.facts !== undefined)
+      throw failedPrecondition("the snapshot is in use; wait for the job to finish, or cancel it");
     this.#parts.jobs.cancel(held.preview.job);
     this.#close(held);
   }
@@ -504,10 +490,7 @@ export class Previews {
     if (name?.startsWith(scope) === false)
       throw new StoreError(GrpcCode.invalidArgument, `the preview covers only the prefix ${quoted(scope)}`);
     if (held.preview.facts !== undefined) return held;
-    throw new StoreError(
-      GrpcCode.failedPrecondition,
-      held.preview.error ?? "the snapshot is still being opened",
-    );
+    throw failedPrecondition(held.preview.error ?? "the snapshot is still being opened");
   }
 
   async #use<Outcome>(held: Held, work: (snapshot: OpenedSnapshot) => Promise<Outcome>): Promise<Outcome> {
