@@ -1,6 +1,6 @@
 /** The requests of one API server, on one connection. They use the compiled codecs, to leave the cores to the members. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
-import type { Connection } from "../../../src/client/grpc-connection";
+import type { Connection, Stream } from "../../../src/client/grpc-connection";
 import { methodPaths } from "../../../src/command/bench/requests";
 import { decodeUsual } from "../../../src/proto/codec/decode";
 import { Encoder } from "../../../src/proto/codec/encode";
@@ -38,10 +38,23 @@ export function rangeOf(resource: string): { key: Uint8Array; rangeEnd: Uint8Arr
   return { key: Buffer.from(`/registry/${resource}/`), rangeEnd: Buffer.from(`/registry/${resource}0`) };
 }
 
+/** The comparison of a conditional write failed. */
+export class Conflict extends Error {}
+
 export class ApiServer {
+  /** For each watch, the function that restarts it on the current connection. */
+  readonly #watchStarts: (() => Promise<void>)[] = [];
   #lease: { readonly id: Promise<bigint>; readonly untilMs: number; objects: number } | undefined;
 
-  constructor(readonly connection: Connection) {}
+  constructor(public connection: Connection) {}
+
+  /** Fails over to another connection. The previous one is closed when its requests have their responses. */
+  async moveTo(connection: Connection): Promise<void> {
+    const previous = this.connection;
+    this.connection = connection;
+    await Promise.all(this.#watchStarts.map((start) => start()));
+    previous.retire();
+  }
 
   /** A linearizable get. Returns the key's mod revision, or 0. */
   async get(key: Uint8Array): Promise<number> {
@@ -65,7 +78,7 @@ export class ApiServer {
       const { succeeded, header } = decode(TxnResponseSchema, bytes);
       if (succeeded) revision = Number(header!.revision);
     });
-    if (revision === 0) throw new Error(`${Buffer.from(key)} does not have revision ${modRevision}`);
+    if (revision === 0) throw new Conflict(`${Buffer.from(key)} does not have revision ${modRevision}`);
     return revision;
   }
 
@@ -77,6 +90,7 @@ export class ApiServer {
     if (lease !== undefined && nowMs < lease.untilMs && lease.objects++ < eventLease.objectsMax)
       return lease.id;
     const granted = callOn(this.connection, Lease.method.leaseGrant, { TTL: eventLease.ttlSeconds });
+    granted.catch(() => (this.#lease = undefined));
     this.#lease = { id: granted.then(({ ID }) => ID), untilMs: nowMs + eventLease.reuseMs, objects: 1 };
     return this.#lease.id;
   }
@@ -86,28 +100,35 @@ export class ApiServer {
     const { promise, reject } = Promise.withResolvers<never>();
     const fail = (reason: string) => reject(new Error(`watch of ${resource}: ${reason}`));
     let last = after;
-    const stream = await this.connection.openStream(methodPaths.watch, {
-      message(bytes) {
-        const { events, canceled, cancelReason } = decode(WatchResponseSchema, bytes);
-        if (canceled) fail(cancelReason || `revision ${last + 1} was compacted`);
-        for (const { kv, prevKv } of events) {
-          const revision = Number(kv!.modRevision);
-          if (revision <= last) fail(`revision ${revision} follows ${last}`);
-          if (prevKv?.value.length !== kv!.value.length)
-            fail(`revision ${revision} lacks its previous value`);
-          delivered((last = revision));
-        }
-      },
-      end: (code, text) => fail(`code ${code}, ${text}`),
-    });
-    const value = {
-      ...rangeOf(resource),
-      startRevision: BigInt(after + 1),
-      prevKv: true,
-      progressNotify: true,
+    const message = (bytes: Uint8Array): void => {
+      const { events, canceled, cancelReason } = decode(WatchResponseSchema, bytes);
+      if (canceled) fail(cancelReason || `revision ${last + 1} was compacted`);
+      for (const { kv, prevKv } of events) {
+        const revision = Number(kv!.modRevision);
+        if (revision <= last) fail(`revision ${revision} follows ${last}`);
+        if (prevKv?.value.length !== kv!.value.length) fail(`revision ${revision} lacks its previous value`);
+        delivered((last = revision));
+      }
     };
-    const request = create(WatchRequestSchema, { requestUnion: { case: "createRequest", value } });
-    stream.send(toBinary(WatchRequestSchema, request));
+    let stream: Stream | undefined;
+    const start = async (): Promise<void> => {
+      const { connection } = this;
+      stream?.cancel();
+      stream = await connection.openStream(methodPaths.watch, {
+        message,
+        end: (code, text) => connection === this.connection && fail(`code ${code}, ${text}`),
+      });
+      const value = {
+        ...rangeOf(resource),
+        startRevision: BigInt(last + 1),
+        prevKv: true,
+        progressNotify: true,
+      };
+      const request = create(WatchRequestSchema, { requestUnion: { case: "createRequest", value } });
+      stream.send(toBinary(WatchRequestSchema, request));
+    };
+    this.#watchStarts.push(start);
+    await start();
     return promise;
   }
 }

@@ -15,7 +15,7 @@ function spin(count: number): Disposable {
   return { [Symbol.dispose]: () => children.forEach((child) => child.kill("SIGKILL")) };
 }
 
-function busy(spinning: number, objects: number, timeGoal?: number): Scenario {
+function busy(spinning: number, objects: number, timeGoal?: number, p99Goal?: number): Scenario {
   const title = `fresh member beside ${spinning} spinning processes: ${objects.toLocaleString("en")} writes`;
   return {
     name: `busy-${spinning}`,
@@ -24,7 +24,7 @@ function busy(spinning: number, objects: number, timeGoal?: number): Scenario {
     rows: [
       lower("time", title, "ms", timeGoal),
       lower("failed", "  failed requests", "count"),
-      lower("p99", "  probe p99", "ms"),
+      lower("p99", "  probe p99", "ms", p99Goal),
     ],
     run: sampled(async ({ bench, meter, signal, record }) => {
       const client = objectClient(bench, values, objects);
@@ -47,4 +47,4 @@ function busy(spinning: number, objects: number, timeGoal?: number): Scenario {
   };
 }
 
-export const busyMachineScenarios: readonly Scenario[] = [busy(8, 8_000, 1.3), busy(32, 2_000)];
+export const busyMachineScenarios: readonly Scenario[] = [busy(8, 8_000, 1.1, 2), busy(32, 2_000)];

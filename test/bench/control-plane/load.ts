@@ -1,6 +1,7 @@
 /** The load of a running control plane: one API server per member, which writes, reads, watches and compacts. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { SeededRng } from "../../../src/base/rng";
+import { Connection } from "../../../src/client/grpc-connection";
 import { openConnections, storeRevision } from "../../../src/command/bench/client";
 import { Histogram } from "../../../src/command/bench/histogram";
 import { KV } from "../../../src/proto/gen/etcd/rpc_pb";
@@ -8,12 +9,14 @@ import { until } from "../../tools/until";
 import { callOn, expectEqual } from "../large/calls";
 import { event, nodeLease, pod } from "../objects/kinds";
 import { KubernetesObjects } from "../objects/objects";
-import { ApiServer } from "./api-server";
+import { ApiServer, Conflict } from "./api-server";
 import type { Members } from "./members";
 import { WatchLag } from "./watch-lag";
 
 const saturatedInFlight = 128;
 const nodeCount = 1_000;
+const retryPauseMs = 25;
+const attemptsMax = 200;
 
 export class Latencies {
   readonly writes = new Histogram();
@@ -45,6 +48,8 @@ const events = new KubernetesObjects({ kind: event, workloads: 1_500 });
 export class ControlPlaneLoad implements Disposable {
   /** The latencies of the current interval. Assign a new object to start the next one. */
   latencies = new Latencies();
+  /** The requests that failed during a rolling restart, and were sent again. */
+  retries = 0;
   readonly #rng = new SeededRng(1);
   readonly #pods: Resource;
   readonly #nodeLeases = new Resource("leases", nodeLeases, nodeCount);
@@ -52,6 +57,9 @@ export class ControlPlaneLoad implements Disposable {
   /** Aborted by the first failure. */
   readonly #ended = new AbortController();
   #isWriting = true;
+  #isRestarting = false;
+  /** Incremented when the rate changes, which stops the writers of the previous rate. */
+  #rateNumber = 0;
   #inFlight = 0;
   #writeCount = 0;
   #eventCount = 0;
@@ -64,7 +72,7 @@ export class ControlPlaneLoad implements Disposable {
     this.#lag = new WatchLag(apiServers.length);
   }
 
-  /** Creates the objects and starts the load. With `perSecond` = Infinity, 128 requests are in flight. */
+  /** Creates the objects and starts the load. */
   static async start(
     { targets }: Members,
     options: { readonly pods: number; readonly perSecond: number; readonly compactionMs: number },
@@ -76,9 +84,37 @@ export class ControlPlaneLoad implements Disposable {
     );
     for (const resource of [load.#pods, load.#nodeLeases]) await load.#createAndWatch(resource);
     load.add(load.#compact(options.compactionMs));
-    if (options.perSecond < Infinity) load.add(load.#offer(options.perSecond));
-    else for (let at = 0; at < saturatedInFlight; at++) load.add(load.#saturate(at));
+    load.setRate(options.perSecond);
     return load;
+  }
+
+  /** Changes the number of writes per second. With Infinity, 128 requests are in flight. */
+  setRate(perSecond: number): void {
+    const number = ++this.#rateNumber;
+    const isCurrent = () => this.#isWriting && this.#rateNumber === number;
+    if (perSecond < Infinity) this.add(this.#offer(perSecond, isCurrent));
+    else for (let at = 0; at < saturatedInFlight; at++) this.add(this.#saturate(at, isCurrent));
+  }
+
+  /** Saturates the members until they have received this many more writes. They stay saturated afterwards. */
+  async warmUp(writes: number): Promise<void> {
+    this.setRate(Infinity);
+    for (const end = this.#writeCount + writes; this.#writeCount < end;) await this.run(100);
+  }
+
+  /**
+   * Restarts one member after the other, and lets the load run for `pauseMs` after each. While a member is down, its
+   * API server uses the next one. Failed requests are retried, and their latency includes all attempts.
+   */
+  async restartEach(members: Members, pauseMs: number): Promise<void> {
+    const { targets } = members;
+    this.#isRestarting = true;
+    for (const [position, apiServer] of this.apiServers.entries()) {
+      await apiServer.moveTo(await Connection.open(targets[(position + 1) % targets.length]!));
+      await members.restart(position);
+      await apiServer.moveTo(await Connection.open(targets[position]!));
+      await this.run(pauseMs);
+    }
   }
 
   /** Registers a background task. If it rejects, the load fails. */
@@ -121,17 +157,34 @@ export class ControlPlaneLoad implements Disposable {
 
   /** As in Kubernetes, each compaction is to the revision at the time of the previous one. */
   async #compact(intervalMs: number): Promise<void> {
-    const { connection } = this.apiServers[0]!;
-    for (let revision = await storeRevision(connection); ;) {
+    const apiServer = this.apiServers[0]!;
+    for (let revision = await storeRevision(apiServer.connection); ;) {
       await this.run(intervalMs);
       if (!this.#isWriting) return;
-      revision = (await callOn(connection, KV.method.compact, { revision })).header!.revision;
+      revision = await this.#retried(async (isRetry) => {
+        // The failed compaction may have been applied, so it is not repeated.
+        if (isRetry) return await storeRevision(apiServer.connection);
+        return (await callOn(apiServer.connection, KV.method.compact, { revision })).header!.revision;
+      });
+    }
+  }
+
+  /** Sends a request. A failure fails the load, except during a rolling restart. */
+  async #retried<Result>(send: (isRetry: boolean) => Promise<Result>): Promise<Result> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await send(attempt > 1);
+      } catch (error) {
+        if (!this.#isRestarting || error instanceof Conflict || attempt === attemptsMax) throw error;
+        this.retries++;
+        await this.run(retryPauseMs);
+      }
     }
   }
 
   /** Starts writes at random times (a Poisson process), whether or not earlier ones have finished. */
-  async #offer(perSecond: number): Promise<void> {
-    for (let dueAtMs = performance.now(); this.#isWriting;) {
+  async #offer(perSecond: number, isCurrent: () => boolean): Promise<void> {
+    for (let dueAtMs = performance.now(); isCurrent();) {
       this.add(this.#write(this.apiServers[this.#rng.below(this.apiServers.length)]!));
       dueAtMs -= (1_000 / perSecond) * Math.log(1 - this.#rng.below(2 ** 30) / 2 ** 30);
       const earlyMs = dueAtMs - performance.now();
@@ -139,15 +192,17 @@ export class ControlPlaneLoad implements Disposable {
     }
   }
 
-  async #saturate(position: number): Promise<void> {
-    while (this.#isWriting) await this.#write(this.apiServers[position % this.apiServers.length]!);
+  async #saturate(position: number, isCurrent: () => boolean): Promise<void> {
+    while (isCurrent()) await this.#write(this.apiServers[position % this.apiServers.length]!);
   }
 
   async #write(apiServer: ApiServer): Promise<void> {
     this.#inFlight++;
     const tenth = this.#rng.below(10);
-    if (tenth === 0) await this.#send(apiServer, events, this.#eventCount++, 0, await apiServer.eventLease());
-    else await this.#update(apiServer, tenth <= 4 ? this.#pods : this.#nodeLeases);
+    if (tenth === 0) {
+      const lease = await this.#retried(() => apiServer.eventLease());
+      await this.#send(apiServer, events, this.#eventCount++, 0, lease);
+    } else await this.#update(apiServer, tenth <= 4 ? this.#pods : this.#nodeLeases);
     this.#inFlight--;
   }
 
@@ -167,12 +222,18 @@ export class ControlPlaneLoad implements Disposable {
     const [key, version] = [objects.key(index), ++this.#writeCount];
     if (version % 2 === 0) {
       const askedAtMs = performance.now();
-      expectEqual("revision of a linearizable get", await apiServer.get(key), revision);
+      expectEqual("revision of a linearizable get", await this.#retried(() => apiServer.get(key)), revision);
       this.latencies.gets.record(performance.now() - askedAtMs);
     }
     const value = objects.value(index, version);
     const sentAtMs = performance.now();
-    const written = await apiServer.write(key, value, revision, lease);
+    const written = await this.#retried((isRetry) =>
+      apiServer.write(key, value, revision, lease).catch((error: unknown) => {
+        // Nobody else writes this key, so a conflict means that an earlier attempt was applied.
+        if (isRetry && error instanceof Conflict) return apiServer.get(key);
+        throw error;
+      }),
+    );
     this.latencies.writes.record(performance.now() - sentAtMs);
     return written;
   }

@@ -3,6 +3,7 @@ import type { Target } from "../../../src/client/fast-socket";
 import { readClientTls } from "../../../src/client/tls";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { slowSyncs } from "../../faults/disks";
+import type { ClusterMember } from "../../tools/cluster";
 import { freePorts, type Server } from "../../tools/server";
 import { type Bench, serversOf } from "../scenario";
 
@@ -10,6 +11,8 @@ export interface Members {
   /** Their plain ports serve only health checks. */
   readonly servers: readonly Server[];
   readonly targets: readonly Target[];
+  /** Stops a member with SIGTERM, starts it again, and waits until it is healthy. */
+  restart(position: number): Promise<void>;
 }
 
 const secure = (url: string): string => url.replace("http:", "https:");
@@ -24,20 +27,28 @@ export async function startMembers(bench: Bench, syncDelayMs = 0): Promise<Membe
     `${prefix}client-cert-auth`,
   ]);
   const ports = await freePorts(3);
+  const startOptions = ({ position, clientUrl, listenPeerUrl }: ClusterMember) => ({
+    flags: [
+      `--listen-client-urls=${clientUrl},https://127.0.0.1:${ports[position]}`,
+      `--listen-peer-urls=${secure(listenPeerUrl)}`,
+    ],
+    // With -D the server keeps the process id, so that its CPU time and memory are measured, not strace's.
+    wrapper: syncDelayMs === 0 ? [] : [...slowSyncs(syncDelayMs, "/dev/null"), "-D"],
+  });
   const cluster = await bench.startCluster(tlsFlags, ports.length, {
     advertisePeerUrl: (_, url) => secure(url),
-    firstStart: ({ position, clientUrl, listenPeerUrl }) => ({
-      flags: [
-        `--listen-client-urls=${clientUrl},https://127.0.0.1:${ports[position]}`,
-        `--listen-peer-urls=${secure(listenPeerUrl)}`,
-      ],
-      // With -D the server keeps the process id, so that its CPU time and memory are measured, not strace's.
-      wrapper: syncDelayMs === 0 ? [] : [...slowSyncs(syncDelayMs, "/dev/null"), "-D"],
-    }),
+    firstStart: startOptions,
   });
   const tls = readClientTls({ caFile: ca.caFile, ...ca.issue("api-server") });
   return {
-    servers: serversOf(cluster),
+    get servers() {
+      return serversOf(cluster);
+    },
     targets: ports.map((port) => ({ host: "127.0.0.1", port, secure: true, tls })),
+    async restart(position) {
+      const member = cluster.members[position]!;
+      await member.stop();
+      await member.start(startOptions(member), 60_000);
+    },
   };
 }

@@ -3,15 +3,34 @@ import { allPhases, sampled } from "../large/large-objects";
 import { type Bench, higher, lower, outcomeOf, type Row, type Scenario } from "../scenario";
 import { busyMachineScenarios } from "./busy-machine";
 import { type Interval, measureInterval } from "./interval";
-import { ControlPlaneLoad } from "./load";
-import { startMembers } from "./members";
+import { ControlPlaneLoad, Latencies } from "./load";
+import { type Members, startMembers } from "./members";
 import { realApiServerScenario } from "./real-api-server";
 
-const full = { pods: 10_000, warmUpMs: 60_000, durationMs: 30_000, compactionMs: 10_000 };
-const quick = { pods: 300, warmUpMs: 0, durationMs: 2_500, compactionMs: 1_000 };
+const full = {
+  pods: 10_000,
+  // After this many writes, Keelson's compiler is nearly idle. etcd has none, and only needs its history to fill up.
+  warmUpWrites: { keelson: 200_000, etcd: 40_000 },
+  // Within two compactions, the history of the previous rate is removed.
+  settleMs: 20_000,
+  firstMinuteMs: 60_000,
+  durationMs: 30_000,
+  compactionMs: 10_000,
+  restartPauseMs: 15_000,
+};
+const quick: typeof full = {
+  pods: 300,
+  warmUpWrites: { keelson: 200, etcd: 200 },
+  settleMs: 0,
+  firstMinuteMs: 1_000,
+  durationMs: 1_500,
+  compactionMs: 1_000,
+  restartPauseMs: 300,
+};
 
 const figures: readonly Row[] = [
   lower("cpu", "  CPU per write, three members", "us"),
+  lower("compiler", "    in compiler threads", "%"),
   lower("written", "  written to disk per write, three members", "B"),
   lower("p50", "  write p50", "ms"),
   lower("p99", "  write p99", "ms"),
@@ -24,27 +43,99 @@ const figures: readonly Row[] = [
   lower("generator", "  CPU of the load generator", "cores"),
 ];
 
-function steady(
+/** What the phases of one sample share. */
+interface Run {
+  readonly load: ControlPlaneLoad;
+  readonly members: Members;
+  readonly options: typeof full;
+}
+
+interface Phase {
+  readonly name: string;
+  readonly rows: readonly Row[];
+  /** Whether the phase measures members that have just started. All other phases follow the warm-up. */
+  readonly isCold?: true;
+  /** Returns the figures by the keys of `rows`. They are read when the load has finished. */
+  measure(run: Run): Promise<Readonly<Record<string, number>>>;
+}
+
+function intervalRows(title: string, goals: Partial<Interval>): Row[] {
+  return [higher("rate", `${title}: writes`, "/s"), ...figures].map((row) => {
+    const ratioGoal = goals[row.key as keyof Interval];
+    return ratioGoal === undefined ? row : { ...row, ratioGoal };
+  });
+}
+
+const firstMinute: Phase = {
+  name: "first-minute",
+  isCold: true,
+  rows: intervalRows("50/s, 300 pods, first minute", { cpu: 1, p99: 1.2 }),
+  measure: ({ load, members, options }) => measureInterval(load, members.servers, options.firstMinuteMs),
+};
+
+function steady(name: string, title: string, perSecond: number, goals: Partial<Interval>): Phase {
+  return {
+    name,
+    rows: intervalRows(`${title}, warm`, goals),
+    async measure({ load, members, options }) {
+      // The warm-up leaves the members saturated.
+      if (perSecond < Infinity) {
+        load.setRate(perSecond);
+        await load.run(options.settleMs);
+      }
+      return await measureInterval(load, members.servers, options.durationMs);
+    },
+  };
+}
+
+const rollingRestart: Phase = {
+  name: "rolling-restart",
+  rows: [
+    lower("p99", "500/s, rolling restart: write p99", "ms", 1),
+    lower("p50", "  write p50", "ms"),
+    lower("slowest", "  slowest write", "ms"),
+    lower("retries", "  failed requests", "count"),
+  ],
+  async measure({ load, members, options }) {
+    load.setRate(500);
+    await load.run(options.settleMs / 4);
+    const { writes } = (load.latencies = new Latencies());
+    await load.restartEach(members, options.restartPauseMs);
+    const [p50, p99, slowest] = [50, 99, 100].map((percentile) => writes.percentileMs(percentile));
+    return { p50: p50!, p99: p99!, slowest: slowest!, retries: load.retries };
+  },
+};
+
+/** Runs the phases one after the other on one cluster, so that they share a warm-up. */
+function inOneCluster(
   name: string,
-  title: string,
-  variant: { readonly perSecond: number; readonly pods?: number; readonly syncDelayMs?: number },
-  goals: Partial<Interval>,
+  variant: { readonly pods?: number; readonly syncDelayMs?: number },
+  phases: readonly Phase[],
 ): Scenario {
   return {
     name,
     pairs: 3,
-    rows: [higher("rate", `${title}: writes`, "/s"), ...figures].map((row) => {
-      const ratioGoal = goals[row.key as keyof Interval];
-      return ratioGoal === undefined ? row : { ...row, ratioGoal };
-    }),
+    phases: phases.map((phase) => phase.name),
+    rows: phases.flatMap((phase) => phase.rows.map((row) => ({ ...row, key: `${phase.name} ${row.key}` }))),
     async run(bench) {
       const options = { ...(bench.quick ? quick : full), ...variant };
       const members = await startMembers(bench, options.syncDelayMs);
-      using load = await ControlPlaneLoad.start(members, { ...options, pods: bench.objects ?? options.pods });
-      await load.run(options.warmUpMs);
-      const interval = await measureInterval(load, members.servers, options.durationMs);
+      const pods = bench.objects ?? options.pods;
+      using load = await ControlPlaneLoad.start(members, { ...options, pods, perSecond: 50 });
+      const measured = new Map<string, Readonly<Record<string, number>>>();
+      let isWarm = false;
+      for (const phase of phases.filter(({ name }) => bench.runs(name))) {
+        if (!phase.isCold && !isWarm) {
+          await load.warmUp(options.warmUpWrites[members.servers[0]!.kind]);
+          isWarm = true;
+        }
+        measured.set(phase.name, await phase.measure({ load, members, options }));
+      }
       await load.finish();
-      return outcomeOf(interval);
+      const entries = [...measured].flatMap(([phase, values]) =>
+        Object.entries(values).map(([key, value]) => [`${phase} ${key}`, value]),
+      );
+      return outcomeOf(Object.fromEntries(entries));
     },
   };
 }
@@ -88,15 +179,18 @@ const readsAndMaintenance: Scenario = {
 };
 
 export const controlPlaneScenarios: readonly Scenario[] = [
-  steady(
-    "saturated",
-    "128 in flight",
-    { perSecond: Infinity },
-    { rate: 2, cpu: 0.5, p99: 1, written: 0.7, lagP99: 1.2 },
-  ),
-  steady("slow-disk", "500/s, syncs of 5 ms", { perSecond: 500, syncDelayMs: 5 }, { p50: 0.33, p99: 0.45 }),
-  steady("steady-500", "500/s", { perSecond: 500 }, { cpu: 0.8, resident: 1 }),
-  steady("steady-50", "50/s, 300 pods", { perSecond: 50, pods: 300 }, { resident: 2.2 }),
+  inOneCluster("heavy-load", {}, [
+    steady("saturated", "128 in flight", Infinity, { rate: 2, cpu: 0.5, p99: 1, written: 0.7, lagP99: 1.2 }),
+    steady("steady-500", "500/s", 500, { cpu: 0.8, resident: 1 }),
+    rollingRestart,
+  ]),
+  inOneCluster("light-load", { pods: 300 }, [
+    firstMinute,
+    steady("steady-50", "50/s, 300 pods", 50, { cpu: 1, p99: 1 }),
+  ]),
+  inOneCluster("slow-disk", { syncDelayMs: 5 }, [
+    steady("slow-syncs", "500/s, syncs of 5 ms", 500, { p50: 0.33, p99: 0.45 }),
+  ]),
   coldStart,
   ...busyMachineScenarios,
   realApiServerScenario,

@@ -13,8 +13,8 @@ import { compact, databaseBytes, type PhaseCost } from "./phases";
 
 const valueBytes = 5_000;
 const reserveBytes = 10e9;
-/** Two versions on each of two members, compressed to at most 0.7 including SQLite's overhead. */
-const diskBytesPerObject = 2 * 2 * 0.7 * valueBytes;
+/** Two versions on each of two members, compressed to at most 0.8 including SQLite's overhead. */
+const diskBytesPerObject = 2 * 2 * 0.8 * valueBytes;
 
 const atMost = (key: string, title: string, unit: string, ownGoal: number): Row => ({
   ...lower(key, title, unit),

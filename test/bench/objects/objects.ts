@@ -12,6 +12,11 @@ interface ObjectOptions {
   readonly workloads?: number;
   /** Whether all values are encrypted secrets. By default every tenth is. */
   readonly incompressible?: boolean;
+  /**
+   * The share of each value that is overwritten with random bytes, like the certificates and encrypted fields of real
+   * objects. By default a quarter. The values can be decoded only if it is 0.
+   */
+  readonly randomShare?: number;
   readonly seed?: number;
 }
 
@@ -65,7 +70,7 @@ export class KubernetesObjects {
     return key;
   }
 
-  /** The versions of an object have the same size. They differ in times and some ids; those of a secret in everything. */
+  /** The versions of an object have the same size. They differ in times, some ids and their random bytes. */
   value(index: number, version = 0): Buffer {
     const value = Buffer.allocUnsafe(this.valueBytes(index));
     this.writeValue(index, version, value, 0);
@@ -88,14 +93,16 @@ export class KubernetesObjects {
 
   writeValue(index: number, version: number, target: Uint8Array, offset: number): void {
     const { template, valueBytes } = this.#workloadOf(index);
-    if (template !== undefined) {
-      return template.write(target, offset, this.#suffixOf(index), this.#seed, index, version);
+    let randomBytes = valueBytes - secretPrefix.length;
+    if (template === undefined) target.set(secretPrefix, offset);
+    else {
+      template.write(target, offset, this.#suffixOf(index), this.#seed, index, version);
+      randomBytes = 4 * Math.round((valueBytes * (this.options.randomShare ?? 0.25)) / 4);
     }
-    target.set(secretPrefix, offset);
     const random = this.#random;
     random.seed(this.#seed, index, version);
     const view = new DataView(target.buffer, target.byteOffset + offset, valueBytes);
-    for (let at = secretPrefix.length; at < valueBytes; at += 4) view.setInt32(at, random.next(), true);
+    for (let at = valueBytes - randomBytes; at < valueBytes; at += 4) view.setInt32(at, random.next(), true);
   }
 
   #suffixOf(index: number): Uint8Array {
