@@ -39,10 +39,16 @@ test("tenants see no errors and keep their leases beside each kind of flood", as
 });
 
 test("the control-plane load runs on Keelson and on etcd, and both get the slow disk", async () => {
-  const results = await bench("--rows slow-disk,saturated");
+  const results = await bench("--rows slow-disk,light-load --phases slow-syncs,first-minute");
   expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
-  const { ours, theirs } = results.find(({ row }) => row.key === "p50")!;
+  const { ours, theirs } = results.find(({ row }) => row.key === "slow-syncs p50")!;
   expect(Math.min(ours!, theirs!)).toBeGreaterThan(5);
+});
+
+test("the load continues through a rolling restart, and every watcher gets every event", async () => {
+  const results = await bench("--rows heavy-load --phases saturated,rolling-restart --only keelson");
+  expect(results.map(({ row }) => row.key)).toContain("rolling-restart p99");
+  expect(titlesWithout(results, "ours")).toEqual([]);
 });
 
 test("the soak, a cold start, a member as a service and a real API server run", async () => {

@@ -10,7 +10,7 @@ import { realApiServerScenario } from "./real-api-server";
 const full = {
   pods: 10_000,
   // After this many writes, Keelson's compiler is nearly idle. etcd has none, and only needs its history to fill up.
-  warmUpWrites: { keelson: 200_000, etcd: 40_000 },
+  warmUpWrites: { keelson: 300_000, etcd: 40_000 },
   // Within two compactions, the history of the previous rate is removed.
   settleMs: 20_000,
   firstMinuteMs: 60_000,
@@ -159,7 +159,7 @@ const maintenancePhases = ["list", "watch", "compaction", "second-compaction", "
 const readsAndMaintenance: Scenario = {
   name: "reads-and-maintenance",
   pairs: 3,
-  against: "0.4.0",
+  against: "0.5.0",
   phases: maintenancePhases,
   rows: [
     lower("list-cpu", "40,000 objects of 4 KB: CPU of two full lists", "ms", 1.1),
