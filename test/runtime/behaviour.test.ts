@@ -127,6 +127,20 @@ test("the thread pool can have more threads than there are cores", async () => {
   expect(child.signalCode).toBe("SIGKILL");
 });
 
+test("the top tier of the compiler starts later for a function without loops", async () => {
+  const path = program(`
+    const called = (value) => value + 1;
+    (await import("bun:jsc")).noInline(called);
+    for (let count = 0; count < 10_000; ) count = called(count);
+  `);
+  const compiledWith = (settings: Readonly<Record<string, string>>): Promise<string> => {
+    const env = { ...settings, BUN_JSC_useConcurrentJIT: "0", BUN_JSC_reportFTLCompileTimes: "1" };
+    return Bun.spawn([process.execPath, path], { env, stdout: "ignore", stderr: "pipe" }).stderr.text();
+  };
+  expect(await compiledWith({})).toContain("Optimized called");
+  expect(await compiledWith(runtimeSettings)).not.toContain("Optimized called");
+});
+
 test("the variables for garbage collection and memory release are read at startup", async () => {
   // Several timers, so that one pause of the process cannot use up the whole time.
   const waiting = program("for (let round = 0; round < 6; round++) await Bun.sleep(100);");
