@@ -33,7 +33,13 @@ export interface ServerEnds {
   readonly auditOutput?: LogOutput | undefined;
 }
 
-export function startMember(
+/**
+ * Training a compression dictionary takes a third of the time of a new process's first writes, because none of the code
+ * is compiled yet. So the first rows are written without it.
+ */
+const rowsBeforeTraining = 512;
+
+export async function startMember(
   options: ServerOptions,
   log: Logger,
   ends: ServerEnds,
@@ -44,7 +50,7 @@ export function startMember(
     Pick<MemberOptions, "joining" | "findInitialCluster" | "managed" | "initialClusterState" | "keyRing">
   >,
 ): Promise<Member> {
-  return Member.start(
+  const member = await Member.start(
     {
       name: options.name,
       nameGiven: options.nameGiven,
@@ -102,4 +108,6 @@ export function startMember(
       applyObserver: applyObserver(metrics),
     },
   );
+  member.state.store.rows.rowsBeforeTraining = rowsBeforeTraining;
+  return member;
 }
