@@ -143,9 +143,9 @@ export class RowCodec {
       : stored.subarray(sealOverheadBytes);
   }
 
-  /** Like {@link decode}, but does not copy a record that is stored uncompressed and unencrypted. */
-  decodeInPlace(row: RowValues): RecordAt {
-    return row[4][0] === compressedMark ? { record: this.#decompress(row), start: 0 } : this.#openAt(row, 0);
+  /** Like {@link decodeLazily}, but does not copy a record that is stored uncompressed and unencrypted. */
+  decodeInPlace(row: RowValues): RecordAt | PackedRecord {
+    return row[4][0] === compressedMark ? this.#packed(row) : this.#openAt(row, 0);
   }
 
   /** Returns the fields of a row other than its value, without decompressing the value. */

@@ -8,6 +8,7 @@ import type { Revision } from "../../base/ids";
 import { rowChecksum } from "../../base/row-sum";
 import { DamagedStateError } from "../../state/database/damage";
 import type { RowValues } from "../../state/database/uncommitted-writes";
+import { PackedRecord } from "../../state/mvcc/packed-record";
 import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import { type RecordAt, recordBytesSql, type RowCodec } from "../../state/mvcc/row-codec";
@@ -124,13 +125,17 @@ class RowElements implements Elements {
 
   constructor(
     readonly rows: readonly RowValues[],
-    readonly records: readonly RecordAt[],
+    readonly records: readonly (RecordAt | PackedRecord)[],
   ) {
     const fields = new RecordFields();
-    this.sizes = records.map(({ record, start }) => record.length - start + revisionKeyBytes);
-    this.#tombstoneEnds = records.map(({ record, start }) =>
-      record.length > 0 && parseRecord(record, fields, start).version === 0 ? fields.keyEnd : 0,
+    this.sizes = records.map(
+      (one) => revisionKeyBytes + (one instanceof PackedRecord ? one.length : one.record.length - one.start),
     );
+    this.#tombstoneEnds = records.map((one) => {
+      // A tombstone has no value, so it is never compressed.
+      if (one instanceof PackedRecord || one.record.length === 0) return 0;
+      return parseRecord(one.record, fields, one.start).version === 0 ? fields.keyEnd : 0;
+    });
   }
 
   keyBytes(at: number): number {
@@ -140,7 +145,8 @@ class RowElements implements Elements {
   write(at: number, target: Buffer, offset: number): number {
     const row = this.rows[at]!;
     const tombstoneEnd = this.#tombstoneEnds[at]!;
-    const { record, start } = this.records[at]!;
+    const found = this.records[at]!;
+    const { record, start } = found instanceof PackedRecord ? { record: found.borrow(), start: 0 } : found;
     const bytes = tombstoneEnd === 0 ? record : record.slice(0, tombstoneEnd);
     // Removing the prefix before `start` would allocate a subarray. Instead, the prefix is copied too, into the space
     // for the key. The key is written next and overwrites the prefix.
