@@ -20,6 +20,8 @@ const attemptsMax = 200;
 
 export class Latencies {
   readonly writes = new Histogram();
+  /** Whole writes, each with the get or the lease grant that precedes it. */
+  readonly operations = new Histogram();
   readonly gets = new Histogram();
   /** Complete only after {@link ControlPlaneLoad.finish}. */
   readonly watchLags = new Histogram();
@@ -57,7 +59,8 @@ export class ControlPlaneLoad implements Disposable {
   /** Aborted by the first failure. */
   readonly #ended = new AbortController();
   #isWriting = true;
-  #isRestarting = false;
+  #isRetrying = false;
+  #perSecond = 0;
   /** Incremented when the rate changes, which stops the writers of the previous rate. */
   #rateNumber = 0;
   #inFlight = 0;
@@ -88,8 +91,13 @@ export class ControlPlaneLoad implements Disposable {
     return load;
   }
 
+  get perSecond(): number {
+    return this.#perSecond;
+  }
+
   /** Changes the number of writes per second. With Infinity, 128 requests are in flight. */
   setRate(perSecond: number): void {
+    this.#perSecond = perSecond;
     const number = ++this.#rateNumber;
     const isCurrent = () => this.#isWriting && this.#rateNumber === number;
     if (perSecond < Infinity) this.add(this.#offer(perSecond, isCurrent));
@@ -103,12 +111,12 @@ export class ControlPlaneLoad implements Disposable {
   }
 
   /**
-   * Restarts one member after the other, and lets the load run for `pauseMs` after each. While a member is down, its
-   * API server uses the next one. Failed requests are retried, and their latency includes all attempts.
+   * Restarts one member after the other, and lets the load run for `pauseMs` after each. Before a member stops, its
+   * API server moves to the next one. From now on, failed requests are retried, and their latency includes all attempts.
    */
   async restartEach(members: Members, pauseMs: number): Promise<void> {
     const { targets } = members;
-    this.#isRestarting = true;
+    this.#isRetrying = true;
     for (const [position, apiServer] of this.apiServers.entries()) {
       await apiServer.moveTo(await Connection.open(targets[(position + 1) % targets.length]!));
       await members.restart(position);
@@ -169,13 +177,13 @@ export class ControlPlaneLoad implements Disposable {
     }
   }
 
-  /** Sends a request. A failure fails the load, except during a rolling restart. */
+  /** Sends a request. A failure fails the load, unless a rolling restart has begun. */
   async #retried<Result>(send: (isRetry: boolean) => Promise<Result>): Promise<Result> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await send(attempt > 1);
       } catch (error) {
-        if (!this.#isRestarting || error instanceof Conflict || attempt === attemptsMax) throw error;
+        if (!this.#isRetrying || error instanceof Conflict || attempt === attemptsMax) throw error;
         this.retries++;
         await this.run(retryPauseMs);
       }
@@ -197,12 +205,14 @@ export class ControlPlaneLoad implements Disposable {
   }
 
   async #write(apiServer: ApiServer): Promise<void> {
+    const startedAtMs = performance.now();
     this.#inFlight++;
     const tenth = this.#rng.below(10);
     if (tenth === 0) {
       const lease = await this.#retried(() => apiServer.eventLease());
       await this.#send(apiServer, events, this.#eventCount++, 0, lease);
     } else await this.#update(apiServer, tenth <= 4 ? this.#pods : this.#nodeLeases);
+    this.latencies.operations.record(performance.now() - startedAtMs);
     this.#inFlight--;
   }
 

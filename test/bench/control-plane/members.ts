@@ -47,7 +47,8 @@ export async function startMembers(bench: Bench, syncDelayMs = 0): Promise<Membe
     targets: ports.map((port) => ({ host: "127.0.0.1", port, secure: true, tls })),
     async restart(position) {
       const member = cluster.members[position]!;
-      await member.stop();
+      if ((await member.stop())?.signal === "SIGKILL")
+        throw new Error(`${member.name} did not stop after SIGTERM`);
       await member.start(startOptions(member), 60_000);
     },
   };

@@ -9,10 +9,10 @@ import { realApiServerScenario } from "./real-api-server";
 
 const full = {
   pods: 10_000,
-  // After this many writes, Keelson's compiler is nearly idle. etcd has none, and only needs its history to fill up.
-  warmUpWrites: { keelson: 300_000, etcd: 40_000 },
-  // Within two compactions, the history of the previous rate is removed.
-  settleMs: 20_000,
+  // After this many writes, Keelson's compiler is nearly idle. etcd has no compiler.
+  warmUpWrites: { keelson: 300_000, etcd: 0 },
+  // The TTL of the events and two compactions. After this time, nothing that was written before is left to remove.
+  settleMs: 50_000,
   firstMinuteMs: 60_000,
   durationMs: 30_000,
   compactionMs: 10_000,
@@ -20,7 +20,7 @@ const full = {
 };
 const quick: typeof full = {
   pods: 300,
-  warmUpWrites: { keelson: 200, etcd: 200 },
+  warmUpWrites: { keelson: 200, etcd: 0 },
   settleMs: 0,
   firstMinuteMs: 1_000,
   durationMs: 1_500,
@@ -69,21 +69,23 @@ function intervalRows(title: string, goals: Partial<Interval>): Row[] {
 const firstMinute: Phase = {
   name: "first-minute",
   isCold: true,
-  rows: intervalRows("50/s, 300 pods, first minute", { cpu: 1, p99: 1.2 }),
+  rows: intervalRows("50/s, 300 pods, first minute", { cpu: 1, p99: 1.2, resident: 2.2 }),
   measure: ({ load, members, options }) => measureInterval(load, members.servers, options.firstMinuteMs),
 };
+
+async function changeRate({ load, options }: Run, perSecond: number): Promise<void> {
+  if (load.perSecond === perSecond) return;
+  load.setRate(perSecond);
+  await load.run(options.settleMs);
+}
 
 function steady(name: string, title: string, perSecond: number, goals: Partial<Interval>): Phase {
   return {
     name,
     rows: intervalRows(`${title}, warm`, goals),
-    async measure({ load, members, options }) {
-      // The warm-up leaves the members saturated.
-      if (perSecond < Infinity) {
-        load.setRate(perSecond);
-        await load.run(options.settleMs);
-      }
-      return await measureInterval(load, members.servers, options.durationMs);
+    async measure(run) {
+      await changeRate(run, perSecond);
+      return await measureInterval(run.load, run.members.servers, run.options.durationMs);
     },
   };
 }
@@ -91,17 +93,17 @@ function steady(name: string, title: string, perSecond: number, goals: Partial<I
 const rollingRestart: Phase = {
   name: "rolling-restart",
   rows: [
-    lower("p99", "500/s, rolling restart: write p99", "ms", 1),
-    lower("p50", "  write p50", "ms"),
-    lower("slowest", "  slowest write", "ms"),
-    lower("retries", "  failed requests", "count"),
+    lower("p99", "500/s, rolling restart: p99 of a write and its get", "ms", 1),
+    lower("p50", "  p50", "ms"),
+    lower("slowest", "  slowest", "ms"),
+    lower("retries", "  requests that the other members failed", "count"),
   ],
-  async measure({ load, members, options }) {
-    load.setRate(500);
-    await load.run(options.settleMs / 4);
-    const { writes } = (load.latencies = new Latencies());
+  async measure(run) {
+    const { load, members, options } = run;
+    await changeRate(run, 500);
+    const { operations } = (load.latencies = new Latencies());
     await load.restartEach(members, options.restartPauseMs);
-    const [p50, p99, slowest] = [50, 99, 100].map((percentile) => writes.percentileMs(percentile));
+    const [p50, p99, slowest] = [50, 99, 100].map((percentile) => operations.percentileMs(percentile));
     return { p50: p50!, p99: p99!, slowest: slowest!, retries: load.retries };
   },
 };
@@ -126,7 +128,8 @@ function inOneCluster(
       let isWarm = false;
       for (const phase of phases.filter(({ name }) => bench.runs(name))) {
         if (!phase.isCold && !isWarm) {
-          await load.warmUp(options.warmUpWrites[members.servers[0]!.kind]);
+          const writes = options.warmUpWrites[members.servers[0]!.kind];
+          await Promise.all([load.warmUp(writes), load.run(options.settleMs)]);
           isWarm = true;
         }
         measured.set(phase.name, await phase.measure({ load, members, options }));
@@ -181,7 +184,7 @@ const readsAndMaintenance: Scenario = {
 export const controlPlaneScenarios: readonly Scenario[] = [
   inOneCluster("heavy-load", {}, [
     steady("saturated", "128 in flight", Infinity, { rate: 2, cpu: 0.5, p99: 1, written: 0.7, lagP99: 1.2 }),
-    steady("steady-500", "500/s", 500, { cpu: 0.8, resident: 1 }),
+    steady("steady-500", "500/s", 500, { cpu: 0.8 }),
     rollingRestart,
   ]),
   inOneCluster("light-load", { pods: 300 }, [
