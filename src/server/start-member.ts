@@ -35,7 +35,7 @@ export interface ServerEnds {
 
 /**
  * Training a compression dictionary takes a third of the time of a new process's first writes, because none of the code
- * is compiled yet. So the first rows are written without it.
+ * is compiled yet. So training waits for this many new rows. It does not wait after a snapshot has been installed.
  */
 const rowsBeforeTraining = 512;
 

@@ -71,7 +71,7 @@ export class RevisionRows {
   /** The totals of this table alone. Only valid once the key index is loaded. */
   readonly totals = new RowSum();
   listener: RowsListener | undefined;
-  /** Dictionaries are not trained until this many more compressible rows have been appended. */
+  /** The next this many compressible rows are appended without advancing the training of dictionaries. */
   rowsBeforeTraining = 0;
   readonly dictionaries: Dictionaries;
   readonly chooser: DictionaryChooser;
