@@ -34,8 +34,8 @@ export interface ServerEnds {
 }
 
 /**
- * Training a compression dictionary takes a third of the time of a new process's first writes, because none of the code
- * is compiled yet. So training waits for this many new rows. It does not wait after a snapshot has been installed.
+ * Dictionary training is postponed for this many rows after startup. Before the JIT compiler has warmed up, it would
+ * make the first writes 50 % slower. Installing a snapshot ends the delay early.
  */
 const rowsBeforeTraining = 512;
 

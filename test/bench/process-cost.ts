@@ -23,7 +23,7 @@ export class CompilerCpu {
     this.#startMs = sumOf(this.#threadMs.values(), Number);
   }
 
-  /** The time between the construction and the last sample. */
+  /** CPU time used from construction until the last call of `sample`. */
   get spentMs(): number {
     return sumOf(this.#threadMs.values(), Number) - this.#startMs;
   }

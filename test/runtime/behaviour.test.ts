@@ -127,7 +127,7 @@ test("the thread pool can have more threads than there are cores", async () => {
   expect(child.signalCode).toBe("SIGKILL");
 });
 
-test("the top tier of the compiler starts later for a function without loops", async () => {
+test("the runtime settings delay FTL compilation of a function without loops", async () => {
   const path = program(`
     const called = (value) => value + 1;
     (await import("bun:jsc")).noInline(called);

@@ -71,7 +71,7 @@ export class RevisionRows {
   /** The totals of this table alone. Only valid once the key index is loaded. */
   readonly totals = new RowSum();
   listener: RowsListener | undefined;
-  /** The next this many compressible rows are appended without advancing the training of dictionaries. */
+  /** Number of compressible rows still to be appended before appends start to run dictionary training. */
   rowsBeforeTraining = 0;
   readonly dictionaries: Dictionaries;
   readonly chooser: DictionaryChooser;

@@ -48,7 +48,7 @@ export class ApiServer {
 
   constructor(public connection: Connection) {}
 
-  /** Fails over to another connection. The previous one is closed when its requests have their responses. */
+  /** Fails over to another connection. The previous one is closed once its in-flight requests have completed. */
   async moveTo(connection: Connection): Promise<void> {
     const previous = this.connection;
     this.connection = connection;

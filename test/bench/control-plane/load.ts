@@ -20,7 +20,7 @@ const attemptsMax = 200;
 
 export class Latencies {
   readonly writes = new Histogram();
-  /** Whole writes, each with the get or the lease grant that precedes it. */
+  /** End-to-end latency of a write, including any preceding get or lease grant. */
   readonly operations = new Histogram();
   readonly gets = new Histogram();
   /** Complete only after {@link ControlPlaneLoad.finish}. */
@@ -50,7 +50,7 @@ const events = new KubernetesObjects({ kind: event, workloads: 1_500 });
 export class ControlPlaneLoad implements Disposable {
   /** The latencies of the current interval. Assign a new object to start the next one. */
   latencies = new Latencies();
-  /** The requests that failed during a rolling restart, and were sent again. */
+  /** Number of requests that were retried during a rolling restart. */
   retries = 0;
   readonly #rng = new SeededRng(1);
   readonly #pods: Resource;
@@ -111,8 +111,8 @@ export class ControlPlaneLoad implements Disposable {
   }
 
   /**
-   * Restarts one member after the other, and lets the load run for `pauseMs` after each. Before a member stops, its
-   * API server moves to the next one. From now on, failed requests are retried, and their latency includes all attempts.
+   * Performs a rolling restart, waiting `pauseMs` after each member. Each API server fails over to the next member
+   * before its own is stopped. Enables retries for the rest of the run; latencies include them.
    */
   async restartEach(members: Members, pauseMs: number): Promise<void> {
     const { targets } = members;
@@ -177,7 +177,7 @@ export class ControlPlaneLoad implements Disposable {
     }
   }
 
-  /** Sends a request. A failure fails the load, unless a rolling restart has begun. */
+  /** Sends a request, and retries it on error if a rolling restart has enabled retries. */
   async #retried<Result>(send: (isRetry: boolean) => Promise<Result>): Promise<Result> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -239,7 +239,7 @@ export class ControlPlaneLoad implements Disposable {
     const sentAtMs = performance.now();
     const written = await this.#retried((isRetry) =>
       apiServer.write(key, value, revision, lease).catch((error: unknown) => {
-        // Nobody else writes this key, so a conflict means that an earlier attempt was applied.
+        // No other client writes this key, so a conflict means that an earlier attempt was applied.
         if (isRetry && error instanceof Conflict) return apiServer.get(key);
         throw error;
       }),

@@ -9,9 +9,9 @@ import { realApiServerScenario } from "./real-api-server";
 
 const full = {
   pods: 10_000,
-  // After this many writes, Keelson's compiler is nearly idle. etcd has no compiler.
+  // After this many writes, Keelson's JIT compiler is nearly idle. etcd needs no JIT warm-up.
   warmUpWrites: { keelson: 300_000, etcd: 0 },
-  // The TTL of the events and two compactions. After this time, nothing that was written before is left to remove.
+  // One event TTL plus two compaction intervals, so that cleanup from the previous rate is not measured.
   settleMs: 50_000,
   firstMinuteMs: 60_000,
   durationMs: 30_000,
@@ -55,7 +55,7 @@ interface Phase {
   readonly rows: readonly Row[];
   /** Whether the phase measures members that have just started. All other phases follow the warm-up. */
   readonly isCold?: true;
-  /** Returns the figures by the keys of `rows`. They are read when the load has finished. */
+  /** Returns the results, keyed like `rows`. They are read after the load stops, so watch lag includes late events. */
   measure(run: Run): Promise<Readonly<Record<string, number>>>;
 }
 

@@ -13,7 +13,7 @@ import { compact, databaseBytes, type PhaseCost } from "./phases";
 
 const valueBytes = 5_000;
 const reserveBytes = 10e9;
-/** Two versions on each of two members, compressed to at most 0.8 including SQLite's overhead. */
+/** Two members store two versions each. A stored value takes at most 80 % of its size, including SQLite's overhead. */
 const diskBytesPerObject = 2 * 2 * 0.8 * valueBytes;
 
 const atMost = (key: string, title: string, unit: string, ownGoal: number): Row => ({

@@ -14,7 +14,7 @@ interface ObjectOptions {
   readonly incompressible?: boolean;
   /**
    * The share of each value that is overwritten with random bytes, like the certificates and encrypted fields of real
-   * objects. By default a quarter. The values can be decoded only if it is 0.
+   * objects. Defaults to 0.25. Use 0 to get valid protobuf and JSON values.
    */
   readonly randomShare?: number;
   readonly seed?: number;
