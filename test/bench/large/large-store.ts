@@ -1,5 +1,4 @@
 /** The profile `large-store`: Keelson alone with 30 GB, and with a million leases. It is meant to run once. */
-import { rmSync } from "node:fs";
 import { messageOf } from "../../../src/base/errors";
 import { Cluster as ClusterService, Maintenance } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Cluster, ClusterMember } from "../../tools/cluster";
@@ -71,15 +70,13 @@ async function joinAndLeave(run: LongRun, cluster: Cluster, client: ObjectClient
     }
   } finally {
     for (const { server } of cluster.members) run.printLog(server, /"msg":"[^"]*snapshot/);
-    // The member is stopped only afterwards: once it is a voter, the leader has no quorum without it.
+    // The member is stopped only afterwards: once it is a voter, the leader has no quorum without it. Its data stays
+    // until the run ends, because deleting a large file can delay the syncs of the next phase by hundreds of ms.
     const remove = () =>
       call(leader, AbortSignal.timeout(10_000), ClusterService.method.memberRemove, { ID });
     await remove()
       .catch(() => Bun.sleep(6_000).then(remove))
-      .finally(async () => {
-        await added.kill();
-        rmSync(added.dataDir, { recursive: true, force: true });
-      });
+      .finally(() => added.kill());
   }
 }
 
