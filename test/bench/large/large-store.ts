@@ -70,8 +70,8 @@ async function joinAndLeave(run: LongRun, cluster: Cluster, client: ObjectClient
     }
   } finally {
     for (const { server } of cluster.members) run.printLog(server, /"msg":"[^"]*snapshot/);
-    // The member is stopped only afterwards: once it is a voter, the leader has no quorum without it. Its data stays
-    // until the run ends, because deleting a large file can delay the syncs of the next phase by hundreds of ms.
+    // Remove the member before stopping it: once it is a voter, the leader has no quorum without it. Keep its data
+    // directory, because deleting a large file would increase fsync latency in the next phase.
     const remove = () =>
       call(leader, AbortSignal.timeout(10_000), ClusterService.method.memberRemove, { ID });
     await remove()
