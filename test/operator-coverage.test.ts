@@ -34,10 +34,7 @@ const readOnlyCommands = [
 const reasons: Readonly<Record<string, readonly string[]>> = {
   "The seeds of deploy/systemd/install-seeds.system.test.ts run it.": ["keelson init"],
   "It runs its own temporary cluster.": ["keelson demo"],
-  "It only writes local files. The runs create their own keys and certificates.": under(
-    "keelson",
-    "keygen, certs",
-  ),
+  "It only writes local files. The runs create their own keys.": ["keelson keygen"],
 };
 
 function runnableIn(name: string, { run, commands = {} }: Command): string[] {

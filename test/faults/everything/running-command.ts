@@ -1,4 +1,4 @@
-/** A command that runs until the operator interrupts it. */
+/** A command that runs in the background, so that the operator can interrupt it. */
 import type { Journal } from "./journal";
 
 export interface CommandResult {
@@ -31,6 +31,14 @@ export class RunningCommand {
     await this.journal.until(what, () => this.#result !== undefined || isReached());
     if (this.#result !== undefined)
       throw new Error(`the command has exited: ${JSON.stringify(this.#result)}`);
+  }
+
+  /** Suspends the command during `work`, and then lets it run to its end. */
+  async finishAfter(work: () => Promise<void>): Promise<CommandResult> {
+    this.child.kill("SIGSTOP");
+    await work();
+    this.child.kill("SIGCONT");
+    return this.#ended;
   }
 
   interrupt(): Promise<CommandResult> {

@@ -20,6 +20,7 @@ import { maintainOffline } from "./offline";
 import * as otherClusters from "./other-clusters";
 import * as outside from "./outside";
 import * as recoveries from "./recoveries";
+import { renewRevokedCertificate } from "./renewal";
 import * as restarts from "./restarts";
 import { revokeCredentials } from "./revocation";
 import * as safeguards from "./safeguards";
@@ -120,6 +121,8 @@ export const actions: Readonly<Record<string, Action>> = {
   "force-static-and-return": staticMode.forceAndReturn,
   "wipe-static-founder": staticMode.wipeFounder,
   "recover-from-former-destination": recoverFromFormerDestination,
+  "copy-into-source": bulk.copyIntoSource,
+  "renew-revoked-certificate": renewRevokedCertificate,
 };
 
 export const actionNames = Object.keys(actions);

@@ -6,6 +6,7 @@ import { secureUrl } from "../members";
 import { outputOf } from "../operator";
 import { below, clearScratch, newPrefix, numberedKeys, writeKeys } from "../scratch";
 import type { Action, World } from "../world";
+import { compactHistory } from "./space";
 
 function importKeys(world: World, prefix: string, keys: Keys, overwrite: boolean): Promise<void> {
   const input = JSON.stringify(keys);
@@ -177,6 +178,33 @@ export const interruptLoads: Action = {
     await benchmark(world);
     await interruptCheck(world);
     await cancelImport(world);
+    await clearScratch(world);
+  },
+};
+
+/** The first batch overwrites a source key of the last page, and a compaction then removes its old value. */
+export const copyIntoSource: Action = {
+  isCalm: true,
+  async run(world) {
+    const keys = { ...numberedKeys("current", 0, 400), ...below("old/", numberedKeys("older", 0, 1)) };
+    const prefix = await persist(world, "copy keys into their own prefix", async (at) => {
+      const prefix = newPrefix();
+      await importKeys(world, prefix, keys, false);
+      using _ = slowCommits(world);
+      await using command = world.operator.start(
+        ["ctl", "copy", prefix, `${prefix}old/`, "--prefix", "--overwrite", "--command-timeout=100s"],
+        at,
+      );
+      await command.until(
+        "the copy writes",
+        async () => "k1" in (await readKeys(world, `${prefix}old/`, at)),
+      );
+      const result = await command.finishAfter(() => compactHistory(world));
+      // An election may end the copy, but the compaction must not.
+      if (result.code !== 0 && !result.stderr.includes("compacted")) throw new Error(outputOf(result));
+      return prefix;
+    });
+    await checkKeys(world, "an overlapping copy", prefix, { ...keys, ...below("old/", keys) });
     await clearScratch(world);
   },
 };
