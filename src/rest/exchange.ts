@@ -125,9 +125,23 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
       if (body.kind === "raw") this.body = bytes;
       else if (bytes.length === 0 && body.optional === true) this.body = {};
       else this.body = parseJson(bytes);
-    }
+    } else if (operation.method !== "GET") await this.#checkUnusedBody(operation, bytesMax);
     this.#readIdempotency(operation, rawTail, bytes);
     this.plain.onClose(() => this.cancel());
+  }
+
+  /** Rejects options in a body that the operation would ignore. Other content is accepted, as in earlier releases. */
+  async #checkUnusedBody({ query }: Operation, bytesMax: number): Promise<void> {
+    if ((this.header("transfer-encoding") ?? this.header("content-length") ?? "0") === "0") return;
+    const text = Buffer.from(await this.plain.readBody(bytesMax)).toString();
+    const names = ["dry[-_]?run", "search", ...Object.keys(query).filter((name) => !this.#query.has(name))];
+    // A field of a form or of JSON, from which a shell may have removed the quotes.
+    const field = new RegExp(String.raw`\b(${names.join("|")})["']?\s*(?:$|&|[:=](?!\s*false))`, "i");
+    const name = field.exec(text)?.[1];
+    if (name === undefined) return;
+    throw new Problem("bad-request", `This operation does not accept "${name}" in the request body.`, {
+      fix: `Supported query parameters: ${Object.keys(query).join(", ") || "none"}.`,
+    });
   }
 
   #readPath(operation: Operation): void {

@@ -341,3 +341,20 @@ test("at most 64 lists are read at a time, and the others start when clients dis
     leave[position]!();
   }
 });
+
+test("an operation without a body rejects options in one, and ignores any other content", async () => {
+  const remove = (body: string) => store.ask("DELETE", "/keys?prefix=misplaced/", { body });
+  await store.ask("PUT", "/kv/misplaced/a", { body: "1" });
+  for (const body of [
+    '{"dryRun": true}',
+    "{dry_run:true}",
+    "dryRun",
+    "a=1&dryRun=true",
+    '{"search":"b"}',
+    '{"to":"b"}',
+  ])
+    expect((await remove(body)).json).toMatchObject({ status: 400, outcome: "not-applied" });
+  expect((await store.ask("GET", "/kv/misplaced/a")).text).toBe("1");
+  for (const body of ["{}", "null", '{"dryRun": false}', '{"prefix":"misplaced/"}', '{"reason":"all"}'])
+    expect((await remove(body)).status).toBe(200);
+});

@@ -1,7 +1,7 @@
 /** Single keys and the cluster's label are changed by hand. */
 import type { ClusterMember } from "../../../tools/cluster";
 import { change, succeeds, viaCommand, viaRest } from "../change";
-import { checkEverywhere, checkKeys } from "../checks/effects";
+import { checkEverywhere, checkKeys, checkRefused } from "../checks/effects";
 import { clearScratch, newName, newPrefix, writeKeys } from "../scratch";
 import type { Action, World } from "../world";
 
@@ -27,6 +27,8 @@ async function editKeys(world: World): Promise<void> {
       input: `value("${key}") = "second"\n\nput ${other} right\n\nput ${other} wrong\n\n`,
     }),
   ]);
+  const dryRun = viaRest("DELETE", `/keys?prefix=${prefix}`, { dryRun: true });
+  await checkRefused(world, "exactly the expected keys", "a misplaced dry run", [dryRun], /: 400 /);
   await checkKeys(world, "edits", prefix, { a: "second", ab: "neighbor", b: "right" });
   const deletes = [viaRest("DELETE", `/kv64/${base64url(key)}`), viaCommand(["ctl", "del", key])];
   await change(world, "delete a key", deletes, { done: /key-not-found/ });
