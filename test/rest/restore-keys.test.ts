@@ -1,6 +1,7 @@
 /** Runs the same histories through every way of restoring keys. */
 import { afterAll, beforeAll, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import type { JobJson } from "../../src/rest/operations/maintenance";
+import { Visitor } from "../console/visitor";
 import { until } from "../tools/until";
 import { runCommand } from "./commands";
 import { at, RestHarness } from "./harness";
@@ -200,6 +201,31 @@ describe.each(["ctl restore --rev", "restore --yes --to-revision"])("%s with one
     });
     expect(await contents()).toEqual({ a: "1" });
   });
+});
+
+test("the console's history recreates a key with its lease, or warns that the lease has expired", async () => {
+  const [lease, visitor] = [await grant(), new Visitor(store.url)];
+  await put("a", "1", lease);
+  const path = `/ui/key/restore?k=${prefix}a&rev=${store.server.member.state.revision}`;
+  await remove("a");
+  const preview = await visitor.get(path);
+  await visitor.submit(preview.form("/ui/key/save"));
+  expect(await contents()).toEqual({ a: `1 ${lease}` });
+  expect(preview.text).not.toContain("will not expire");
+  await revoke(lease);
+  expect((await visitor.get(path)).text).toContain("will not expire");
+  expect((await visitor.submit(preview.form("/ui/key/save"))).text).toContain("will not expire");
+  expect(await contents()).toEqual({ a: "1" });
+  expect((await visitor.get(path)).text).toContain("keeps its current expiry");
+});
+
+test("ctl rename --skip-existing does not change the lease of an existing key", async () => {
+  const lease = await grant();
+  for (const key of ["old/a", "new/b"]) await put(key, "1", lease);
+  for (const key of ["new/a", "old/b"]) await put(key, "1");
+  const before = await contents();
+  await ok(`ctl rename --skip-existing --prefix ${prefix}old/ ${prefix}new/`);
+  expect(await contents()).toEqual(before);
 });
 
 test("ctl restore of one key warns that it keeps a lease that the key has gained", async () => {

@@ -3,6 +3,7 @@ import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
 import { inBatches, singleWrites, Tally, type Write } from "../../service/kv/batches";
+import { isSame } from "../../service/restore/revert";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
 import { type Pair, rangeOf } from "./comparison";
@@ -29,8 +30,7 @@ async function writesOf(
   const existing = skips || line.isOn("dry-run") ? await readAll(session, keys, !skips) : undefined;
   return sources.flatMap(({ key, value, lease, modRevision }, at) => {
     const target = existing?.[at];
-    if (skips && target !== undefined && (verb === "copy" || Buffer.compare(target.value, value) !== 0))
-      return [];
+    if (skips && target !== undefined && (verb === "copy" || !isSame(target, sources[at]))) return [];
     const base = existing === undefined && line.isOn("overwrite") ? undefined : (target?.modRevision ?? 0n);
     const put = { key: keys[at]!, value, base };
     return verb === "copy" ? put : { ...put, lease, source: { key, base: modRevision } };

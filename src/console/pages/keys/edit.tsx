@@ -38,6 +38,7 @@ import { getKey, guarded, kubernetesPart, putOp, unchanged } from "../../../bulk
 import { create } from "@bufbuild/protobuf";
 import { isRefusal } from "../../../base/errors";
 import { PutRequestSchema, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { type Revert, revertOf, withoutLeaseWarning } from "../../../service/restore/revert";
 import { Watchers } from "../../components/watchers";
 import { changesKey, forReaders, writesSome } from "./rights";
 import { scriptOf, wayBackScript } from "./write";
@@ -56,6 +57,8 @@ interface Draft {
   readonly base: bigint;
   readonly keepLease: boolean;
   readonly hasRollback: boolean;
+  /** The earlier version, if the form restores one. */
+  readonly old: KeyValue | undefined;
 }
 
 export const editKey: Page = {
@@ -265,15 +268,23 @@ async function draftOf(request: PostRequest): Promise<Draft> {
   const coded = form.text("value64");
   const file = form.file("file");
   const text = form.bytes("value");
+  const old = rev === undefined ? undefined : (await getKey(request, key, Number(rev))).kv;
   const value =
     rev !== undefined
-      ? (await getKey(request, key, Number(rev))).kv?.value
+      ? old?.value
       : coded !== undefined
         ? base64UrlDecode(coded)
         : (file?.bytes ?? (text && valueOfText(text, lineEndsOf(form.text("line-ends")))));
   if (value === undefined) throw new Problem("bad-body", "The form does not contain a value.");
   const isOn = (name: string) => form.text(name) !== undefined;
-  return { key, value, base: BigInt(base), keepLease: isOn("keep-lease"), hasRollback: isOn("way-back") };
+  const options = { keepLease: isOn("keep-lease"), hasRollback: isOn("way-back") };
+  return { key, value, old, base: BigInt(base), ...options };
+}
+
+/** The write that brings back a deleted key. */
+export function recreationOf({ services, call }: PageRequest, old: KeyValue): Promise<Revert> {
+  const hasLease = (id: bigint) => services.browser.leases.may(id, "write", call);
+  return revertOf({ key: old.key, old, base: 0n }, hasLease, true) as Promise<Revert>;
 }
 
 export const previewValue: Action = {
@@ -365,6 +376,7 @@ async function previewContent(
           {created
             ? `The key will be created with a value of ${plural(draft.value.length, "byte")}, unless another client creates it first.`
             : `Version ${countOf(kv.version)} (${plural(kv.value.length, "byte")}) will be replaced by version ${countOf(kv.version + 1n)} (${plural(draft.value.length, "byte")}). The write succeeds only if the key is still at revision ${kv.modRevision}.`}
+          {created && draft.keepLease && " The new key has no lease and will not expire."}
           {kv !== undefined &&
             kv.lease !== 0n &&
             (draft.keepLease
@@ -435,8 +447,9 @@ async function save(
   request: PostRequest,
   { key, value, base, hasRollback }: Draft,
   ignoreLease: boolean,
+  lease = 0n,
 ): Promise<bigint | undefined> {
-  const [compare, success] = [[unchanged(key, base)], [putOp(key, value, ignoreLease)]];
+  const [compare, success] = [[unchanged(key, base)], [putOp(key, value, ignoreLease, lease)]];
   if (request.form.text("rev") !== undefined) {
     const txn = create(TxnRequestSchema, { compare, success });
     const { response, revision } = await request.services.browser.writeInOneStep(txn, request.call);
@@ -469,23 +482,24 @@ export const saveValue: Action = {
       return { kind: "page", content: await previewContent(request, draft, before.kv) };
     }
     const ignoreLease = draft.base !== 0n && keepsLease(draft, before.kv);
-    const revision = await save(request, draft, ignoreLease);
+    const { lease = 0n, dropsLease } =
+      draft.old && draft.base === 0n ? await recreationOf(request, draft.old) : {};
+    const revision = await save(request, draft, ignoreLease, lease);
     if (revision === undefined) {
       const { kv } = await getKey(request, draft.key);
       return { kind: "page", content: await conflictContent(request, draft, kv) };
     }
 
-    const write = { ...draft, lease: ignoreLease ? before.kv!.lease : 0n };
+    const write = { ...draft, lease: ignoreLease ? before.kv!.lease : lease };
+    const same = draft.hasRollback || lease !== 0n ? [] : putCommands(request, draft, before.kv);
     return {
       kind: "done",
       to: keyHref(draft.key),
       command: draft.hasRollback ? wayBackScript(request, write) : scriptOf(request, [write]),
       notice: {
-        tone: "ok",
-        text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${revision}: ${plainLine(draft.key, 120)}`,
-        body: (
-          <Commands note={valueInFile} of={draft.hasRollback ? [] : putCommands(request, draft, before.kv)} />
-        ),
+        tone: dropsLease ? "warn" : "ok",
+        text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${revision}: ${plainLine(draft.key, 120)}${dropsLease ? `; ${withoutLeaseWarning}` : ""}`,
+        body: <Commands note={valueInFile} of={same} />,
       },
     };
   },

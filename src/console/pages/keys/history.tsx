@@ -18,6 +18,7 @@ import { bytesOf, countOf } from "../../../base/text/format";
 
 import { HiddenSecret, StaleNotice } from "./banners";
 import { commands, ctl, curl, tokenOption } from "./commands";
+import { recreationOf } from "./edit";
 import { titleOf, trailOf } from "./key";
 import { base64Url, keyHref, keyOf } from "./list-url";
 import { getKey, kubernetesPart } from "../../../bulk/store";
@@ -326,6 +327,8 @@ export const restoreKey: Page = {
     const fresh = await services.browser.confirm();
     const [then, now] = await Promise.all([getKey(request, key, rev), getKey(request, key)]);
     if (then.kv === undefined) throw new Problem("key-not-found", "The key did not exist at that revision.");
+    const dropsLease = now.kv === undefined && (await recreationOf(request, then.kv)).dropsLease;
+    const keepsOtherLease = now.kv !== undefined && now.kv.lease !== then.kv.lease;
     const same = now.kv !== undefined && Buffer.from(now.kv.value).equals(then.kv.value);
     const hidden = kubernetesPart(key) === "secret" && !query.has("show");
     return {
@@ -339,7 +342,9 @@ export const restoreKey: Page = {
           </p>
           <p class="lead">
             {`The value from revision ${then.kv.modRevision} will be written as a new revision. The current value remains in the history.`}
+            {keepsOtherLease && " The key's lease has changed since then, and it keeps its current expiry."}
           </p>
+          {dropsLease && <NoticeBox tone="warn" title="The lease has expired, so the key will not expire" />}
           {hidden ? (
             <HiddenSecret title={hiddenTitle} href={`${request.target}&show`} />
           ) : (

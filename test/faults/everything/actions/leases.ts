@@ -1,10 +1,12 @@
 /** Leases that are renewed and revoked, and the locks and elections that are built on them. */
 import type { LeaseJson } from "../../../../src/rest/operations/leases";
+import { Visitor } from "../../../console/visitor";
 import type { ClusterMember } from "../../../tools/cluster";
 import { change, choose, persist, succeeds, viaCommand, viaRest } from "../change";
 import { checkKeys, checkRefused, readKeys } from "../checks/effects";
+import { secureUrl } from "../members";
 import { outputOf } from "../operator";
-import { clearScratch, newPrefix } from "../scratch";
+import { clearScratch, newPrefix, writeKeys } from "../scratch";
 import type { Action, World } from "../world";
 
 /** No lease expires during its action. */
@@ -26,6 +28,23 @@ function revokeLease(world: World, id: string): Promise<void> {
   return change(world, "revoke a lease", forms, { done: /lease not found/ });
 }
 
+/** Deletes a key, and restores it from its history in the console. */
+async function deleteAndRestore(world: World, key: string, lease: string): Promise<void> {
+  const { operator, secrets } = world;
+  // Each attempt writes the key again, because a compaction may have removed its history.
+  await persist(world, "restore a key in the console", async (at) => {
+    const { revision } = await operator.call<{ revision: string }>("PUT", `/kv/${key}?lease=${lease}`, {
+      at,
+      body: lease,
+    });
+    await operator.call("DELETE", `/kv/${key}`, { at });
+    const visitor = new Visitor(secureUrl(at), secrets.root.tls);
+    const preview = await visitor.get(`/ui/key/restore?k=${key}&rev=${revision}`);
+    const { text } = await visitor.submit(preview.form("/ui/key/save"));
+    if (!text.includes("Created at revision")) throw new Error(text);
+  });
+}
+
 async function renewAndRevoke(world: World): Promise<void> {
   const { operator, journal } = world;
   const [prefix, id, other] = [newPrefix(), await newLease(world), await newLease(world)];
@@ -35,6 +54,11 @@ async function renewAndRevoke(world: World): Promise<void> {
     ["moved", other],
   ] as const)
     await change(world, "attach a key", [viaRest("PUT", `/kv/${prefix}${name}?lease=${lease}`, lease)]);
+  await deleteAndRestore(world, `${prefix}restored`, id);
+  await writeKeys(world, prefix, { permanent: id });
+  await change(world, "rename to an existing key", [
+    viaCommand(["ctl", "rename", `${prefix}ended`, `${prefix}permanent`, "--skip-existing"]),
+  ]);
   const ageSeconds = async () =>
     ttl - Number((await operator.send<LeaseJson>("GET", `/leases/${id}`)).remaining);
   await journal.until("the lease has aged", async () => (await ageSeconds()) >= 4);
@@ -47,9 +71,9 @@ async function renewAndRevoke(world: World): Promise<void> {
   const age = await ageSeconds();
   const isRenewed = age <= Math.ceil((performance.now() - startMs) / 1_000) + 1;
   journal.check("leases end only as asked", isRenewed ? [] : [`a renewed lease has lost ${age} s`]);
-  await checkKeys(world, "a renewal", prefix, { ended: id, moved: other });
+  await checkKeys(world, "a renewal", prefix, { ended: id, moved: other, permanent: id, restored: id });
   await revokeLease(world, id);
-  await checkKeys(world, "a revocation", prefix, { moved: other });
+  await checkKeys(world, "a revocation", prefix, { moved: other, permanent: id });
   await checkRefused(
     world,
     "leases end only as asked",
