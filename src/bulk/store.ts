@@ -7,8 +7,6 @@ import {
   Compare_CompareTarget as Target,
   type Compare,
   CompareSchema,
-  DeleteRangeRequestSchema,
-  PutRequestSchema,
   RangeRequestSchema,
   RangeResponseSchema,
   type RequestOp,
@@ -97,14 +95,12 @@ export function quietSince({ key, rangeEnd }: Range, revision: bigint): Compare 
 
 export function putOp(key: Uint8Array, value: Uint8Array, ignoreLease = false, lease = 0n): RequestOp {
   return create(RequestOpSchema, {
-    request: { case: "requestPut", value: create(PutRequestSchema, { key, value, ignoreLease, lease }) },
+    request: { case: "requestPut", value: { key, value, ignoreLease, lease } },
   });
 }
 
 export function deleteOp({ key, rangeEnd }: Range): RequestOp {
-  return create(RequestOpSchema, {
-    request: { case: "requestDeleteRange", value: create(DeleteRangeRequestSchema, { key, rangeEnd }) },
-  });
+  return create(RequestOpSchema, { request: { case: "requestDeleteRange", value: { key, rangeEnd } } });
 }
 
 /** A range of one key. */

@@ -2,6 +2,7 @@
  * HTTP headers of every response below /ui/. Pages may not load anything from other servers, use inline
  * scripts or be shown in frames. Other servers do not learn the URL of a page.
  */
+import type { Answer } from "../api/http/answer";
 
 const policy = [
   "default-src 'none'",
@@ -31,3 +32,8 @@ export const pageHeaders = {
   "content-type": "text/html; charset=utf-8",
   "cache-control": "no-store",
 } as const;
+
+export function download(name: string, body: string | Uint8Array, type = "application/octet-stream"): Answer {
+  const headers = { "content-type": type, "content-disposition": `attachment; filename="${name}"` };
+  return { status: 200, headers, body };
+}

@@ -4,6 +4,7 @@ import { Empty, NoticeBox } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
 import { Commands } from "../components/values";
+import { download } from "../headers";
 import type { Action, Page } from "../page";
 import { plural } from "../../base/text/format";
 
@@ -15,13 +16,8 @@ export const script: Page = {
     const { query } = request;
     const clicks = await request.clicks();
     const title = "Command history";
-    if (query.has("download")) {
-      const headers = {
-        "content-type": "text/x-shellscript; charset=utf-8",
-        "content-disposition": 'attachment; filename="keelson-history.sh"',
-      };
-      return { status: 200, headers, body: clicks.script() };
-    }
+    if (query.has("download"))
+      return download("keelson-history.sh", clicks.script(), "text/x-shellscript; charset=utf-8");
     if (clicks.steps.length === 0 && clicks.warning === undefined) {
       const lead = (
         <p>

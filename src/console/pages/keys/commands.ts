@@ -60,11 +60,7 @@ export function tokenOption(connection: Connection): string {
 
 /** A `keelson` command that uses the REST API. `command` is trusted text; `texts` are quoted and appended. */
 export function keelson(connection: Connection, command: string, ...texts: readonly string[]): Command {
-  const quoted = texts.map((text) => argumentOf(Buffer.from(text.replaceAll("\0", "")))!);
-  return withArguments(
-    `keelson ${command} --endpoints ${shellQuoted(connection.origin)}${tokenOption(connection)}`,
-    quoted,
-  );
+  return keelsonWith(connection, command, {}, ...texts.map((text) => text.replaceAll("\0", "")))!;
 }
 
 /**
@@ -84,7 +80,8 @@ export function keelsonWith(
   );
   const quoted = values.map(quote).filter((word) => word !== undefined);
   if (words.includes(undefined) || quoted.length < values.length) return undefined;
-  return withArguments([keelson(connection, command).text, ...words].join(" "), quoted);
+  const start = `keelson ${command} --endpoints ${shellQuoted(connection.origin)}${tokenOption(connection)}`;
+  return withArguments([start, ...words].join(" "), quoted);
 }
 
 /** The browser's origin, unless that may be a listener for HTTP only, which does not serve gRPC. */

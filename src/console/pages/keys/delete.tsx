@@ -357,12 +357,10 @@ export const deleteKeys: Action = {
     if (!isCountTyped(form, count) || !isConfirmed(form, plan.guards)) {
       return { kind: "page", content: planContent(request, plan, "mistyped") };
     }
-    const moved = async (): Promise<Outcome> => {
-      return {
-        kind: "page",
-        content: planContent(request, await planOf(request, targets), "moved"),
-      };
-    };
+    const moved = async (): Promise<Outcome> => ({
+      kind: "page",
+      content: planContent(request, await planOf(request, targets), "moved"),
+    });
 
     if (plan.count > deletedKeysMax)
       throw new Problem(

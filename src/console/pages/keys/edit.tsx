@@ -415,9 +415,7 @@ function putCommands(request: PageRequest, draft: Draft, kv: KeyValue | undefine
   const lease = keepsLease(draft, kv);
   const small = draft.value.length <= 200 && fieldText(draft.value) !== undefined && draft.value.length > 0;
   const flag = lease ? " --ignore-lease" : "";
-  const put = small
-    ? ctl(request, `put${flag} --`, draft.key, draft.value)
-    : ctl(request, `put${flag} --`, draft.key);
+  const put = ctl(request, `put${flag} --`, draft.key, ...(small ? [draft.value] : []));
   return commands(
     put === undefined || small ? put : { ...put, text: `${put.text} < value` },
     curlKey(
@@ -513,11 +511,8 @@ async function conflictContent(
 ): Promise<PageContent> {
   const base =
     draft.base === 0n
-      ? { known: true, value: new Uint8Array(0) }
-      : await getKey(request, draft.key, Number(draft.base)).then(
-          (found) => ({ known: found.kv !== undefined, value: found.kv?.value ?? new Uint8Array(0) }),
-          () => ({ known: false, value: new Uint8Array(0) }),
-        );
+      ? new Uint8Array(0)
+      : (await getKey(request, draft.key, Number(draft.base)).catch(() => undefined))?.kv?.value;
   const theirs = kv?.value ?? new Uint8Array(0);
   const now =
     kv === undefined
@@ -538,19 +533,19 @@ async function conflictContent(
         >
           <p>{now} Your change was not saved. Both versions are shown below.</p>
         </NoticeBox>
-        {base.known ? (
+        {base !== undefined ? (
           <div class="columns sides">
             <section>
               <h2>Their version (saved)</h2>
               {kv === undefined ? (
                 <p class="muted">Deleted.</p>
               ) : (
-                <DiffView of={await lineDiff(base.value, theirs)} label="Their changes" />
+                <DiffView of={await lineDiff(base, theirs)} label="Their changes" />
               )}
             </section>
             <section>
               <h2>Your version (not saved)</h2>
-              <DiffView of={await lineDiff(base.value, draft.value)} label="Your changes" />
+              <DiffView of={await lineDiff(base, draft.value)} label="Your changes" />
             </section>
           </div>
         ) : (

@@ -11,13 +11,13 @@ import { Button, CancelButton, LinkButton } from "../../components/button";
 
 import { Form, Hidden, QueryForm } from "../../components/form";
 import { type Column, Table } from "../../components/table";
-import { Amount, Bytes, type Command, CommandsSection, ExactTime } from "../../components/values";
+import { Amount, Bytes, CommandsSection, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf } from "../../../base/text/format";
 
 import { HiddenSecret, StaleNotice } from "./banners";
-import { commands, ctl, curl, tokenOption } from "./commands";
+import { ctl, curl, tokenOption } from "./commands";
 import { recreationOf } from "./edit";
 import { titleOf, trailOf } from "./key";
 import { base64Url, keyHref, keyOf } from "./list-url";
@@ -329,6 +329,9 @@ export const restoreKey: Page = {
     if (then.kv === undefined) throw new Problem("key-not-found", "The key did not exist at that revision.");
     const dropsLease = now.kv === undefined && (await recreationOf(request, then.kv)).dropsLease;
     const keepsOtherLease = now.kv !== undefined && now.kv.lease !== then.kv.lease;
+    const base = now.kv?.modRevision ?? 0n;
+    // Like the form, the command writes nothing if the key has changed since the preview.
+    const command = ctl(request, `restore --rev=${rev} --if-mod-revision=${base}`, key);
     const same = now.kv !== undefined && Buffer.from(now.kv.value).equals(then.kv.value);
     const hidden = kubernetesPart(key) === "secret" && !query.has("show");
     return {
@@ -354,28 +357,16 @@ export const restoreKey: Page = {
             <NoticeBox tone="ok" title="Nothing to restore: the key already has this value" />
           ) : (
             <Form request={request} action="/key/save" class="decide">
-              <Hidden
-                fields={{ k64: base64Url(key), base: now.kv?.modRevision ?? 0n, rev, "keep-lease": "on" }}
-              />
+              <Hidden fields={{ k64: base64Url(key), base, rev, "keep-lease": "on" }} />
               <div class="actions">
                 <Button kind="primary">Restore this value</Button>
                 <CancelButton href={keyHref(key, "/history")} />
               </div>
             </Form>
           )}
-          {!same && <CommandsSection of={restoreCommands(request, key, rev, now.kv)} />}
+          {!same && <CommandsSection of={[command]} />}
         </>
       ),
     };
   },
 };
-
-/** Like the form, the command writes nothing if the key has changed since the preview. */
-function restoreCommands(
-  request: PageRequest,
-  key: Uint8Array,
-  revision: number,
-  now: KeyValue | undefined,
-): Command[] {
-  return commands(ctl(request, `restore --rev=${revision} --if-mod-revision=${now?.modRevision ?? 0n}`, key));
-}

@@ -18,6 +18,7 @@ import {
   Facts,
   SizeFact,
 } from "../../components/values";
+import { download } from "../../headers";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { countOf, spanOf, written } from "../../../base/text/format";
@@ -360,14 +361,6 @@ export const keyValue: Page = {
       titleOf(key)
         .replace(/[^\w.-]+/g, "_")
         .slice(-80) || "value";
-    return {
-      status: 200,
-      headers: {
-        "content-type": "application/octet-stream",
-        "content-disposition": `attachment; filename="${name}"`,
-        "content-length": String(kv.value.length),
-      },
-      body: kv.value,
-    };
+    return download(name, kv.value);
   },
 };

@@ -18,6 +18,7 @@ import { Content } from "../../components/content";
 import { Field, Form, QueryForm, TextInput } from "../../components/form";
 import { Table } from "../../components/table";
 import { Amount, Commands, Fact, Facts, SizeFact, Time } from "../../components/values";
+import { download } from "../../headers";
 import type { Html } from "../../html";
 import { succeeded } from "../../outcome";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
@@ -240,14 +241,7 @@ const momentValue: Page = {
   path: "/moment/value",
   section: "moments",
   permission: "read",
-  render: async (request) => ({
-    status: 200,
-    headers: {
-      "content-type": "application/octet-stream",
-      "content-disposition": 'attachment; filename="value"',
-    },
-    body: (await versionOf(request)).value,
-  }),
+  render: async (request) => download("value", (await versionOf(request)).value),
 };
 
 const deletePreview: Page = {

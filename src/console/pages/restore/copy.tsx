@@ -13,7 +13,7 @@ import { Button, LinkButton } from "../../components/button";
 import { Content, DiffView } from "../../components/content";
 import { Form, Hidden } from "../../components/form";
 import { type Command, Fact, Facts, SizeFact } from "../../components/values";
-import { pageHeaders } from "../../headers";
+import { download } from "../../headers";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { plural } from "../../../base/text/format";
@@ -150,12 +150,7 @@ export const snapshotValue: Page = {
       throw new Problem("key-not-found", "Key not found in the preview.", {
         fix: "Choose a key from the list.",
       });
-    const headers = {
-      ...pageHeaders,
-      "content-type": "application/octet-stream",
-      "content-disposition": 'attachment; filename="value"',
-    };
-    return { status: 200, headers, body: found.value };
+    return download("value", found.value);
   },
 };
 
