@@ -93,6 +93,20 @@ async function play(machine: SystemdMachine, seed: number): Promise<string[]> {
     expect(await settings()).toBe(before);
     events.push("repeated its configuration file");
   }
+  if (seed % 2 === 0) {
+    // The data remains visible without its mount, as an old copy would.
+    const disk = await run(
+      `(. /etc/keelson/keelson.env; realpath "$KEELSON_DATA_DIR" | sed 's,keelson/data$,keelson,')`,
+    ).then((out) => out.trim());
+    await run(`systemctl stop keelson; mount --bind '${disk}' '${disk}'; ${install} -y --force
+      systemctl stop keelson; umount '${disk}'`);
+    await expectNoStart(machine, "is not mounted");
+    expect((await machine.attempt(`${install} -y --force`)).error).toContain("is not mounted");
+    await run(
+      "systemctl stop keelson; sed -i /findmnt/d /etc/systemd/system/keelson.service.d/*; systemctl daemon-reload",
+    );
+    events.push("lost its disk");
+  }
   await run(
     `systemctl stop keelson; (. /etc/keelson/keelson.env; mv "$(realpath "$KEELSON_DATA_DIR")"{,.moved})`,
   );

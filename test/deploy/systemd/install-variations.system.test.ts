@@ -479,3 +479,17 @@ variation(
     await succeeds(machine, `${released}; cmp released /usr/local/bin/keelson`);
   },
 );
+
+variation("the state directory is neither created again nor used without its disk", async (machine) => {
+  const state = "/var/lib/keelson";
+  await succeeds(machine, `${forced} -- --data-dir ${state}; systemctl stop keelson; mv ${state} /srv/disk`);
+  await expectNoStart(machine, `${state} does not exist`);
+  await machine.run(`systemctl stop keelson; mkdir ${state} /srv/new; cp -a /srv/disk ${state}/data
+    mv /srv/disk /srv/new/data; mount --bind /srv/new ${state}`);
+  await succeeds(machine, `${forced} -- --data-dir ${state}/data; keelson ctl put greeting hello`);
+  await machine.run(`systemctl stop keelson; umount ${state}`);
+  for (const flags of ["", "--restore-from /var/backups"])
+    await expectRefusal(machine, `${forced} -- ${flags}`, `${state} is not mounted`);
+  await expectNoStart(machine, `${state} is not mounted`);
+  await machine.run(`mount --bind /srv/new ${state}; systemctl restart keelson`);
+});

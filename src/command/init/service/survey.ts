@@ -120,14 +120,15 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
   if (running !== undefined && isUsed) requireSameMember(running.options, options);
   const moves = planMoves(layout);
   requireNoAbandonedData(layout, running || hasData(earlier) ? earlier : undefined, nearby, warn);
+  // Data beneath a mount point may be an old copy, from before the move to that disk.
+  const unmounted = listOf(located(targets)).map(missingMountOf).find(Boolean);
+  if (unmounted)
+    throw new Error(
+      `${unmounted} is not mounted, so the installed service would start without its data; mount it. If the disk is lost or no longer used, remove its line from ${paths.dropIn}`,
+    );
   // Every installation creates the directory, and a wipe only empties it.
   const expectsData =
     installedText !== undefined && existsSync(paths.dropIn) && !given.variables["KEELSON_RESTORE_FROM"];
-  const unmounted = expectsData && !isUsed && missingMountOf(present.dataDirectory);
-  if (unmounted)
-    throw new Error(
-      `${unmounted} is not mounted, so the installed service would start without its data; mount it. If the disk is lost, remove its line from ${paths.dropIn}`,
-    );
   if (expectsData && !existsSync(present.dataDirectory))
     throw new Error(
       `${present.dataDirectory} does not exist, so the installed service would start without its data; pass the data's location as --data-dir. To start empty, create that directory first`,

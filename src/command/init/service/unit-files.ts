@@ -84,7 +84,7 @@ function unitOf(warn: Warn): string {
 
 /**
  * Keeps the service from starting without its data. `RequiresMountsFor=` misses a disk that is not in fstab, and a failed
- * `Assert...=` is not retried. With "+", the checks see the real mounts instead of those of the sandbox.
+ * `Assert...=` is not retried. The mounts are those of process 1, because `StateDirectory=` is a mount even with "+".
  */
 function dataChecksOf(directories: readonly string[]): string[] {
   const check = (test: string, problem: string, path: string): string =>
@@ -92,7 +92,7 @@ function dataChecksOf(directories: readonly string[]): string[] {
   const unmounted = "is not mounted; mount it, or run keelson init systemd --install if the data has moved";
   return [
     ...Array.from(new Set(directories.map(mountOf)), (path) =>
-      check('/bin/findmnt -M "$$0" >/dev/null', unmounted, quoted(path).replaceAll("$", "$$$$")),
+      check('/bin/findmnt -N 1 -M "$$0" >/dev/null', unmounted, quoted(path).replaceAll("$", "$$$$")),
     ),
     check(
       'test -d "$${0:-/}" || test "$$KEELSON_PREVENT_EMPTY_START$$KEELSON_RESTORE_FROM" || test -s "$$KEELSON_RESTORE_FROM_FILE"',
@@ -117,10 +117,14 @@ function dropInOf({ layout, outputs }: Survey): string {
   const linked = layout.contents.flatMap(({ directory, link }) => (link === undefined ? [] : directory));
   const data = outside([...listOf(layout.targets), ...linked.sort()]);
   const writable = [paths.backups, ...data, ...outside(outputs.map(({ directory }) => directory))];
+  // systemd would create the state directory before the check that the data exists.
+  const isStateDirectory = located(layout.targets).dataDirectory === realPathOf(paths.state);
+  if (isStateDirectory) writable.push(paths.state);
   return [
     "[Unit]",
     ...data.map((path) => `RequiresMountsFor=${quoted(path)}`),
     "[Service]",
+    ...(isStateDirectory ? ["StateDirectory="] : []),
     ...dataChecksOf(listOf(located(layout.targets))),
     ...new Set([...earlier, ...writable.map((path) => `ReadWritePaths=${quoted(`-${path}`)}`)]),
     "",
