@@ -93,6 +93,17 @@ async function play(machine: SystemdMachine, seed: number): Promise<string[]> {
     expect(await settings()).toBe(before);
     events.push("repeated its configuration file");
   }
+  if (seed % 4 === 1) {
+    await run(`printf 'KEELSON_SNAPSHOT_COUNT=999\\nWEB=secret\\n' > /srv/own.env
+      echo 'users: [{name: web, passwordEnv: WEB}]' > /srv/own.yaml
+      printf '[Service]\\nEnvironmentFile=/srv/own.env\\n' > /etc/systemd/system/keelson.service.d/own.conf; systemctl daemon-reload`);
+    const { error } = await machine.attempt(
+      `${install} -y --force -- --snapshot-count 500 --apply-file /srv/own.yaml`,
+    );
+    expect(error).toContain("another value of KEELSON_SNAPSHOT_COUNT");
+    expect(await settings()).not.toContain("WEB=");
+    events.push("got a drop-in");
+  }
   if (seed % 2 === 0) {
     // The data remains visible without its mount, as an old copy would.
     const disk = await run(

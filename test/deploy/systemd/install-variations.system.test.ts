@@ -493,3 +493,20 @@ variation("the state directory is neither created again nor used without its dis
   await expectNoStart(machine, `${state} is not mounted`);
   await machine.run(`mount --bind /srv/new ${state}; systemctl restart keelson`);
 });
+
+variation("a drop-in's password is not copied, and its overrides fail the run", async (machine) => {
+  const dropIn = (lines: string) =>
+    `printf '[Service]\\nEnvironment=WEB=secret\\n${lines}\\n' > /etc/systemd/system/keelson.service.d/own.conf; systemctl daemon-reload`;
+  const expectFailure = async (command: string, reason: string) =>
+    expect(await machine.attempt(command)).toMatchObject({ code: 1, error: expect.stringContaining(reason) });
+  await machine.run(`echo 'users: [{name: web, passwordEnv: WEB}]' > /srv/apply.yaml
+    echo KEELSON_MAX_TXN_OPS=200 > /srv/own.env; cp /usr/local/bin/keelson /srv`);
+  await succeeds(machine, `${forced} -- --max-txn-ops 300; keelson ctl put greeting hello`);
+  await machine.run(dropIn("EnvironmentFile=/srv/own.env"));
+  const warnings = await succeeds(machine, `${forced} -- --apply-file /srv/apply.yaml`);
+  expect(await machine.run("cat /etc/keelson/keelson.env")).not.toContain("WEB");
+  expect(warnings).toContain("another value of KEELSON_MAX_TXN_OPS");
+  for (const value of ["300", ""])
+    await expectFailure(`${forced} -- --max-txn-ops=${value}`, "another value of KEELSON_MAX_TXN_OPS");
+  await expectFailure(`${dropIn("ExecStart=\\nExecStart=/srv/keelson")}; ${forced}`, "not from /usr/local");
+});

@@ -7,8 +7,8 @@ import { hasRingFile, readRingFile } from "../../../storage/encryption/ring-file
 import { whileWaiting } from "../../framework/progress";
 import { isSameFile } from "../../running-server";
 import { readVariablesFile, type Variables, withVariables } from "./environment-file";
-import { type Readiness, readinessOf, type RunningMember } from "./running-member";
-import { flagOf, otherVariables, without } from "./settings";
+import { type Readiness, readinessOf, readService, type RunningMember } from "./running-member";
+import { flagOf, givenBy, otherVariables, type Warn, without } from "./settings";
 import { isExecutableInstalled, type Plan, restartService } from "./steps";
 import type { Survey } from "./survey";
 import { installCommand, installFile, paths, run, textIn, unitProperty, unitVariables } from "./system";
@@ -90,6 +90,23 @@ export async function executePlan(survey: Survey, { steps }: Plan, wasServing: b
   if (readiness.state === "unreachable" || (wasServing && readiness.state !== "in sync"))
     throw new Error(`${options.name} is not in sync: ${readiness.reason}; ${logHint}.${returnHint()}`);
   return readiness;
+}
+
+/** Throws unless the service runs as this run has asked. Only its process shows all that drop-ins override. */
+export function requireInEffect({ text, requested }: Survey, warn: Warn): void {
+  const service = readService({});
+  if (service === undefined) return;
+  const hint = `remove the override, which is in ${paths.environment} or in "systemctl cat keelson"`;
+  if (![paths.executable, "/proc/self/exe"].some((path) => isSameFile(`/proc/${service.pid}/exe`, path)))
+    throw new Error(`the service is running, but not from ${paths.executable}; ${hint}`);
+  const inFile = readVariablesFile(text, paths.environment);
+  const wanted = without(givenBy([], inFile).variables, (name) => !(name in inFile));
+  for (const name of [...requested, ...Object.keys(wanted)]) {
+    if ((wanted[name] ?? "") === (service.variables[name] ?? "")) continue;
+    const problem = `the service is running, but with another value of ${name}; ${hint}`;
+    if (requested.includes(name)) throw new Error(problem);
+    warn(problem);
+  }
 }
 
 /** Returns a function that starts the member as it runs now, once the steps are undone, and describes the result. */

@@ -6,7 +6,7 @@ import { readConnection } from "../../connection-flags";
 import { confirm } from "../../framework/confirm";
 import { complain, printLines } from "../../framework/output";
 import { refreshCopies } from "./copies";
-import { executePlan, returnHint } from "./execute";
+import { executePlan, requireInEffect, returnHint } from "./execute";
 import { type Credentials, stopProblemOf } from "./running-member";
 import type { Warn } from "./settings";
 import { type Plan, planSteps } from "./steps";
@@ -70,6 +70,7 @@ export async function installService(
   const { state, reason } = await executePlan(survey, plan, wasServing);
   const inSync = state === "in sync";
   refreshCopies(lock);
+  requireInEffect(survey, warn);
   if (inSync)
     for (const path of [paths.previousEnvironment, paths.failedEnvironment, paths.unfinished])
       rmSync(path, { force: true });

@@ -49,6 +49,8 @@ const heading = `# Each server flag has a variable: --peers is KEELSON_PEERS. To
 export interface Survey {
   /** Of the environment file. */
   readonly text: string;
+  /** The variables that this run sets or removes. */
+  readonly requested: readonly string[];
   readonly unfinished: Unfinished;
   readonly options: ServerOptions;
   readonly running: RunningMember | undefined;
@@ -142,7 +144,8 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
     environment,
     changed.find(({ path }) => path === options.applyFile)?.original,
   );
-  variables = { ...variables, ...setup.passwordVariables };
+  // A copy in the environment file would override a later change in the unit.
+  variables = { ...variables, ...without(setup.passwordVariables, (name) => name in inUnit) };
   const credentials = without(service?.environment ?? {}, (name) => name !== "CREDENTIALS_DIRECTORY");
   const needs = await storedNeedsOf(
     options,
@@ -204,6 +207,7 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
     });
   return {
     text: textOf(inputs.variables, targets),
+    requested: Object.keys(given.variables),
     unfinished: { text: textOf(variables, located(targets)), moves, configFile },
     options,
     running,
