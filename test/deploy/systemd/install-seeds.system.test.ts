@@ -91,6 +91,11 @@ async function play(machine: SystemdMachine, seed: number): Promise<string[]> {
     const before = await settings();
     await run(`${install} -y --force -- ${first.flags}`);
     expect(await settings()).toBe(before);
+    const file = first.flags.replace("--config-file=", "");
+    await run(`cp ${file} unedited; cp ${stock}/jwt.key signing
+      sed -i 's|}$|,"auth-token":"jwt,sign-method=HS256,priv-key=signing"}|' ${file}; ${install} -y --force -- ${first.flags}
+      sed 's|,"auth-token":"[^"]*"||' unedited > ${file}; ${install} -y --force -- ${first.flags}`);
+    expect(await settings()).not.toContain("KEELSON_AUTH_TOKEN=");
     events.push("repeated its configuration file");
   }
   if (seed % 4 === 1) {

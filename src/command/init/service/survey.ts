@@ -88,9 +88,11 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
   const configFile = flags.configFile ?? (running ? adopted : interrupted)?.configFile;
   const copies = knownCopies(installed, flags.variables);
   const { kept, unedited, overridden } = configEdits(configFile, installedText, installed, copies);
-  for (const name of adopted ? [] : overridden)
+  for (const name of adopted
+    ? []
+    : overridden.filter((one) => unedited.includes(one) || !(one in flags.variables)))
     warn(
-      `ignoring ${flagOf(name)} in ${configFile!.path}, because the service's setting may be newer; to change it, pass --${flagOf(name)} without --config-file`,
+      `ignoring ${unedited.includes(name) ? "" : "the absence of "}${flagOf(name)} in ${configFile!.path}, because the service's setting may be newer; to change it, pass --${flagOf(name)} without --config-file`,
     );
   const given: Given = {
     variables: {
