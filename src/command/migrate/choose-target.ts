@@ -8,7 +8,7 @@ import { resetSourceId } from "../../state/migration";
 import { EtcdTarget } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
 import { type BatchLimits, KeelsonTarget } from "./keelson-target";
-import { isCopyOf, leasesOnlyOn, lostKeys } from "./losses";
+import { isCopyOf, lostKeys, lostLeases } from "./losses";
 import { markId, markedValues, unfinishedMarkOf } from "./marks";
 import { resetTarget, type SaveTarget } from "./reset-target";
 import { answerOf, type Store } from "./store";
@@ -91,9 +91,7 @@ export async function chooseTarget(
             : isResumed && marks.has(markId("users", 0)),
           lostData: async () => [
             ...(await keys()),
-            ...(isImporting ? [] : await leasesOnlyOn(store, source, mark)),
-            // A client of the target may have revoked these.
-            ...(isResumed ? [] : await leasesOnlyOn(source, store, mark)),
+            ...(isImporting ? [] : await lostLeases(source, store, mark)),
           ],
         }
       : undefined;

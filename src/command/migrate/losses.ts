@@ -60,10 +60,15 @@ export async function lostKeys(source: Store, store: Store, marks?: ReadonlySet<
     : [`${plural(lost.size, "key")}, such as ${keyText(Buffer.from(first, "latin1"))}`];
 }
 
-/** The leases without keys that only `side` has. A comparison of keys covers the other leases. */
-export async function leasesOnlyOn(side: Store, other: Store, except: LeaseId): Promise<string[]> {
-  const ids = (await side.leaseIds()).difference((await other.leaseIds()).add(except));
-  await ttlsOf(side, ids, (_key, id) => ids.delete(id));
+/** The leases that clients of the target may have granted, revoked or renewed. `mark` is that of a resumed migration. */
+export async function lostLeases(source: Store, store: Store, mark: LeaseId): Promise<string[]> {
+  const [theirs, own] = [await source.leaseIds(), await store.leaseIds()];
+  const isResumed = own.delete(mark);
+  let ids = isResumed ? own.difference(theirs) : theirs.difference(own);
+  // A comparison of keys covers those that have keys.
+  await ttlsOf(isResumed ? store : source, ids, (_key, id) => ids.delete(id));
+  // After a cut-over, clients renew only on the target. Following the source would replay its expiries there.
+  if (!isResumed) ids = ids.union((await source.isFrozen()) ? own.difference(theirs) : own);
   return [...ids].map((id) => `lease ${hexId(id)}`).sort();
 }
 

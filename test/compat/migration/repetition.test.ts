@@ -30,6 +30,19 @@ test("a script that runs again does not reset the live target", async () => {
   expect(await valuesOf(target)).toEqual({ a: "v" });
 });
 
+test("a repetition does not replay the source's expiry of a lease that the target still has", async () => {
+  await using stage = new Stage();
+  const { source, target, migrate } = await pairOf(stage, quickEtcd(), startKeelson());
+  await source.call("leaseGrant", { ID: 42n, TTL: 600n });
+  await put(source, "lock", "v", 42n);
+  await migrate("--cut-over").result();
+  expect(await migrate("--cut-over").refusal()).toContain("lease 2a");
+  await source.call("leaseRevoke", { ID: 42n });
+  const refusal = await migrate("--yes", ...atOnce).refusal();
+  expect(await valuesOf(target)).toEqual({ lock: "v" });
+  expect(await migrate(...atOnce, ...discarding(refusal)).result()).toMatchObject({ keys: 0 });
+});
+
 type Write = readonly [named: string, write: (client: GrpcClient) => Promise<unknown>];
 const writes: readonly Write[] = [
   ['"own"', (client) => put(client, "own")],

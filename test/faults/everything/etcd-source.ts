@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Permission_Type } from "../../../src/proto/gen/etcd/auth_pb";
-import { Auth, KV } from "../../../src/proto/gen/etcd/rpc_pb";
+import { Auth, KV, Lease } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { StoreState } from "../../check/history";
 import { GrpcClient } from "../../tools/grpc-client";
 import { type Server, startEtcd } from "../../tools/server";
@@ -44,6 +44,14 @@ export class EtcdSource {
   async write(padding = ""): Promise<void> {
     const key = `${keptPrefix}${crypto.randomUUID()}`;
     await this.#client.call(KV.method.put, { key: utf8(key), value: utf8(markedValue(key) + padding) });
+  }
+
+  /** Writes a key with a lease. The returned function ends the lease, as its expiry would. */
+  async hold(): Promise<() => Promise<unknown>> {
+    const { ID } = await this.#client.call(Lease.method.leaseGrant, { TTL: 86_400n });
+    const key = `${keptPrefix}${crypto.randomUUID()}`;
+    await this.#client.call(KV.method.put, { key: utf8(key), value: utf8(markedValue(key)), lease: ID });
+    return () => this.#client.call(Lease.method.leaseRevoke, { ID });
   }
 
   /** Keeps writing until `work` has ended. */

@@ -24,13 +24,14 @@ async function runScript(
   world: World,
   source: EtcdSource,
   interruption?: Interruption,
+  flags = ["--reset-target"],
 ): Promise<CommandResult> {
   const { operator, journal } = world;
   const target = operator
     .connectionFlags()
     .map((flag) => flag.replace("--", "--to-").replace("-endpoints", ""));
   const result = await operator.run(
-    ["migrate", "--reset-target", "--yes", "--cut-over", `--from=${source.server.url}`, ...target],
+    ["migrate", ...flags, "--yes", "--cut-over", `--from=${source.server.url}`, ...target],
     { interruption },
   );
   journal.note(`keelson migrate: exit code ${result.code}: ${outputOf(result)}`);
@@ -86,9 +87,14 @@ export const migrate: Action = {
     restorable.isSuspended = true;
     for (let left = 1 + rng.below(2); left > 0; left--) await interrupt(world, source);
     await source.write();
+    const expire = await source.hold();
     const resumed = await runScript(world, source);
     if (resumed.code !== 0) throw new Error(`the migration did not resume: ${outputOf(resumed)}`);
-    const [wanted, found] = [await source.state(), await world.openEpoch()];
+    const wanted = await source.state();
+    // Nobody renews the source's leases any more. The target has no write yet that would stop a repetition.
+    await expire();
+    await runScript(world, source, undefined, []);
+    const found = await world.openEpoch();
     const difference = differenceAt(new KvTimeline([], wanted), found.revision, found.kvs.map(versionOf));
     journal.check("state after a migration", difference === undefined ? [] : [difference]);
     await schedule.archived();
