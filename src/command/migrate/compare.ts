@@ -4,17 +4,14 @@
  */
 import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import { wasRefused } from "../../client/grpc-client";
 import { hashOfChanges } from "./hash-changes";
 import { hashOfSnapshot } from "./hash-snapshot";
 import { type Member, sleep } from "./ports";
-import { allKeys, answerOf, callTimeoutMs, hashTimeoutMs, isTransient, type Store } from "./store";
+import { allKeys, callTimeoutMs, hashTimeoutMs, ignoring, isTransient, type Store } from "./store";
 import type { Display, SourceSnapshot, Target } from "./target";
 
-export interface Comparison {
-  /** "hashkv": etcd's HashKV, which includes history. "keys": the SHA-256 that `hashOfKeys` computes. */
-  readonly comparedBy: "hashkv" | "keys";
-}
+/** "hashkv": etcd's HashKV, which includes history. "keys": the SHA-256 that `hashOfKeys` computes. */
+export type Comparison = "hashkv" | "keys";
 
 /** Thrown when source and target differ. */
 export class HashesDiffer extends Error {
@@ -84,11 +81,7 @@ export class Comparer {
    */
   async compare(): Promise<Comparison | undefined> {
     await this.compareChanges();
-    try {
-      this.#proof ??= await this.#compareAll();
-    } catch (error) {
-      if (!wasRefused(answerOf(error), "compacted", "futureRev")) throw error;
-    }
+    this.#proof ??= await this.#compareAll().catch(ignoring("compacted", "futureRev"));
     return this.#proof?.comparison;
   }
 
@@ -111,7 +104,7 @@ export class Comparer {
     if ((await source.count(revision)) !== wanted.keys) return;
     const members = hashes.map(({ endpoint }) => endpoint);
     this.#proof = {
-      comparison: { comparedBy: "hashkv" },
+      comparison: "hashkv",
       revision,
       ownRevision: revision,
       members,
@@ -140,7 +133,7 @@ export class Comparer {
     const [{ revision }, ownRevision] = [target, await store.revision()];
     if (revision === proof.revision && ownRevision === proof.ownRevision) return;
     this.forget();
-    const isExact = proof.comparison.comparedBy === "hashkv";
+    const isExact = proof.comparison === "hashkv";
     if (isExact && !(target.isExact && ownRevision === revision)) return;
     const ownHash = (client: Member) => hashOfChanges(store, client, proof.ownRevision, ownRevision, isExact);
     const [wanted, ...hashes] = await Promise.all([
@@ -164,7 +157,7 @@ export class Comparer {
   async lastHash(copiedCompaction: Revision): Promise<string | undefined> {
     const { source, store, display } = this;
     const proof = this.#proof!;
-    const byKeys = proof.comparison.comparedBy === "keys";
+    const byKeys = proof.comparison === "keys";
     const compactedRevision = Math.max(copiedCompaction, proof.compactedRevision ?? 0);
     if (proof.hash !== undefined && (byKeys || proof.compactedRevision === compactedRevision))
       return proof.hash;
@@ -223,11 +216,10 @@ export class Comparer {
       );
       const other = hashes.find((own) => own.hash !== hash);
       if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
-      const comparison = { comparedBy: "hashkv" } as const;
       const members = hashes.map(({ endpoint }) => endpoint);
       if (members.length > 0)
         return {
-          comparison,
+          comparison: "hashkv",
           revision,
           ownRevision: revision,
           members,
@@ -246,13 +238,7 @@ export class Comparer {
       "keys",
     );
     if (own !== hash) throw differ("the target", own, hash);
-    return {
-      comparison: { comparedBy: "keys" },
-      hash,
-      revision,
-      ownRevision,
-      members: [],
-    };
+    return { comparison: "keys", hash, revision, ownRevision, members: [] };
   }
 
   async #hashesOfMembers() {

@@ -15,7 +15,7 @@ import { type Changes, readHistory } from "./follower";
 import { LeaseKeeper } from "./lease-keeper";
 import { markedValues, markId, type MarkKind, unfinishedMarkOf } from "./marks";
 import { type LeaseTtls, ttlsOf } from "./source";
-import { answerOf, inParallel, isTooLarge, type Store } from "./store";
+import { answerOf, ignoring, inParallel, isTooLarge, type Store } from "./store";
 import { changedAfterChecks, type Display, Superseded, type Target } from "./target";
 
 /** Limits for one transaction, chosen to fit etcd's default --max-txn-ops and --max-request-bytes. */
@@ -218,9 +218,7 @@ export class EtcdTarget implements Target {
 
   async compact(revision: Revision): Promise<void> {
     const own = this.isExact ? revision : await this.store.revision();
-    await this.store.call("compact", { revision: BigInt(own) }).catch((error: unknown) => {
-      if (!wasRefused(answerOf(error), "compacted")) throw error;
-    });
+    await this.store.call("compact", { revision: BigInt(own) }).catch(ignoring("compacted"));
   }
 
   async finish(): Promise<void> {

@@ -4,7 +4,7 @@
 import type { Revision } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { sleep } from "./ports";
-import { allKeys, callTimeoutMs, isTransient, type Store } from "./store";
+import { callTimeoutMs, isTransient, type Store, watchRequest } from "./store";
 
 /** The changes of one revision. A delete has version 0. */
 export type Changes = readonly KeyValue[];
@@ -81,15 +81,8 @@ export class Follower {
 
   /** Resolves with the reason when the server ends the watch. */
   async #watch(signal: AbortSignal): Promise<string> {
-    const requestUnion = {
-      case: "createRequest",
-      value: { ...allKeys, startRevision: BigInt(this.#received + 1) },
-    } as const;
-    const stream = await this.#source.client.stream(
-      "watch",
-      { requestUnion },
-      { signal, timeoutMs: callTimeoutMs, requiresLeader: true },
-    );
+    const options = { signal, timeoutMs: callTimeoutMs, requiresLeader: true };
+    const stream = await this.#source.client.stream("watch", watchRequest(this.#received + 1), options);
     for await (const { events, canceled, compactRevision, cancelReason } of stream) {
       if (compactRevision > 0n) throw new FellBehind();
       if (canceled) return cancelReason;

@@ -2,7 +2,7 @@
 import { toBinaryString } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
 import { type Member, timeout } from "./ports";
-import { allKeys, callTimeoutMs, type Store } from "./store";
+import { callTimeoutMs, type Store, watchRequest } from "./store";
 
 /**
  * Returns a SHA-256 of the changes in (`after`, `last`], or undefined if they cannot be read. With `isExact`, it covers
@@ -40,8 +40,7 @@ async function* changesOf(store: Store, member: Member, after: Revision, last: R
   if (after === last) return;
   using deadline = timeout(store.clock, callTimeoutMs);
   const signal = AbortSignal.any([store.signal, deadline.signal]);
-  const value = { ...allKeys, startRevision: BigInt(after + 1) };
-  const stream = await member.stream("watch", { requestUnion: { case: "createRequest", value } }, { signal });
+  const stream = await member.stream("watch", watchRequest(after + 1), { signal });
   for await (const { events, canceled } of stream) {
     if (canceled) break;
     for (const { kv } of events) if (kv!.modRevision <= last) yield kv!;

@@ -3,10 +3,9 @@
  * the target cluster, and keeps them alive there.
  */
 import { plural } from "../../base/text/format";
-import { wasRefused } from "../../client/grpc-client";
 import type { LeaseId } from "../../base/ids";
 import type { LeaseTtls } from "./source";
-import { answerOf, inParallel, type Store } from "./store";
+import { ignoring, inParallel, type Store } from "./store";
 
 const tickMs = 250;
 const renewTimeoutMs = 5_000;
@@ -30,18 +29,14 @@ export class LeaseKeeper {
   grant(ttls: LeaseTtls): Promise<void> {
     return inParallel(ttls, 32, async ([ID, TTL]) => {
       if (this.has(ID)) return;
-      await this.store.call("leaseGrant", { ID, TTL }).catch((error: unknown) => {
-        if (!wasRefused(answerOf(error), "leaseExist")) throw error;
-      });
+      await this.store.call("leaseGrant", { ID, TTL }).catch(ignoring("leaseExist"));
       this.#leases.set(ID, { everyMs: (Number(TTL) * 1_000) / 4, dueAtMs: 0 });
     });
   }
 
   async revoke(ID: LeaseId): Promise<void> {
     this.#leases.delete(ID);
-    await this.store.call("leaseRevoke", { ID }).catch((error: unknown) => {
-      if (!wasRefused(answerOf(error), "leaseNotFound")) throw error;
-    });
+    await this.store.call("leaseRevoke", { ID }).catch(ignoring("leaseNotFound"));
   }
 
   /** Renews every lease to its full TTL. Rejects if one has already expired. */

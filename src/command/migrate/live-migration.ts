@@ -33,9 +33,10 @@ export interface LiveMigrationOptions {
   isToldToCutOver(): boolean;
 }
 
-export interface MigrationResult extends Comparison, Pick<Contents, "keys" | "leases" | "users" | "roles"> {
+export interface MigrationResult extends Pick<Contents, "keys" | "leases" | "users" | "roles"> {
   /** The last revision of the source. */
   readonly revision: Revision;
+  readonly comparedBy: Comparison;
   readonly sourceFrozen: boolean;
 }
 
@@ -87,13 +88,13 @@ export class LiveMigration {
     this.#ownAuthRevision = this.options.checkedAuthRevision;
     let isFinishing = false;
     try {
-      const comparison = await this.#copyAndFollow();
+      const comparedBy = await this.#copyAndFollow();
       const keys = await store.count();
       isFinishing = true;
       await target.finish();
       const { users = [], roles = [] } = this.#auth ?? {};
       const counts = { keys, leases: this.#leases.size, users: users.length, roles: roles.length };
-      return { revision: target.revision, ...counts, ...comparison, sourceFrozen: this.#isFrozen };
+      return { revision: target.revision, ...counts, comparedBy, sourceFrozen: this.#isFrozen };
     } catch (error) {
       // The other run may have cut over, so the source must stay frozen. An unreachable target counts as not taken over.
       if (error instanceof Superseded) throw error;

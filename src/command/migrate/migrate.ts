@@ -205,13 +205,15 @@ async function connectionOf(
   }
 }
 
+const noCertificates = { cacert: "", cert: "", key: "", certsDir: "" };
+
 export function targetFlagsOf(flags: Partial<Flags>, environment: Environment): ConnectionFlags {
   const isOfSource = flags.from === undefined && flags.release !== true;
   const clusterSecretFile = isOfSource
     ? ""
     : (flags.clusterSecretFile ?? variableOf("cluster-secret-file", environment)?.text);
   // The source's certificate would take precedence over the secret.
-  const shared = clusterSecretFile ? { cacert: "", cert: "", key: "", certsDir: "" } : flags;
+  const shared = clusterSecretFile ? noCertificates : flags;
   const {
     toCacert: cacert = shared.cacert,
     toCert: cert = shared.cert,
@@ -246,14 +248,7 @@ async function connectionsOf({ flags, say }: MigrateCall): Promise<[from: Client
     connectionOf("--to", targetFlagsOf({ ...flags, ...changes }, process.env), say);
   const source = { ...flags, endpoints: flags.from };
   if (flags.from !== undefined && targetFlagsOf(flags, process.env).clusterSecretFile) {
-    const onlySecret = {
-      cacert: "",
-      cert: "",
-      key: "",
-      certsDir: "",
-      user: "",
-      insecureSkipTlsVerify: false,
-    };
+    const onlySecret = { ...noCertificates, user: "", insecureSkipTlsVerify: false };
     const from = await connectionOf("--from", { ...source, ...onlySecret }, say);
     if (await isAccepted(from)) {
       const isShared = await isAccepted(await targetWith({ user: "", toUser: "" }));

@@ -19,6 +19,7 @@ import {
   isTransient,
   unavailableMsMax,
   type Store,
+  watchRequest,
 } from "./store";
 
 /** TTLs in seconds. */
@@ -149,15 +150,9 @@ export async function compactionAfter(source: Store, known: Revision): Promise<R
     );
   if (isReadable) return undefined;
   try {
-    const requestUnion = {
-      case: "createRequest",
-      value: { key: allKeys.key, startRevision: revision },
-    } as const;
-    for await (const { canceled, compactRevision } of await source.client.stream(
-      "watch",
-      { requestUnion },
-      { signal },
-    )) {
+    const request = watchRequest(Number(revision), { key: allKeys.key });
+    const stream = await source.client.stream("watch", request, { signal });
+    for await (const { canceled, compactRevision } of stream) {
       if (canceled) return Number(compactRevision) || undefined;
     }
   } catch {

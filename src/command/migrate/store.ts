@@ -8,7 +8,7 @@ import {
   wasRefused,
 } from "../../client/grpc-client";
 import { isSecure } from "../../client/server-address";
-import { GrpcCode, messageOf, StoreError } from "../../base/errors";
+import { GrpcCode, messageOf, type RefusalName, StoreError } from "../../base/errors";
 import { hexId, type LeaseId, type Revision } from "../../base/ids";
 import { freezeMemberId } from "../../base/domain/migration-freeze";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
@@ -23,6 +23,10 @@ import { mayBeMark } from "./marks";
 import { sleep, type StoreClient, systemPorts } from "./ports";
 
 export const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+
+export function watchRequest(start: Revision, range: { key: Uint8Array } = allKeys): RequestOf<"watch"> {
+  return { requestUnion: { case: "createRequest", value: { ...range, startRevision: BigInt(start) } } };
+}
 
 /** How long calls are retried when a cluster becomes unavailable, as in an election or a restart. */
 export const unavailableMsMax = 30_000;
@@ -47,6 +51,11 @@ export class CorruptCluster extends Error {}
 export function answerOf(error: unknown): StoreError | undefined {
   const cause = error instanceof CallFailed ? error.cause : error;
   return cause instanceof StoreError ? cause : undefined;
+}
+
+/** A handler for `catch` that turns these refusals into undefined. */
+export function ignoring(...names: RefusalName[]): (error: unknown) => Promise<never> | undefined {
+  return (error) => (wasRefused(answerOf(error), ...names) ? undefined : Promise.reject(error));
 }
 
 /** Whether an error is transient, so that a retry may succeed. */
@@ -166,13 +175,8 @@ export class Store {
 
   /** False if the revision is compacted or in the future, or if the cluster refuses reads because it is frozen. */
   async canRead(revision: Revision): Promise<boolean> {
-    try {
-      await this.call("range", { key: allKeys.key, countOnly: true, revision: BigInt(revision) });
-      return true;
-    } catch (error) {
-      if (wasRefused(answerOf(error), "compacted", "futureRev", "corrupt")) return false;
-      throw error;
-    }
+    const read = this.call("range", { key: allKeys.key, countOnly: true, revision: BigInt(revision) });
+    return (await read.catch(ignoring("compacted", "futureRev", "corrupt"))) !== undefined;
   }
 
   /** False if the command could not log in once authentication is enabled. */

@@ -215,7 +215,7 @@ describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
     using store = storeOf(...urls.slice(1));
     const target = { revision: 2, isExact, async compact(_revision: number) {} };
     const comparer = new Comparer(source, store, target as Target, display);
-    expect(await comparer.compare()).toMatchObject({ comparedBy: isExact ? "hashkv" : "keys" });
+    expect(await comparer.compare()).toBe(isExact ? "hashkv" : "keys");
     for (const url of urls) await write(stage.client(url), url === urls.at(-1));
     target.revision = 4;
     expect(await comparer.compare().catch((error: unknown) => error)).toBeInstanceOf(HashesDiffer);
