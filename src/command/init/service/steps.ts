@@ -15,7 +15,7 @@ import { makeReadableDirectory } from "../directory";
 import { listOf, located } from "./directories";
 import { readVariablesFile } from "./environment-file";
 import { moveDirectory, settleMove } from "./move-directory";
-import { handOver, handOverData, isShared, type OnUndo } from "./ownership";
+import { handOver, handOverData, isShared, type OnUndo, treeOf } from "./ownership";
 import { flagOf, type Warn } from "./settings";
 import type { Survey } from "./survey";
 import { hasServiceUser, installFile, paths, run, textIn, unitProperty } from "./system";
@@ -180,7 +180,8 @@ export function isExecutableInstalled(): boolean {
 function isOutdated({ running, options, text, inputs, layout }: Survey): boolean {
   const changedAtMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
   const startedAtMs = changedAtMs(join(layout.present.dataDirectory, lockFileName));
-  const files = [paths.executable, paths.environment, paths.unit, dirname(paths.dropIn), ...inputs.files];
+  const dropIns = treeOf(dirname(paths.dropIn));
+  const files = [paths.executable, paths.environment, paths.unit, ...dropIns, ...inputs.files];
   const variables = Object.entries(readVariablesFile(text, paths.environment));
   return (
     [...files, options.configFile?.path ?? ""].some((path) => changedAtMs(path) > startedAtMs) ||
