@@ -1,6 +1,5 @@
 /** Selects how to write to the migration target. Refuses a target whose own data would be lost. */
 import { randomInt } from "node:crypto";
-import { wasRefused } from "../../client/grpc-client";
 import { plural } from "../../base/text/format";
 import { hexId, type Revision } from "../../base/ids";
 import { rootName } from "../../state/auth/auth-table";
@@ -11,7 +10,7 @@ import { type BatchLimits, KeelsonTarget } from "./keelson-target";
 import { isCopyOf, lostKeys, lostLeases } from "./losses";
 import { markId, markedValues, unfinishedMarkOf } from "./marks";
 import { resetTarget, type SaveTarget } from "./reset-target";
-import { answerOf, type Store } from "./store";
+import { ignoring, type Store } from "./store";
 import { changedAfterChecks, type Display, type Target } from "./target";
 
 /** A migration that the target remembers. */
@@ -180,12 +179,8 @@ export async function chooseTarget(
  */
 async function isSame(source: Store, store: Store): Promise<boolean> {
   const ID = BigInt(randomInt(2 ** 40, 2 ** 48));
-  try {
-    await store.call("leaseGrant", { ID, TTL: 60n });
-  } catch (error) {
-    if (!wasRefused(answerOf(error), "movingIn")) throw error;
-    return Boolean((await source.callIfKnown("moveIn", {}))?.source);
-  }
+  const granted = await store.call("leaseGrant", { ID, TTL: 60n }).catch(ignoring("movingIn"));
+  if (granted === undefined) return Boolean((await source.callIfKnown("moveIn", {}))?.source);
   const isThere = (await source.leaseIds()).has(ID);
   await store.call("leaseRevoke", { ID });
   return isThere;

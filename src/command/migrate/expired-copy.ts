@@ -2,22 +2,18 @@
  * Recognizes a target that began as a copy of the source, but whose leases have expired since. No client renews them
  * there, so this happens within seconds of a restore.
  */
-import { wasRefused } from "../../client/grpc-client";
 import type { Revision } from "../../base/ids";
 import { hashOfKeys } from "./compare";
 import { differences } from "./etcd-target";
 import { readHistory } from "./follower";
 import { compactionAfter } from "./source";
-import { answerOf, type Store } from "./store";
+import { ignoring, type Store } from "./store";
 
 /** Whether both clusters had the same keys at `revision`. False if either cannot read that revision. */
 export async function hadSameKeys(source: Store, store: Store, revision: Revision): Promise<boolean> {
-  try {
-    return (await hashOfKeys(source, revision, true)) === (await hashOfKeys(store, revision, true));
-  } catch (error) {
-    if (wasRefused(answerOf(error), "compacted", "futureRev", "corrupt")) return false;
-    throw error;
-  }
+  const unreadable = ignoring("compacted", "futureRev", "corrupt");
+  const wanted = await hashOfKeys(source, revision, true).catch(unreadable);
+  return wanted !== undefined && wanted === (await hashOfKeys(store, revision, true).catch(unreadable));
 }
 
 /**
