@@ -60,6 +60,11 @@ export class Catalog {
     return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems, orphans };
   }
 
+  /** The series that have a manifest or a snapshot here. */
+  async presentSeries(): Promise<Set<string>> {
+    return new Set((await this.store.list("")).flatMap((file) => parseFileName(file)?.series ?? []));
+  }
+
   /** `expected` names a backup that was written. The listing is repeated if that backup is missing from it. */
   filesOf(series: string, expected?: string): Promise<SeriesFiles> {
     const doubtOf = ({ backups, problems }: SeriesFiles) =>

@@ -1,7 +1,8 @@
 /** Reading backups through REST: across a clock jump, past a damaged backup, and to verify them. */
 import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Runner } from "../../src/backup/runner";
 import { storedClockJumps } from "../../src/state/history/clock-jumps";
 import { backupStatus, momentBetween, untilArchived, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
@@ -67,6 +68,33 @@ test("a relative time counts back from the cluster's time, not from the system c
   } finally {
     clock.mockRestore();
   }
+});
+
+test("the latest state has the newest write, however the destination is written", async () => {
+  const link = join(scratchDir("rest-backups-link"), "link");
+  symlinkSync(folder, link);
+  const schedule = await api.ok<object>("GET", "/backups/schedule");
+  await api.ok("PUT", "/backups/schedule", { ...schedule, logInterval: "1h" });
+  try {
+    for (const spelling of [`${folder}/`, link]) {
+      await api.put({ spelling });
+      const revision = String(store.server.member.state.revision);
+      expect(await preview(`destination=${spelling}`)).toMatchObject({ holds: { revision } });
+    }
+  } finally {
+    await api.ok("PUT", "/backups/schedule", schedule);
+  }
+});
+
+test("a restore and a verification do not wait for another destination", async () => {
+  const schedule = await api.ok<object>("GET", "/backups/schedule");
+  await api.ok("PUT", "/backups/schedule", { ...schedule, to: [folder, scratchDir("rest-backups-other")] });
+  await untilBackedUp(store.url);
+  using archive = spyOn(Runner.prototype, "archive");
+  await preview(`destination=${folder}`);
+  await api.run("/backups/verify");
+  await api.ok("PUT", "/backups/schedule", schedule);
+  expect(archive.mock.calls.filter(([isRequested]) => isRequested)).toHaveLength(2);
 });
 
 test("a verification compares the end of the log, and reports a damaged backup that a preview bypasses", async () => {

@@ -29,6 +29,7 @@ import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { digestLevel, hardeningLevel } from "../../base/feature-level";
 import { systemRng } from "../../base/system";
 import type { ServerOptions } from "../../config/server-options";
+import { parseDestination } from "../../destination/destination";
 import type { BackupSchedule } from "../../destination/options";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
@@ -110,9 +111,9 @@ export class Backups {
     const { settled } = this.#recipientFlags;
     // Wait until the recipients are stored, so that the first backup is already encrypted.
     const applied = settled.then(() => applyScheduleFlags(parts, options.backupSchedule, store));
-    answerAsLeader(member, async (ask) => {
+    answerAsLeader(member, async (ask, only) => {
       if (options.backupSchedule === "off") await applied;
-      return (await this.#loadScheduler()).answer(ask);
+      return (await this.#loadScheduler()).answer(ask, only);
     });
     // Apply the flags before starting the scheduler. A restored cluster inherits the old cluster's schedule, and must
     // not write to its destinations if the flags turn backups off.
@@ -244,7 +245,8 @@ export class Backups {
    * cluster's backups. If the newest backup is missing, the leader checks the destination, so that the status does not
    * contradict the list.
    */
-  async list(destination: string): Promise<Listing> {
+  async list(given: string): Promise<Listing> {
+    const destination = await this.#normalized(given);
     const { newest } = this.local().destinations.find((one) => one.destination === destination) ?? {};
     const listing = this.#using((destinations) => destinations.list(destination));
     const isMissing = await listing.then(
@@ -270,20 +272,22 @@ export class Backups {
    * Looks up a restore point, after trying to archive the newest log entries. The result's `fetch` function writes the
    * state at that point to a file for a preview. Rejects if the point cannot be restored.
    */
-  async find(
-    destination: string,
-    point: RestorePoint,
-    identities: readonly Identity[] = [],
-  ): Promise<FoundPoint> {
+  async find(given: string, point: RestorePoint, identities: readonly Identity[] = []): Promise<FoundPoint> {
+    const { member } = this.parts;
+    const destination = await this.#normalized(given);
     const plan = await this.#using(async (destinations) => {
+      const original = await this.#originalOf(destinations, destination);
+      // A copy must stay usable while its original fails or hangs.
+      if (original !== destination && point.name === undefined)
+        await Promise.any([askLeader(member, "archive", original), member.pause(member.requestTimeoutMs)]);
       const found = await this.#plan(destinations, destination, point);
-      if ((point.series ?? point.name) === undefined) this.#requireOwn(destination, found);
+      if ((point.series ?? point.name) === undefined) this.#requireOwn(original, found);
       const { requireIdentity } = await import("../../backup/encryption");
       requireIdentity({ destination, identities }, found.backup);
       return found;
     });
     const destinations = await this.#loadDestinations();
-    const { state, options } = this.parts.member;
+    const { state, options } = member;
     // A replayed database may have a format that older members cannot open. They get one that is converted from a snapshot.
     const form = state.featureLevel >= digestLevel && {
       database: { compression: options.compression !== false },
@@ -301,13 +305,26 @@ export class Backups {
             identities,
             path,
             ...form,
-            dataKeys: this.parts.member.storage.encryption.keys.shared,
-            checkpointBytes: this.parts.member.storage.housekeeping.checkpointBytes,
+            dataKeys: member.storage.encryption.keys.shared,
+            checkpointBytes: member.storage.housekeeping.checkpointBytes,
           },
           (done, total) => job.progress(done, total),
           (listener) => job.onCancel(listener),
         ),
     };
+  }
+
+  /** The form in which the schedule and the records name a destination. */
+  #normalized(given: string): Promise<string> {
+    return this.#using(async () => parseDestination(given).text);
+  }
+
+  /** The scheduled destination that `destination` is a link to or a copy of. Otherwise, `destination` itself. */
+  async #originalOf(destinations: Destinations, destination: string): Promise<string> {
+    const scheduled = this.#stored?.schedule?.to ?? [];
+    if (scheduled.length === 0 || scheduled.includes(destination)) return destination;
+    const present = await destinations.catalog(destination).presentSeries();
+    return scheduled.find((to) => present.has(this.seriesAt(to) ?? "")) ?? destination;
   }
 
   /** At a shared destination, another cluster's series may be the only one that covers a point. */
@@ -326,7 +343,7 @@ export class Backups {
    * defaults to this cluster's. Damage is part of the result. Rejects if the destination cannot be read.
    */
   verify(
-    destination: string,
+    given: string,
     series: string | undefined,
     job: JobContext,
     identities: readonly Identity[] = [],
@@ -334,9 +351,10 @@ export class Backups {
     const { member } = this.parts;
     return this.#using(async (destinations) => {
       const { Verifier } = await import("./verifier");
+      const destination = parseDestination(given).text;
       const isScheduled = this.#stored?.schedule?.to.includes(destination) === true;
       // If archiving fails, what the destination has is verified. The result says how far that reaches.
-      if (isScheduled) await Promise.allSettled([askLeader(member, "archive")]);
+      if (isScheduled) await Promise.allSettled([askLeader(member, "archive", destination)]);
       const own = isScheduled ? this.seriesAt(destination) : undefined;
       const order = { destination, series: series ?? own, identities, isBackground: false };
       return new Verifier(member, destinations).verify(order, job);
@@ -354,7 +372,7 @@ export class Backups {
     if (point.name !== undefined || !schedule?.to.includes(destination) || schedule.logInterval === "off")
       return destinations.plan(destination, point);
     const { revision } = member.state;
-    const failure = await askLeader(member, "archive").then(
+    const failure = await askLeader(member, "archive", destination).then(
       (all) => all.find((one) => one.destination === destination)?.error,
       messageOf,
     );

@@ -8,7 +8,11 @@ import { answerOf } from "../status/other-member";
 
 type Host = MemberWith<"cluster">;
 
-const QuestionShape = Type.Object({ ask: oneOf("activity", "back-up", "archive", "check") });
+const QuestionShape = Type.Object({
+  ask: oneOf("activity", "back-up", "archive", "check"),
+  /** Limits the work to one destination, so that the others cannot delay it. Ignored up to release 0.5.0. */
+  only: Type.Optional(Type.String()),
+});
 export type Ask = Static<typeof QuestionShape>["ask"];
 
 const timeoutsMs: Readonly<Record<Ask, number>> = {
@@ -33,13 +37,14 @@ const ActivityShape = Type.Object({
 export type Activity = Readonly<Static<typeof ActivityShape>>;
 export const backupsMethod = peerMethod("backups", json(QuestionShape), json(Type.Array(ActivityShape)));
 
-export function askLeader(member: Host, ask: Ask): Promise<Activity[]> {
-  return answerOf(member.calls.callLeader(backupsMethod, { ask }, timeoutsMs[ask]));
+export function askLeader(member: Host, ask: Ask, only?: string): Promise<Activity[]> {
+  return answerOf(member.calls.callLeader(backupsMethod, { ask, ...(only && { only }) }, timeoutsMs[ask]));
 }
 
-export function answerAsLeader(member: Host, answer: (ask: Ask) => Promise<Activity[]>): void {
+export function answerAsLeader(member: Host, answer: (ask: Ask, only?: string) => Promise<Activity[]>): void {
   member.calls.answerLazily(backupsMethod, (question) => {
     if (!member.view.isLeader) throw refuse("leaderChanged");
-    return answer(question().ask);
+    const { ask, only } = question();
+    return answer(ask, only);
   });
 }

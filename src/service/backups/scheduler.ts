@@ -118,11 +118,12 @@ export class Scheduler {
     }));
   }
 
-  async answer(ask: Ask): Promise<Activity[]> {
+  async answer(ask: Ask, only?: string): Promise<Activity[]> {
     if (ask === "activity") return this.activity();
     this.tick();
+    const asked = [...this.#runners].filter(([destination]) => destination === (only ?? destination));
     return Promise.all(
-      [...this.#runners].map(async ([destination, runner]) => {
+      asked.map(async ([destination, runner]) => {
         try {
           if (ask === "back-up") return { destination, backup: (await runner.backUp()).name };
           await (ask === "check" ? runner.check(true) : runner.archive(true));
