@@ -171,7 +171,8 @@ function rebaseOpen(
 ): void {
   const { index, term } = first.entries.at(-1)!;
   const founders = first.entries.map(({ data }) => decodeConfigurationChange(data));
-  if (rebaseState(database, { founders, index, term, bumpRevision, markCompacted, lineage }) > revisionMax) {
+  const options = { founders, index, term, bumpRevision, markCompacted, lineage, atMs: Date.now() };
+  if (rebaseState(database, options) > revisionMax) {
     throw new BadSnapshot(`--bump-revision: the revision would exceed ${revisionMax}`);
   }
 }

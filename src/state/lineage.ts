@@ -4,7 +4,7 @@ import { jsonCodec, type JsonOf, optional } from "./database/codecs";
 import { clusterFates, declareValue } from "./database/kinds";
 
 /** Older ancestors are forgotten. They are still found through the manifests of the newer ones. */
-const ancestorsMax = 64;
+export const ancestorsMax = 64;
 
 export const AncestorShape = Type.Object({
   series: Type.String(),
@@ -41,6 +41,8 @@ const LineageShape = Type.Object({
   /** Present if the cluster was created by `--restore-from`. */
   restored: optional(RestoredShape),
   lastRecipients: optional(LastRecipientsShape),
+  /** The first revision and the time of each restore. The history lacks what was written between a backup and that time. */
+  starts: optional(Type.Array(Type.Object({ revision: Type.Integer(), atMs: Type.Number() }))),
 });
 export type Lineage = JsonOf<typeof LineageShape>;
 

@@ -88,7 +88,7 @@ export class HistoryService {
 
   /**
    * The newest revision at `timeMs`, exact to a second. Undefined if `timeMs` is before all recorded times.
-   * Rejects with `failedPrecondition` if a clock jump makes the answer uncertain.
+   * Rejects with `failedPrecondition` if a clock jump or a restore makes the answer uncertain.
    */
   async revisionAt(timeMs: number, serializable: boolean): Promise<Revision | undefined> {
     if (!serializable) await this.member.linearizable();
@@ -98,10 +98,11 @@ export class HistoryService {
     const oldest = Math.max(1, state.compactedRevision);
     const jumps = storedClockJumps(state.namedRecords);
     const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);
-    if (uncertain === undefined) return revision;
-    throw new StoreError(
-      GrpcCode.failedPrecondition,
-      `${uncertaintyText(uncertain)}; specify a revision instead`,
-    );
+    const isLost = state.lineage?.starts?.some((one) => one.revision === revision && timeMs < one.atMs);
+    const problem = isLost
+      ? `the cluster was restored after that time, and its first revision, ${revision}, may be an older state`
+      : uncertain && uncertaintyText(uncertain);
+    if (problem === undefined) return revision;
+    throw new StoreError(GrpcCode.failedPrecondition, `${problem}; specify a revision instead`);
   }
 }

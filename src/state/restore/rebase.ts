@@ -5,7 +5,7 @@ import type { LogIndex, Revision, Term } from "../../base/ids";
 import { backupProgressKind, lineOf } from "../backup-records";
 import { Generation } from "../database/generation";
 import { rowsOfKinds } from "../database/kinds";
-import { type Lineage, mergeAncestors } from "../lineage";
+import { ancestorsMax, type Lineage, mergeAncestors } from "../lineage";
 import { storedKinds } from "../stored-kinds";
 import { removeRows } from "./rows";
 
@@ -26,6 +26,8 @@ interface RebaseOptions {
   readonly markCompacted: boolean;
   /** What the caller knows about the snapshot's origin, in addition to the series that the snapshot names. */
   readonly lineage?: Lineage | undefined;
+  /** The time of the restore on this machine. */
+  readonly atMs?: number;
 }
 
 /**
@@ -43,7 +45,7 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   removeRows(journal, "settings", rowsOfKinds(dropped.filter((kind) => kind.layout !== "record")));
   state.loadMetadata();
   for (const founder of options.founders) state.cluster.change(founder);
-  recordLineage(state, options.lineage);
+  recordLineage(state, options);
   // Removing a named record also raises the version counter of records.
   for (const kind of dropped) if (kind.layout === "record") state.namedRecords.removeAll(kind);
   position.revision += options.bumpRevision;
@@ -57,7 +59,8 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
 }
 
 /** The backup series of the old cluster become the ancestors of those that the new cluster starts. */
-function recordLineage({ namedRecords, lineage }: Generation, given: Lineage | undefined): void {
+function recordLineage({ namedRecords, lineage, journal, times }: Generation, options: RebaseOptions): void {
+  const { lineage: given, bumpRevision, atMs } = options;
   const ancestors = mergeAncestors([
     ...(given?.ancestors ?? []),
     ...namedRecords
@@ -68,5 +71,8 @@ function recordLineage({ namedRecords, lineage }: Generation, given: Lineage | u
   ]);
   // In managed mode, the result of an offline restore is rebased again before it starts.
   const lastRecipients = (given ?? lineage.get())?.lastRecipients;
-  if (ancestors.length > 0) lineage.set({ ...given, ancestors, lastRecipients });
+  const starts = lineage.get()?.starts?.slice(-ancestorsMax) ?? [];
+  if (atMs !== undefined && times.revisionAt(atMs) !== undefined)
+    starts.push({ revision: journal.position.revision + bumpRevision, atMs });
+  if (ancestors.length + starts.length > 0) lineage.set({ ...given, ancestors, lastRecipients, starts });
 }

@@ -143,12 +143,20 @@ export async function restoreAfterLoss(
   await world.closeEpoch();
   for (const member of members.serving) await members.wipe(member);
   members.listCurrentPeers(members.serving);
+  const lostAt = new Date(world.calendar.nowMs() + 1_000).toISOString();
+  // Times are exact to a second.
+  await world.journal.linger(1_000);
   await steps.before?.();
   // One of the current keys must be enough.
   world.secrets.write("identities", pick(rng, schedule.keys!).text);
   await members.launchAll(members.serving, [`--restore-from=${destination}`, `--restore-series=${series}`]);
   await steps.meanwhile?.();
   await continueFrom(world, epoch.timeline(), archived);
+  const outcome = await world.operator.call("GET", `/keys?time=${lostAt}`).then(
+    () => [`the restored state is reported as that of ${lostAt}`],
+    () => [],
+  );
+  world.journal.check("state after a recovery", outcome);
 }
 
 export const restoreEmptyCluster: Action = {
@@ -251,5 +259,23 @@ export const restoreKeys: Action = {
       `/keys?prefix=${operatorPrefix}`,
     );
     journal.check("state after a recovery", keys[0]?.value === value ? [] : [`${key} was not restored`]);
+    // Shell completion adds a slash.
+    const destination = pick(world.rng, world.destinations.all);
+    const { series } = (await schedule.archived()).find((one) => one.destination === destination)!;
+    await schedule.set(schedule.keys!, "1h");
+    await operator.send("PUT", `/kv/${key}`, "newest");
+    const source = [
+      "--latest",
+      `--from=${destination}/`,
+      `--series=${series}`,
+      `--identity=${schedule.keys![0]!.file}`,
+    ];
+    const latest = await operator.repeatCommand(["restore", ...source, `--only-key=${key}`, "--print-value"]);
+    journal.check(
+      "state after a recovery",
+      latest === "newest" ? [] : [`the latest state has a stale ${key}`],
+    );
+    await operator.send("PUT", `/kv/${key}`, value);
+    await schedule.set(schedule.keys!);
   },
 };
