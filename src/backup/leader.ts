@@ -4,7 +4,7 @@ import type { LogIndex, Revision } from "../base/ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
 import type { Rng } from "../base/rng";
 import type { Progress } from "../state/backup-records";
-import type { LastRecipients, Lineage } from "../state/lineage";
+import type { LastRecipients } from "../state/lineage";
 import type { StoredHashes } from "../state/database/stored-hashes";
 import type { StateMachine } from "../state/state-machine";
 import type { DatabaseFacts } from "../storage/ports";
@@ -31,11 +31,10 @@ export interface Leader {
   readonly origin: Origin;
   readonly rng: Rng;
   readonly state: HashSource["state"] &
-    Pick<StateMachine, "digest" | "sizes" | "store"> & {
-      readonly appliedIndex: LogIndex;
-      readonly resetIndex: LogIndex;
-      readonly lineage: Lineage | undefined;
-    };
+    Pick<
+      StateMachine,
+      "appliedIndex" | "digest" | "lineage" | "namedRecords" | "resetIndex" | "sizes" | "store"
+    >;
   readonly log: {
     readonly firstIndex: LogIndex;
     read(low: LogIndex, high: LogIndex, bytesMax: number): Entry[];

@@ -89,6 +89,32 @@ test("the newest series of a chain is chosen, also without a middle link", async
   expect(await chosenBy(cluster)).toBe(series);
 });
 
+test.each(["before", "after"])(
+  "a series that is copied %s a change of destination is superseded",
+  async (when) => {
+    const { cluster, series: former } = await running();
+    const { files, state } = cluster;
+    const value = state.namedRecords.changeOf(backupProgressKind, "/former", cluster.progress, {
+      ifVersion: 0,
+      byMember: true,
+    });
+    cluster.apply({ operation: { case: "record", value } });
+    cluster.progress = undefined;
+    const copied = new Map(files);
+    if (when === "after") files.clear();
+    const { runner, series } = await running(cluster);
+    await runner.tick();
+    for (const [path, bytes] of copied) files.set(path, bytes);
+    await runner.check(false);
+    await runner.tick();
+    expect([await chosenBy(cluster, { series: former }), await chosenBy(cluster)]).toEqual([series, series]);
+    const { newest } = cluster.progress!;
+    await runner.check(false);
+    await runner.tick();
+    expect(cluster.progress!.newest).toEqual(newest);
+  },
+);
+
 test("retention in a restored cluster keeps its parent's files", async () => {
   const parent = await running();
   const files = filesOf(parent.cluster, parent.series);

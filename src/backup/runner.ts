@@ -15,6 +15,7 @@ import type { Backup } from "./manifest";
 import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
 import { Queue } from "./queue";
 import type { Progress } from "../state/backup-records";
+import { mergeAncestors } from "../state/lineage";
 import { planRestore } from "./restore-plan";
 import type { Segment } from "./segment";
 import { Series, type Survey } from "./series";
@@ -44,6 +45,8 @@ export class Runner {
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
   #checkedAtMs = -Infinity;
+  /** Set if a check has found copied series. A recovery cannot order them until a new manifest names them. */
+  #hasCopiedSeries = false;
   /** When this leader started, or last finished a check or a backup. */
   #confirmedAtMs: number;
 
@@ -160,6 +163,7 @@ export class Runner {
           );
         }
       }
+      this.#hasCopiedSeries = (await this.#series.copiedSeries()).length > 0;
       this.#checkedAtMs = leader.monotonicMs();
       // The destination works again, so the other work need not wait.
       if (progress.checkProblem !== undefined) this.#backoffs.clear();
@@ -181,7 +185,7 @@ export class Runner {
 
   #needsBackup(progress: Progress): boolean {
     const { leader } = this;
-    if (this.#series.predatesReset) return true;
+    if (this.#series.predatesReset || this.#hasCopiedSeries) return true;
     if (hasOtherRecipients(progress, leader.recipients(), leader.recipientChanges())) return true;
     // Earlier releases do not count changes of recipients, so the log after their backup may need any identity.
     if (progress.newest !== undefined && progress.newest.recipientChanges === undefined) return true;
@@ -312,7 +316,9 @@ export class Runner {
     const progress: ReportProgress = (done, total) => void (this.running = { done, total });
     progress(0, 0);
     try {
-      const ancestors = await withEnds(leader.progress()?.ancestors ?? [], this.catalog);
+      const earlier = [...(leader.progress()?.ancestors ?? []), ...(await this.#series.copiedSeries())];
+      const ancestors = await withEnds(mergeAncestors(earlier), this.catalog);
+      this.#hasCopiedSeries = false;
       if (leader.progress()?.newest === undefined) {
         const found = lastRecipientsIn(await this.#ancestorBackups(), ancestors);
         const restored = leader.state.lineage?.lastRecipients;

@@ -6,8 +6,8 @@ import { newSeries } from "./manifest";
 import { OwnSegments } from "./own-segments";
 import { claimsOf, whyNotOwn, withOrigin } from "./ownership";
 import { Queue } from "./queue";
-import { type Claims, lineOf, type Progress } from "../state/backup-records";
-import { mergeAncestors } from "../state/lineage";
+import { backupProgressKind, type Claims, lineOf, type Progress } from "../state/backup-records";
+import { type Ancestor, ancestorsMax, mergeAncestors } from "../state/lineage";
 import type { Segment } from "./segment";
 
 /** The files of the current series. All its backups were written by this cluster. */
@@ -46,6 +46,20 @@ export class Series {
         return { ...files, series, claims: claimsOf(progress, files.backups), mountPoint };
       await this.#begin(series, reason, mountPoint);
     }
+  }
+
+  /** This cluster's series whose files were copied here from its other destinations, and that are not ancestors yet. */
+  async copiedSeries(): Promise<Ancestor[]> {
+    const { state } = this.leader;
+    const known = new Set(lineOf(this.leader.progress()!).map(({ series }) => series));
+    const others = state.namedRecords
+      .list(backupProgressKind)
+      // They share this cluster's log, so the next backup also supersedes the files that are still being copied.
+      .flatMap(({ value }) => lineOf(value).with(0, { series: value.series, endIndex: state.appliedIndex }))
+      .filter(({ series }) => !known.has(series));
+    if (others.length === 0 || known.size > ancestorsMax) return [];
+    const present = await this.catalog.presentSeries();
+    return others.filter(({ series }) => present.has(series));
   }
 
   /** Revisions are used again after a reset, but each must name one state within a series. */
