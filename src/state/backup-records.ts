@@ -44,6 +44,8 @@ const StoredScheduleShape = Type.Object({
   recipientsAtMs: optional(Type.Number()),
   /** Like `flags`, for `recipients`. */
   recipientFlags: optional(Type.String()),
+  /** Checksums of the lists of recipients that `--apply-file` has had, the latest first. */
+  fileRecipients: optional(Type.Array(Type.Number())),
 });
 export type StoredSchedule = JsonOf<typeof StoredScheduleShape>;
 

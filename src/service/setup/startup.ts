@@ -15,6 +15,7 @@ import { BadSetup } from "./field";
 import { FileBaseline } from "./file-baseline";
 import { planGranted } from "./granted-access";
 import type { Plan } from "./section";
+import { noteFileRecipients, planFileBackup } from "./sections/backup";
 import { issuersLevel } from "./sections/issuers";
 import { planSetup, type Setup, applyFileWarnings, unknownPassword } from "./setup";
 import type { SetupService } from "./setup-service";
@@ -314,6 +315,7 @@ async function planAtStart(
   const isNew = known === undefined || (setup.authentication === true && !auth.enabled);
   const mayRollBack = isComparison || (latest !== undefined && applied[id] === latest);
   const warnings = isNew ? await planFile(setup, plan, mayRollBack) : undefined;
+  if (!isNew && setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
   const hash = shared ?? known ?? (await plan.passwords.hash(id, digest));
   if (isNew || applied[id] !== hash) {
     const value = { ...applied, [id]: hash, ...(isNew ? { latest: hash } : latest && { latest }) };
@@ -327,7 +329,9 @@ async function planFile(setup: Setup, plan: Plan, mayRollBack: boolean): Promise
   const { auth, namedRecords } = plan.member.state;
   const baseline = new FileBaseline(plan.member, setup, mayRollBack);
   plan.renamesIssuers = true;
-  await planSetup(await baseline.plan(plan), plan);
+  const { backup, ...others } = await baseline.plan(plan);
+  await planSetup(others, plan);
+  if (backup && planFileBackup(backup, plan, mayRollBack)) baseline.removed.push("the backup recipients");
   planGranted(setup, plan);
   const isUntracked =
     namedRecords.count(baselineKind) === 0 &&

@@ -10,7 +10,7 @@ import {
   storedSchedule,
 } from "../../../state/backup-records";
 import { scheduleWrites } from "../../backups/schedule-writes";
-import { closedObject, type Detail, section } from "../section";
+import { closedObject, type Detail, type Plan, section } from "../section";
 
 const BackupShape = closedObject("SetupBackup", {
   schedule: Type.String({ description: 'A duration, a cron expression in UTC, or "off".' }),
@@ -31,6 +31,7 @@ type Wanted = Static<typeof BackupShape>;
 const fieldNames = ["schedule", "to", "keep", "logInterval", "maxAge", "recipients"] as const;
 /** Only bounds the reading. `checkSchedule` has the real limit. */
 const listReadMax = 100;
+const fileRecipientsMax = 32;
 
 /** Undefined if backups are off. @throws {BadSchedule} */
 export function scheduleOf({ schedule, to = [], ...others }: Wanted): BackupSchedule | undefined {
@@ -65,28 +66,58 @@ export const backup = section({
       return given[name]?.refuse(error.problem) ?? field.refuse(`missing field "${name}"; ${error.problem}`);
     }
   },
-  plan(wanted, plan) {
-    const records = plan.member.state.namedRecords;
-    const { recipients } = wanted;
-    const present: Wanted = {
-      ...wantedOf(storedSchedule(records)?.schedule),
-      ...(recipients && { recipients: [...storedRecipients(records)] }),
-    };
-    const details = fieldNames.flatMap((field): Detail[] => {
-      const [before, after] = [present[field], wanted[field]].map((value) =>
-        Array.isArray(value) ? value.join(", ") || "none" : value,
-      );
-      return before === after
-        ? []
-        : [{ field, ...(before !== undefined && { before }), ...(after !== undefined && { after }) }];
-    });
-    if (!plan.put({ kind: "backup" }, true, details)) return;
-    const { stored, restarts } = scheduleWrites(
-      records,
-      { schedule: scheduleOf(wanted), ...(recipients && { recipients }) },
-      plan.member.logTimeMs(),
-    );
-    for (const { name, value } of restarts) plan.record(backupProgressKind, name, value);
-    plan.record(backupScheduleKind, scheduleName, stored);
-  },
+  plan: planBackup,
 });
+
+function planBackup(wanted: Wanted, plan: Plan, noted?: { fileRecipients: number[] }): void {
+  const records = plan.member.state.namedRecords;
+  const { recipients } = wanted;
+  const present: Wanted = {
+    ...wantedOf(storedSchedule(records)?.schedule),
+    ...(recipients && { recipients: [...storedRecipients(records)] }),
+  };
+  const details = fieldNames.flatMap((field): Detail[] => {
+    const [before, after] = [present[field], wanted[field]].map((value) =>
+      Array.isArray(value) ? value.join(", ") || "none" : value,
+    );
+    return before === after
+      ? []
+      : [{ field, ...(before !== undefined && { before }), ...(after !== undefined && { after }) }];
+  });
+  if (!plan.put({ kind: "backup" }, true, details) && noted === undefined) return;
+  const { stored, restarts } = scheduleWrites(
+    records,
+    { schedule: scheduleOf(wanted), ...(recipients && { recipients }), ...noted },
+    plan.member.logTimeMs(),
+  );
+  for (const { name, value } of restarts) plan.record(backupProgressKind, name, value);
+  plan.record(backupScheduleKind, scheduleName, stored);
+}
+
+const checksumOf = (recipients: readonly string[]): number => Bun.hash.crc32(recipients.join());
+
+/**
+ * Plans the section for `--apply-file`, which sets each list of recipients only once: a replaced identity may have leaked.
+ * With `mayRollBack`, the file may return to an earlier list. Returns true if other recipients than the file's are kept.
+ */
+export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayRollBack: boolean): boolean {
+  const { recipients: current = [], fileRecipients = [] } =
+    storedSchedule(plan.member.state.namedRecords) ?? {};
+  const known = mayRollBack ? fileRecipients.slice(0, 1) : fileRecipients;
+  // Enabling encryption again discloses nothing.
+  const enables = current.length === 0 && recipients?.[0] !== undefined;
+  if (recipients === undefined || (known.includes(checksumOf(recipients)) && !enables)) {
+    planBackup(rest, plan);
+    return (recipients ?? current).join() !== current.join();
+  }
+  const lists = [checksumOf(recipients), ...fileRecipients].slice(0, fileRecipientsMax);
+  planBackup({ ...rest, recipients }, plan, { fileRecipients: lists });
+  return false;
+}
+
+/** Records the recipients of a file that release 0.5.0 or earlier has applied. */
+export function noteFileRecipients(recipients: readonly string[], plan: Plan): void {
+  const stored = storedSchedule(plan.member.state.namedRecords);
+  if (stored === undefined || stored.fileRecipients !== undefined) return;
+  plan.record(backupScheduleKind, scheduleName, { ...stored, fileRecipients: [checksumOf(recipients)] });
+}

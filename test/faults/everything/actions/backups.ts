@@ -4,6 +4,7 @@ import { backupConditions } from "../checks/alarms";
 import { pick } from "../draw";
 import type { AgeKey } from "../secrets";
 import type { Action, World } from "../world";
+import { restart } from "./restarts";
 
 /** Waits until no unencrypted file is being written any more, and then requires all new files to be encrypted. */
 async function requireEncryption({ schedule, plainData, journal }: World): Promise<void> {
@@ -21,6 +22,36 @@ export const changeRecipients: Action = {
     await restorable.check(pick(rng, destinations.all), false);
   },
 };
+
+/** The recipients are replaced with a command, and the setup file that still lists the old ones is edited elsewhere. */
+async function editOutdatedFile(world: World): Promise<void> {
+  const { schedule, secrets, operator, journal } = world;
+  const member = operator.anyMember();
+  const { schedule: stored, recipients } = await journal.until("the status is known", () =>
+    schedule.status(false),
+  );
+  const { when, ...settings } = stored!;
+  const restartWith = async (maxAge: string) => {
+    const backup = { ...settings, schedule: when, maxAge, recipients };
+    await restart(world, member, [
+      `--apply-file=${secrets.write("backup.yaml", JSON.stringify({ backup }))}`,
+    ]);
+    return journal.until("the setup file is applied", async () => {
+      const status = await schedule.status(false);
+      return status.schedule?.maxAge === maxAge && status;
+    });
+  };
+  await restartWith("26h");
+  const key = secrets.newAgeKey();
+  await schedule.set([key]);
+  const found = (await restartWith("27h")).recipients?.join();
+  journal.check(
+    "removed access stays removed",
+    found === key.recipient ? [] : [`backups are encrypted to ${found}`],
+  );
+  await schedule.set([key]);
+  await restart(world, member);
+}
 
 /** The change is taken back while the backup for it is being uploaded, after some of the log has been archived. */
 async function changeAndBack(world: World, other: readonly AgeKey[]): Promise<void> {
@@ -46,7 +77,13 @@ export const changeRecipientsAndBack: Action = {
   run: (world) => changeAndBack(world, [world.secrets.newAgeKey()]),
 };
 
-export const removeRecipientsAndBack: Action = { isCalm: true, run: (world) => changeAndBack(world, []) };
+export const removeRecipientsAndBack: Action = {
+  isCalm: true,
+  async run(world) {
+    await changeAndBack(world, []);
+    await editOutdatedFile(world);
+  },
+};
 
 export const switchBackupEncryption: Action = {
   async run(world) {

@@ -1,0 +1,69 @@
+/** What a cluster must not take over from its snapshot or its setup file. */
+import { expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
+import { momentBetween, untilBackedUp } from "../tools/backups";
+import { RestoreClient } from "../tools/restores";
+import { scratchDir } from "../tools/server";
+import { RestHarness } from "./harness";
+
+async function withMember<Result>(
+  flags: string[],
+  use: (api: RestoreClient) => Promise<Result>,
+): Promise<Result> {
+  const member = await RestHarness.start(["--bcrypt-cost=4", ...flags]);
+  try {
+    await untilBackedUp(member.url);
+    return await use(new RestoreClient(member.url));
+  } finally {
+    await member.stop();
+  }
+}
+
+test("the restored state is not taken for that of a time between the backup and the recovery", async () => {
+  const folder = scratchDir("recovered-times");
+  const before = await withMember(["--backup-schedule=@yearly", `--backup-to=${folder}`], async (api) => {
+    await api.put({ key: "restored" });
+    await api.run("/backups");
+    await api.put({ key: "lost" });
+    // Times are exact to a second.
+    await Bun.sleep(1_000);
+    return momentBetween();
+  });
+  await withMember([`--restore-from=${folder}`], async (api) => {
+    const after = await momentBetween();
+    await api.put({ key: "mistake" });
+    await expect(api.ok("POST", "/previews", { at: before })).rejects.toThrow("was restored");
+    expect(await (await api.send("GET", `/kv/key?time=${after}`)).text()).toBe("restored");
+  });
+});
+
+test.each([0, 1])(
+  "a setup file with %d recipients does not undo a change of them until its own list changes",
+  async (count) => {
+    const folder = scratchDir("recovered-recipients");
+    const [file, keyFile, to] = [join(folder, "apply.yaml"), join(folder, "key"), join(folder, "backups")];
+    const [old, current, next] = [generateIdentity(), generateIdentity(), generateIdentity()];
+    writeFileSync(keyFile, current.text, { mode: 0o600 });
+    const listing = (recipients: string[]): string => {
+      writeFileSync(file, JSON.stringify({ backup: { schedule: "@yearly", to: [to], recipients } }));
+      return `--apply-file=${file}`;
+    };
+    const recover = (recipients: string[]) =>
+      withMember([listing(recipients), `--restore-from=${to}`, `--restore-identity-file=${keyFile}`], (api) =>
+        api.ok("GET", "/backups/schedule"),
+      );
+    const listed = [old.recipient].slice(0, count);
+    await withMember([listing(listed)], async (api) => {
+      await api.ok("PUT", "/backups/schedule", {
+        when: "@yearly",
+        to: [to],
+        recipients: [current.recipient],
+      });
+      await api.run("/backups");
+    });
+    expect(await recover(listed)).toMatchObject({ recipients: [current.recipient] });
+    expect(await recover([next.recipient])).toMatchObject({ recipients: [next.recipient] });
+  },
+);
