@@ -14,6 +14,7 @@ import type { Verification } from "./verify";
 const catalogsMax = 16;
 
 type Job = Omit<FetchJob, "kind" | "s3">;
+type Caller = { readonly progress: ReportProgress; readonly onCancel: OnCancel };
 
 export interface Listing {
   readonly backups: readonly Backup[];
@@ -59,23 +60,19 @@ export class Destinations {
     });
   }
 
-  fetch(job: Job, progress: ReportProgress, onCancel: OnCancel): Promise<Fetched> {
-    return this.#inWorker({ ...job, kind: "fetch" }, progress, onCancel);
+  fetch(job: Job, caller: Caller): Promise<Fetched> {
+    return this.#inWorker({ ...job, kind: "fetch" }, caller);
   }
 
-  verify(job: Job, progress: ReportProgress, onCancel: OnCancel): Promise<Verification> {
-    return this.#inWorker({ ...job, kind: "verify" }, progress, onCancel);
+  verify(job: Job, caller: Caller): Promise<Verification> {
+    return this.#inWorker({ ...job, kind: "verify" }, caller);
   }
 
-  async #inWorker<Result>(
-    job: Omit<FetchJob, "s3">,
-    progress: ReportProgress,
-    onCancel: OnCancel,
-  ): Promise<Result> {
+  async #inWorker<Result>(job: Omit<FetchJob, "s3">, caller: Caller): Promise<Result> {
     const thread = new JobThread<FetchJob>(new Worker(new URL("./fetch-worker.ts", import.meta.url)));
-    onCancel(() => thread.close("canceled"));
+    caller.onCancel(() => thread.close("canceled"));
     try {
-      return await thread.run<Result>({ ...job, s3: this.s3 }, progress);
+      return await thread.run<Result>({ ...job, s3: this.s3 }, (done, total) => caller.progress(done, total));
     } finally {
       thread.close("the job has finished");
     }

@@ -206,10 +206,8 @@ export class Runner {
   async #take(survey: Survey, dueMs: number | undefined): Promise<Backup> {
     const { leader } = this;
     const { series, mountPoint } = survey;
-    if ((await this.#series.segments(series)) === undefined) {
-      const next = await this.#series.survey();
-      return this.#take(next, this.#due(leader.progress()!));
-    }
+    const inNextSeries = async () => this.#take(await this.#series.survey(), this.#due(leader.progress()!));
+    if ((await this.#series.segments(series)) === undefined) return inNextSeries();
     // The newest snapshot can be restored without its manifest, so it stays until it is replaced.
     const newestSnapshot = `${leader.progress()?.newest?.name}.db`;
     const leftovers = survey.leftovers.filter(
@@ -241,7 +239,7 @@ export class Runner {
     const wasEncrypted = leader.progress()?.newest?.recipients !== undefined;
     const after = await this.#series.survey(name);
     const segments = after.series === series ? await this.#series.segments(series) : undefined;
-    if (segments === undefined) return this.#take(await this.#series.survey(), this.#due(leader.progress()!));
+    if (segments === undefined) return inNextSeries();
     // Recorded before retention runs. Otherwise the record could name a backup that was removed.
     await this.#series.update(series, {
       newest: {

@@ -149,7 +149,7 @@ export async function trialRestore(
   const endRevision = endOf(plan).revision;
   const observe = (state: StateMachine): void => {
     const isLast = state.revision === endRevision && state.appliedIndex >= plan.segments.at(-1)!.lastIndex;
-    if (matched === undefined && !isLast) compare(state, () => hashOf(state, () => {}));
+    if (matched === undefined && !isLast) compare(state, () => hashOf(state));
   };
   await buildDatabase(store, plan, path, restoring, { observe });
   // Opening the database checks every row, as the start of a restored member would.
@@ -168,7 +168,7 @@ export async function trialRestore(
   };
 }
 
-function hashOf(state: StateMachine, sliced: () => void): number {
+export function hashOf(state: StateMachine, sliced = (): void => {}): number {
   for (const run = state.keys.hashKV(0); ; sliced()) {
     const answer = run.next(sliceRows);
     if (answer !== undefined) return answer.hash;

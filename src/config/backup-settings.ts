@@ -4,12 +4,11 @@ import { fromWorkingDirectory, isUrl } from "../destination/destination";
 import { BadSchedule, checkSchedule } from "./backups/schedule";
 import { checkS3Access } from "../destination/s3-access";
 import { parseEndpoint } from "../destination/s3-address";
-import { AgeError } from "../base/crypto/age/age-error";
 import { parseRecipients, readRecipientsFile } from "../base/crypto/age/keys";
 import type { ServerOptions } from "./server-options";
 import type { BackupSchedule } from "../destination/options";
 import { type FlagName, flagOf, type FlagValues, type Refuse } from "./flags";
-import { readRestoreSettings } from "./restore-settings";
+import { parsed, readRestoreSettings } from "./restore-settings";
 
 const flagOfField = {
   when: "backup-schedule",
@@ -37,8 +36,7 @@ export function readBackupSettings(
   if (s3.instanceRole && s3.credentialsFile !== undefined)
     refuse("s3-instance-role", "cannot be combined with --s3-credentials-file; remove one of them");
   const backupSchedule = readSchedule(values, refuse);
-  const badEndpoint = problemOf(() => s3.endpoint && parseEndpoint(s3.endpoint));
-  if (badEndpoint !== undefined) refuse("s3-endpoint", badEndpoint);
+  if (s3.endpoint !== undefined) parsed("s3-endpoint", s3.endpoint, parseEndpoint, refuse);
   const checkAccess = () => checkS3Access(s3, environment, (warning) => warnings.push(warning));
   const backsUpToS3 =
     s3.credentialsFile !== undefined ||
@@ -63,16 +61,8 @@ function readRecipients(values: FlagValues, refuse: Refuse): string[] | undefine
     return given.length === 1 && path === ""
       ? []
       : refuse("backup-recipient", '"none" cannot be combined with other recipients');
-  const inFlag = (name: FlagName, read: () => string[]): string[] => {
-    try {
-      return read();
-    } catch (error) {
-      if (error instanceof AgeError) refuse(name, error.message);
-      throw error;
-    }
-  };
-  const fromFile = path === "" ? [] : inFlag("backup-recipients-file", () => readRecipientsFile(path));
-  return inFlag("backup-recipient", () => parseRecipients([...given, ...fromFile]));
+  const fromFile = path === "" ? [] : parsed("backup-recipients-file", path, readRecipientsFile, refuse);
+  return parsed("backup-recipient", [...given, ...fromFile], parseRecipients, refuse);
 }
 
 function problemOf(check: () => unknown): string | undefined {

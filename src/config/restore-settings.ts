@@ -1,4 +1,5 @@
 /** Reads `--restore-from` and the flags that belong to it. */
+import { AgeError } from "../base/crypto/age/age-error";
 import { containsIdentity } from "../base/crypto/age/keys";
 import { BackupError } from "../destination/backup-error";
 import { fromWorkingDirectory, parseDestination, parseFileName } from "../destination/destination";
@@ -85,11 +86,11 @@ function destinationOf(text: string): string {
   return parseDestination(fromWorkingDirectory(text)).text;
 }
 
-function parsed<Value>(name: FlagName, text: string, parse: (text: string) => Value, refuse: Refuse): Value {
+export function parsed<In, Out>(name: FlagName, text: In, parse: (text: In) => Out, refuse: Refuse): Out {
   try {
     return parse(text);
   } catch (error) {
-    if (error instanceof BackupError) refuse(name, error.message);
+    if (error instanceof BackupError || error instanceof AgeError) refuse(name, error.message);
     throw error;
   }
 }

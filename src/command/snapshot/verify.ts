@@ -1,9 +1,9 @@
 /** `keelson snapshot verify`: a trial restore. Converts a snapshot to a temporary state database and opens it. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { hashOf } from "../../backup/verify";
 import { withContext } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
-import type { HashAnswer } from "../../state/mvcc/hash-kv";
 import { StateMachine } from "../../state/state-machine";
 import {
   BadSnapshot,
@@ -26,7 +26,7 @@ export function verify(
     const facts = snapshotToDatabase(file, path, progress, options);
     using database = openStateDatabase(path, options.keys);
     const state = StateMachine.open(database);
-    return { ...facts, keys: state.sizes().keys, hashkv: newestHashOf(state).hash };
+    return { ...facts, keys: state.sizes().keys, hashkv: hashOf(state) };
   } catch (error) {
     if (error instanceof BadSnapshot) throw error;
     throw new Error(`cannot restore ${file} in ${workDirectory} (--work-dir): ${messageOf(error)}`, {
@@ -39,11 +39,4 @@ export function verify(
 export function workFolderIn(workDirectory: string): Disposable & { readonly path: string } {
   const path = withContext("--work-dir", () => mkdtempSync(join(workDirectory, "keelson-")));
   return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }) };
-}
-
-function newestHashOf(state: StateMachine): HashAnswer {
-  for (const run = state.keys.hashKV(0); ;) {
-    const answer = run.next(Infinity);
-    if (answer !== undefined) return answer;
-  }
 }

@@ -19,7 +19,7 @@ import { lostRevocationsWarning } from "../../state/auth/restored-access";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import { choiceCodec } from "./choice";
 import { runRecoveryJob } from "./recovery-thread";
-import type { RecoveryOutcome, RecoveryTask } from "./recovery-worker";
+import type { RecoveryTask } from "./recovery-worker";
 
 const progressIntervalMs = 2_000;
 const stuckMs = 10 * 60_000;
@@ -188,18 +188,14 @@ export class Restorer implements RestoreHook {
       // A paused job downloads nothing twice.
       this.#isPaused = "failure" in outcome && outcome.isPaused;
       if (this.#isPaused) hasDownloaded = false;
-      return resultOf(outcome);
+      if ("result" in outcome) return outcome.result;
+      return throwWithServerFlags(new BackupError(outcome.failure.kind, outcome.failure.message));
     } catch (error) {
       const delayMs = hasDownloaded ? Math.min(backoffMsMax, 2 * (failure?.delayMs ?? 0) || retryMs) : 0;
       this.#failure = { task, error, delayMs, untilMs: clock.monotonicMs() + delayMs };
       throw error;
     }
   }
-}
-
-function resultOf<Result>(outcome: RecoveryOutcome<Result>): Result {
-  if ("result" in outcome) return outcome.result;
-  return throwWithServerFlags(new BackupError(outcome.failure.kind, outcome.failure.message));
 }
 
 /** The advice in errors names the flags of `keelson snapshot restore`. */

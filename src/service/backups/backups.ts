@@ -308,8 +308,7 @@ export class Backups {
             dataKeys: member.storage.encryption.keys.shared,
             checkpointBytes: member.storage.housekeeping.checkpointBytes,
           },
-          (done, total) => job.progress(done, total),
-          (listener) => job.onCancel(listener),
+          job,
         ),
     };
   }

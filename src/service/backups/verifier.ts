@@ -64,8 +64,7 @@ export class Verifier {
           dataKeys: throwawayKeys().shared,
           checkpointBytes: member.storage.housekeeping.checkpointBytes,
         },
-        (done, total) => job.progress(done, total),
-        (listener) => job.onCancel(listener),
+        job,
       );
     } catch (error) {
       result = failedVerification(destination, error);
