@@ -35,3 +35,10 @@ test.each([
     expect(JSON.stringify(nextAction(facts)).includes("keelson scale")).toBe(removed.length === 0);
   },
 );
+
+test("a member is not surplus because scaling once removed another one of that name", () => {
+  const members = ["a", "c"].map((name, at) => create(MemberSchema, { ID: BigInt(at + 1), name }));
+  const lists = { joins: [], departed: ["c", "d"], repairs: [], steps: [] };
+  const record = { size: 2, isPaused: false, isShrinking: false, ...lists };
+  expect(resized(2, { record, members })).toMatchObject({ isShrinking: false, departed: ["d"] });
+});

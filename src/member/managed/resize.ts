@@ -22,7 +22,9 @@ export function resized(
     everNamed.includes(`${prefix}0`) &&
     names.every((name) => known.includes(name)) &&
     !pods(size).some((name) => isExcluded(record, name));
-  const kept = size > record.size ? [] : record.departed;
+  // A departed name can return through a rename, a repair at another member's address, or etcd's MemberAdd.
+  const gone = record.departed.filter((name) => record.isShrinking || !names.includes(name));
+  const kept = size > record.size ? [] : gone;
   const departed = isStatefulSet ? known.filter((name) => !pods(size).includes(name)) : kept;
   // A pending replacement would change the new size again when it completes.
   const expected = size === record.size ? record.expected : undefined;
