@@ -15,6 +15,8 @@ interface Place {
   readonly dialed?: boolean;
   readonly isManaged?: boolean;
   readonly others?: readonly string[];
+  /** The URLs of the others from the third round on. */
+  readonly othersLater?: readonly string[];
   /** Errors with which the cluster refuses the first attempts to change the address. */
   readonly refusals?: readonly RefusalName[];
 }
@@ -24,7 +26,9 @@ interface Place {
  * sets and the lines that it logs.
  */
 async function settled(place: Place) {
-  const { known, given, here = [], dialed = false, others = ["http://b:1"], refusals = [] } = place;
+  const { given, here = [], dialed = false, refusals = [] } = place;
+  let { known, others = ["http://b:1"] } = place;
+  let rounds = 0;
   const said: string[] = [];
   const published: string[] = [];
   let attempts = 0;
@@ -39,11 +43,15 @@ async function settled(place: Place) {
         members: () => [member(10n, known), ...others.map((url, at) => member(BigInt(at + 1), [url]))],
       },
     },
-    pause: async () => {},
+    async pause() {
+      if (++rounds === 3) others = place.othersLater ?? others;
+    },
     async updateMember(_id: bigint, urls: readonly string[]) {
       const refusal = refusals[attempts++];
       if (refusal !== undefined) throw refuse(refusal);
+      if (urls.some((url) => others.includes(url))) throw refuse("peerURLExist");
       published.push(...urls);
+      known = urls;
       return [];
     },
   } as unknown as Member;
@@ -127,4 +135,10 @@ describe("a member's flags", () => {
 test("a single managed member registers its new address", async () => {
   const place = { known: old, given: now, here: now, others: [], isManaged: true };
   expect(await settled(place)).toEqual({ published: now, said: ["info"] });
+});
+
+test.each([false, true])("members can exchange their addresses (dialed: %p)", async (dialed) => {
+  const here = ["http://now:01", ...now];
+  const place = { known: old, given: now, here, others: now, othersLater: old, dialed };
+  expect((await settled(place)).published).toEqual(here);
 });

@@ -24,6 +24,12 @@ const settleMs = 3_000;
 /** An address can only be changed while there is a leader. A failed attempt is repeated after this time. */
 const retryMs = 5_000;
 
+/**
+ * The same addresses, with a leading zero in the port. No two members may register one URL, so members that have exchanged
+ * addresses use these to release their old ones.
+ */
+const interimUrls = (urls: readonly string[]) => urls.map((url) => url.replace(/:(?=\d+$)/, ":0"));
+
 type Self = Pick<Member, "id" | "state" | "stopping" | "view" | "pause" | "updateMember">;
 
 /**
@@ -61,7 +67,11 @@ async function isSettled(
     `keelson ctl member update ${hexId(member.id)} --peer-urls=${urls.join()}`;
 
   const check = (urls: readonly string[]) => Promise.all(urls.map((url) => io.leadsHere(url)));
-  const answers = io.isDialed() ? [true] : await check(known);
+  const isTaken = differs && others.some(({ peerURLs }) => peerURLs.some((url) => given.includes(url)));
+  const isInterim = differs && known.join() === interimUrls(given).join();
+  if (isInterim && isTaken) return false;
+  // Managed peers also dial a member at an address that they cannot register for it.
+  const answers = isInterim ? [] : io.isDialed() && !isTaken ? [true] : await check(known);
   if (answers.includes(true)) {
     if (differs) {
       const toChange = update(given);
@@ -76,7 +86,7 @@ async function isSettled(
   const fits =
     differs &&
     (everywhereLocal || !given.some(isLoopbackUrl)) &&
-    (await check(given)).every((answer) => answer === true);
+    (await check(isTaken ? interimUrls(given) : given)).every((answer) => answer === true);
   const rejection = answers.find((answer) => typeof answer === "object");
   if (!fits && rejection !== undefined) {
     io.report("warn", "a peer certificate is rejected at this member's peer URL", {
@@ -94,9 +104,9 @@ async function isSettled(
     return true;
   }
   try {
-    await member.updateMember(member.id, given);
+    await member.updateMember(member.id, isTaken ? interimUrls(given) : given);
     io.report("info", "updated this member's peer URLs in the cluster", { known, given });
-    return true;
+    return !isTaken;
   } catch (error) {
     if (member.stopping || member.view.isRemoved) return true;
     const reason = messageOf(error);
