@@ -1,4 +1,4 @@
-/** What happens before and after `--force-new-cluster` takes effect. */
+/** What happens before and after `--force-new-cluster` takes effect, and to a copy that starts without it. */
 import { hexId } from "../base/ids";
 import type { Rng } from "../base/rng";
 import { isUnspecified, type ServerOptions } from "../config/server-options";
@@ -18,6 +18,26 @@ type Options = Pick<
 type Io = Pick<BootstrapIo, "addresses" | "askPeers" | "disk"> & { readonly rng: Rng };
 
 const retryMs = 100;
+const originalTimeoutMs = 1_000;
+
+/** The peers would take a copy for the original at a new address, and disconnect the original. */
+export async function refuseCopy(
+  { identity, members }: Pick<ForcedData, "identity" | "members">,
+  { dataDirectory, listenPeerEndpoints }: Options,
+  io: Io,
+): Promise<void> {
+  if (members.length < 2) return;
+  const own = members.find(({ ID }) => ID === identity.memberId)?.peerURLs ?? [];
+  const elsewhere = own.filter((one) => !listenPeerEndpoints.some(({ url }) => url === one));
+  const original = (await io.askPeers(elsewhere, originalTimeoutMs)).find(
+    ({ clusterId, from }) => clusterId === identity.clusterId && from === hexId(identity.memberId),
+  );
+  if (original === undefined) return;
+  throw new Error(
+    `the member in ${dataDirectory} is already running at ${original.peerUrl}; to move it, stop it before you ` +
+      "copy its data. To use this copy as a separate cluster, start it with --force-new-cluster",
+  );
+}
 
 /** Rejects if forcing would split the cluster or discard writes. */
 export async function prepareForce(data: ForcedData, options: Options, io: Io): Promise<void> {

@@ -25,6 +25,8 @@ export interface PeerAnswer {
   readonly isEtcd?: boolean;
   /** Absent up to release 0.5.0. */
   readonly logEnd?: LogEnd;
+  /** The hexadecimal id of the answering member. Absent up to release 0.5.0. */
+  readonly from?: string | undefined;
 }
 
 const answerBytesMax = 4 * 1024 ** 2;
@@ -52,7 +54,8 @@ async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Prom
       const isEtcd = await hasLeasePage(url, init, named);
       const end = /^(\d+)-(\d+)$/.exec(answer.headers.get("keelson-log-end") ?? "");
       const log = end && { logEnd: { term: Number(end[1]), index: Number(end[2]) } };
-      return { peerUrl, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log };
+      const from = answer.headers.get("keelson-member") ?? undefined;
+      return { peerUrl, from, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log };
     } catch {
       // Nothing answers at this address, or the server there is not a cluster member.
     }

@@ -69,6 +69,8 @@ export interface OpenedData {
    * replicated member list. The peers are then taken from that list.
    */
   readonly joining: JoinPlan | undefined;
+  /** The last entry that --force-new-cluster has appended at this start, or 0. */
+  readonly forcedIndex: LogIndex;
 }
 
 export interface MemberData extends OpenedData {
@@ -216,10 +218,13 @@ async function completeOpening(
   if (state.cluster.isRemoved(recovered.identity.memberId)) {
     throw removedMemberError(recovered.identity.memberId, options);
   }
+  const { identity, lastIndex } = recovered;
   if (options.forceNewCluster === true)
     recovered = await forceNewCluster(options, disk, log, recovered, state);
+  const forcedIndex = recovered.lastIndex > lastIndex ? recovered.lastIndex : 0;
+  if (forcedIndex === 0) await options.beforeContact?.({ identity, members: state.cluster.members() });
   recovered = { ...recovered, tail: tailForConsensus(log, recovered, state.appliedIndex) };
-  return { log, recovered, database, databasePath, state, indexFile, joining, ...recovered.identity };
+  return { log, recovered, database, databasePath, state, indexFile, joining, forcedIndex, ...identity };
 }
 
 export class RemovedMemberError extends Error {}

@@ -40,6 +40,8 @@ export interface MemberOptions {
   readonly forceNewCluster?: boolean;
   /** Called before the other members are removed. Rejects to prevent that. */
   readonly beforeForce?: (data: ForcedData) => Promise<void>;
+  /** Called before a member that is not being forced contacts its peers. Rejects to prevent the start. */
+  readonly beforeContact?: (data: Pick<ForcedData, "identity" | "members">) => Promise<void>;
   /** Set by `--secure`: retries a write that failed because of a concurrent, unrelated change of users or roles. */
   readonly retriesAfterAuthChange?: boolean;
   /** Present in managed mode. It comes from `bootstrap/managed/node.ts`. */

@@ -120,6 +120,7 @@ export function bootstrapIo(options: ServerOptions, log: Logger, disk: Disk): Bo
 function peerPages(member: Member): PeerPages {
   return {
     clusterId: member.clusterId,
+    memberId: member.id,
     logEnd: () => `${member.raft.briefStatus().lastTerm}-${member.raft.briefStatus().lastIndex}`,
     versions: () => versionsOf(member),
     clientUrls: () => member.state.cluster.members().find(({ ID }) => ID === member.id)?.clientURLs ?? [],

@@ -15,7 +15,7 @@ import { createMetrics, type Metrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
 import { keepAddress } from "../bootstrap/address";
 import { BootstrapError, chooseBootstrap, warnOfOtherCluster } from "../bootstrap/choose-bootstrap";
-import { prepareForce, recordFork } from "../bootstrap/force-check";
+import { prepareForce, recordFork, refuseCopy } from "../bootstrap/force-check";
 import { LostHistoryGuard } from "../bootstrap/lost-history";
 import { downgradeProblem } from "../bootstrap/managed/secure-mode";
 import { becomeVoter } from "../bootstrap/promotion";
@@ -160,6 +160,7 @@ async function startLocked(options: ServerOptions, host: ServerHost, ends: Serve
     opened.member = await startMember(options, log, { ...ends, removed }, disk, metrics, peers, {
       keyRing,
       beforeForce: (data) => prepareForce(data, options, io),
+      beforeContact: (data) => refuseCopy(data, options, io),
       ...(joining && { joining }),
       ...(findInitialCluster && { findInitialCluster }),
     });

@@ -46,12 +46,7 @@ export async function startMember(
   disk: Disk,
   metrics: Metrics,
   peers: Peers,
-  beginning: Partial<
-    Pick<
-      MemberOptions,
-      "joining" | "beforeForce" | "findInitialCluster" | "managed" | "initialClusterState" | "keyRing"
-    >
-  >,
+  beginning: Partial<MemberOptions>,
 ): Promise<Member> {
   const member = await Member.start(
     {

@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
-import { newManagedCluster, startManagedCluster } from "../tools/managed-cluster";
+import { newManagedCluster, startManagedCluster, waitsWith } from "../tools/managed-cluster";
 import { untilAnswered } from "../tools/until";
 
 let cluster: Cluster;
@@ -20,6 +20,25 @@ test("the wiped founder of a grown cluster stops, and does not start again", asy
   expect((await founder.refused()).log).toContain("was emptied, rolled back or not mounted");
 });
 
+test("a managed founder that is rolled back to a cluster of one serves no client", async () => {
+  const managed = (cluster = await startManagedCluster({ size: 1 }));
+  const founder = managed.members[0]!;
+  const firstDay = { begin: managed.managedFlags(founder) };
+  await founder.stop();
+  cpSync(founder.dataDir, `${founder.dataDir}-old`, { recursive: true });
+  await founder.start(firstDay);
+  const request = { method: "PUT", headers: { "content-type": "application/json" }, body: '{"size":2}' };
+  expect((await fetch(`${founder.clientUrl}/api/v1/managed/size`, request)).ok).toBe(true);
+  await managed.launch(await managed.newMember());
+  await managed.voters();
+  await managed.wipe(founder);
+  cpSync(`${founder.dataDir}-old`, founder.dataDir, { recursive: true });
+  const logged = founder.server!.log().length;
+  const server = await managed.launch(founder, firstDay);
+  await waitsWith(founder, "belongs to another cluster or history");
+  expect(server.log().slice(logged)).not.toContain("ready to serve");
+});
+
 test("--force-new-cluster is refused beside a quorum or a newer log, except on a copy", async () => {
   cluster = await startCluster({ size: 3, kind: "keelson" });
   const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
@@ -33,6 +52,17 @@ test("--force-new-cluster is refused beside a quorum or a newer log, except on a
   await (await cluster.etcdctl([m2])).ok(["put", "newer", "1"]);
   await m3.kill();
   expect((await m1.refused(forced)).log).toContain("would discard writes");
+});
+
+test("a copy of a running member does not start, but can take its place once it has stopped", async () => {
+  cluster = await startCluster({ size: 2, kind: "keelson" });
+  const [original, copy] = [cluster.members[0]!, await cluster.newMember()];
+  await original.stop();
+  cpSync(original.dataDir, copy.dataDir, { recursive: true });
+  await original.start();
+  expect((await copy.refused({ begin: [] })).log).toContain(`is already running at ${original.peerUrl}`);
+  await original.stop();
+  await copy.start({ begin: [] });
 });
 
 test("a repair keeps the writes that were left behind by a force and a join outside managed mode", async () => {
@@ -52,7 +82,7 @@ test("a repair keeps the writes that were left behind by a force and a join outs
   await managed.voters();
   expect(readdirSync(m2.dataDir)).toContain("set-aside-1-kept");
   const forkOf = ({ dataDir }: ClusterMember) =>
-    JSON.parse(readFileSync(`${dataDir}/managed.json`, "utf8")).fork;
+    JSON.parse(readFileSync(`${dataDir}/managed.json`, "utf8")).note.fork;
   expect([forkOf(m2), forkOf(m3)]).toEqual([forkOf(m1), forkOf(m1)]);
 });
 

@@ -67,11 +67,15 @@ export class ForeignPeers {
     private readonly clock: NodeIo["clock"],
   ) {}
 
-  /** Whether the member is the only voter of a cluster that is meant to be larger. */
-  get isAlone(): boolean {
+  get isOnlyVoter(): boolean {
     const { id, state } = this.member;
     const { voters } = state.cluster.configuration();
-    return this.#size > 1 && voters.length === 1 && voters[0] === id;
+    return voters.length === 1 && voters[0] === id;
+  }
+
+  /** Whether the member is the only voter of a cluster that is meant to be larger. */
+  get isAlone(): boolean {
+    return this.#size > 1 && this.isOnlyVoter;
   }
 
   get #size(): number {
@@ -87,15 +91,22 @@ export class ForeignPeers {
     return !isCalm || this.clock.monotonicMs() - this.#checkedAtMs! >= idleSurveyMs;
   }
 
-  /** The names of the foreign peers, if this member is alone and they can accept writes too. */
+  /** The names of the foreign peers, if this member is alone and they can accept writes too, or have outgrown it. */
   get rivals(): string[] {
-    if (!this.isAlone || !this.#isConfirmed || this.options.forceNewCluster === true) return [];
+    if (!this.isOnlyVoter || !this.#isConfirmed || this.options.forceNewCluster === true) return [];
     // An operator has chosen the member of a forced recovery, so the members that it left behind do not stop it.
     const running = this.#foreign.filter(
       ({ cluster }) => cluster !== undefined && !this.#isOtherFork(cluster),
     );
-    const canWrite = running.some(({ cluster }) => cluster!.isLeader || cluster!.isAlone === true);
-    return canWrite ? namesOf(running) : [];
+    const isRival = (peer: Hello): boolean => {
+      const { id, isLeader, isAlone, logEnd } = peer.cluster!;
+      const canWrite = isLeader || isAlone === true;
+      // A disk that was rolled back has forgotten the members that joined since, and the larger size too.
+      if (id === hexId(this.member.clusterId) && this.#isUnknown(peer))
+        return canWrite || (logEnd?.index ?? 0) > this.member.state.appliedIndex;
+      return canWrite && this.isAlone;
+    };
+    return running.some(isRival) ? namesOf(running) : [];
   }
 
   async judge(found: Survey): Promise<void> {
@@ -158,6 +169,6 @@ export class ForeignPeers {
   }
 
   async #catchUp(): Promise<boolean> {
-    return (this.isAlone || this.member.view.leader !== noMember) && succeeds(this.member.linearizable());
+    return (this.isOnlyVoter || this.member.view.leader !== noMember) && succeeds(this.member.linearizable());
   }
 }

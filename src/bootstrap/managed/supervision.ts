@@ -170,6 +170,7 @@ export async function supervise(
     );
   }
 
+  const isClaimed = () => peers.isOnlyVoter && contacts.isClaimed;
   let rivalRounds = 0;
 
   /** Stops the member, and resolves with true, if it has now had rivals for this many surveys in a row. */
@@ -267,7 +268,7 @@ export async function supervise(
       managed.isReportedRemoved = false;
       if (!isInDoubt) managed.otherCluster = undefined;
       if (!isInDoubt) managed.idlePeers = [];
-      if (isInDoubt || peers.isDue) {
+      if (isInDoubt || peers.isDue || isClaimed()) {
         const found = await askPeers();
         if (isInDoubt) await lookForCluster(found);
         if (managed.isLeaderless && !isOver) findMovedPeers(member, found, volume.note.fork?.id ?? "");
@@ -292,8 +293,9 @@ export async function supervise(
   showNotices();
   // Not awaited, because a hanging disk must not delay the clients. The first round waits for it.
   const remembered = rememberMembers();
+  if (peers.isOnlyVoter) await member.pause(Math.max(0, contacts.listensUntilMs - io.clock.monotonicMs()));
   // Peers already see this member, so of two that start together, at least one sees the other.
-  const first = peers.isAlone ? await askPeers() : undefined;
+  const first = peers.isAlone || isClaimed() ? await askPeers() : undefined;
   const yields = first !== undefined && (await yieldsToRivals(first, 1));
   mayServe(!yields);
   if (first !== undefined && !yields) await registerAddress(first);

@@ -14,6 +14,8 @@ const urlsMax = 128;
 /** A member that has said that its cluster exists is believed, and asked, for this long. */
 const announcementMs = 10_000;
 export const announceMs = 500;
+/** An announcement to a machine that was off times out before the next one is sent. */
+const listenMs = 3 * announceMs;
 
 export interface Survey {
   /** The result of discovery. Only these can be the founders of a new cluster. */
@@ -35,12 +37,16 @@ export class Contacts {
   readonly #announced = new Map<string | undefined, number>();
   /** The peer URLs to which an announcement is on its way. */
   readonly #announcing = new Set<string>();
+  /** By this time, the members that miss this machine have announced themselves. */
+  readonly listensUntilMs: number;
 
   constructor(
     private readonly options: NodeOptions,
     private readonly io: NodeIo,
     private readonly volume: Volume,
-  ) {}
+  ) {
+    this.listensUntilMs = io.clock.monotonicMs() + listenMs;
+  }
 
   /** A wiped machine must find the cluster, and must not form another one, whatever its `--peers` lists. */
   announceTo(addressees: readonly { name: string; peerUrl: string }[], ownUrl: string): void {
@@ -85,9 +91,13 @@ export class Contacts {
   async survey(timeoutMs: number, memberId?: string): Promise<Survey> {
     const { name, isRenamed } = this.options;
     const { members, founded, promise, volumeId } = this.volume.note;
-    const founders = (promise?.formation ?? founded)?.founders.filter((one) => one.volumeId !== volumeId);
-    // On another machine, this volume may be a copy, whose original runs at the stored address.
-    const others = (this.members ?? members)?.filter((one) => one.name !== name || isRenamed === true);
+    // The original of a copy runs at the stored address, which --peers may not list.
+    const hasPeers = (members ?? founded?.founders ?? []).length > 1;
+    const mayBeCopy = isRenamed === true || (this.members === undefined && hasPeers);
+    const founders = (promise?.formation ?? founded)?.founders.filter(
+      (one) => one.volumeId !== volumeId || (mayBeCopy && hasPeers),
+    );
+    const others = (this.members ?? members)?.filter((one) => one.name !== name || mayBeCopy);
     const announcers = this.#announcers().filter((url) => url !== undefined);
     const urls = [...(others ?? founders ?? []).map(({ peerUrls }) => peerUrls[0]!), ...announcers];
     return { ...(await survey(this.io, timeoutMs, urls, memberId)), announcers };

@@ -32,7 +32,7 @@ export function assembleCluster(
   requests: RequestParts,
 ): ClusterParts {
   const { self, options, state, raft, peers, view, report } = core;
-  const directory = new PeerDirectory(self, state, core.opened.joining);
+  const directory = new PeerDirectory(self, state, core.opened.joining, core.opened.forcedIndex);
   const changes = new ClusterChanges(self, state.cluster.members(), report);
   const leaderTransfer = new LeaderTransfer(core);
   const featureLevel = new FeatureLevel({

@@ -115,3 +115,13 @@ test("an unknown member may only send leader messages and vote requests", () => 
   directory.addresses();
   expect(heard(5n)).toHaveLength(12);
 });
+
+test("a forced member contacts nobody while it replays the log from before the force", () => {
+  const known = new Known();
+  known.members = [address(1), address(2)];
+  const state = Object.assign(known.state, { appliedIndex: 4 });
+  const directory = new PeerDirectory(1n, state, undefined, 5);
+  expect(directory.addresses()).toEqual([]);
+  Object.assign(state, { appliedIndex: 5 });
+  expect(directory.addresses()).toEqual([address(2)]);
+});

@@ -40,6 +40,7 @@ export class PeerDirectory {
     private readonly self: MemberId,
     private readonly state: StateMachine,
     private readonly joining: JoinPlan | undefined,
+    private readonly forcedIndex = 0,
   ) {}
 
   /**
@@ -88,6 +89,8 @@ export class PeerDirectory {
   }
 
   addresses(): PeerAddress[] {
+    // The peers of a forced copy would disconnect its original.
+    if (this.state.appliedIndex < this.forcedIndex) return [];
     const members = this.state.cluster.members();
     const addresses = new Map<MemberId, PeerAddress>();
     for (const { ID: id, peerURLs: peerUrls } of members) addresses.set(id, { id, peerUrls });

@@ -20,6 +20,7 @@ export interface MemberPage {
 /** The data behind the peer port's informational pages, such as /members and /version. */
 export interface PeerPages {
   readonly clusterId: bigint;
+  readonly memberId?: bigint;
   /**
    * The cluster's members, or undefined while this member may not know all of them yet. A partial list would wrongly
    * suggest that the missing members were removed.

@@ -2,7 +2,7 @@
  * The pages of the peer port: etcd's `GET /members` and `/version`,
  * and hints for clients that use this port by mistake.
  */
-import { hexId } from "../../base/ids";
+import { hexId, noMember } from "../../base/ids";
 import type { HttpServerLike } from "../listener";
 import type { MemberPage, PeerPages } from "./options";
 import {
@@ -39,6 +39,7 @@ export class PeerPageServer {
     if (pages === undefined || members === undefined) return text(503, "the member is starting");
     return jsonAnswer(membersJson(members), [
       ["x-etcd-cluster-id", hexId(pages.clusterId)],
+      ["keelson-member", hexId(pages.memberId ?? noMember)],
       ["keelson-log-end", pages.logEnd?.() ?? ""],
     ]);
   }

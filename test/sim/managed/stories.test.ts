@@ -595,6 +595,18 @@ test.each(["leader", "follower"])(
   },
 );
 
+test("a copy waits although its --peers does not list the original", () => {
+  play({}, (story, _simulation, [original, , , spare]) => {
+    story.start(original!);
+    spare!.replaceVolume(original!.image());
+    story.until(() => original!.member !== undefined);
+    spare!.nameFlag = original!.name;
+    spare!.firstFlags = { peers: [spare!], size: 1 };
+    spare!.host.start();
+    story.waits(spare!, "duplicate");
+  });
+});
+
 test("members with swapped volumes wait, and can be repaired after the volumes are swapped back", () => {
   play({}, (story, simulation) => {
     const pair = story.followers as [Machine, Machine];

@@ -123,6 +123,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "recover-from-former-destination": recoverFromFormerDestination,
   "copy-into-source": bulk.copyIntoSource,
   "renew-revoked-certificate": renewRevokedCertificate,
+  "roll-back-to-single": volumes.rollBackToSingle,
 };
 
 export const actionNames = Object.keys(actions);

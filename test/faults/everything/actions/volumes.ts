@@ -135,11 +135,20 @@ export const startCopy: Action = {
     cpSync(original.dataDir, spare.dataDir, { recursive: true });
     original.server!.signal("SIGCONT");
     if (members.wasPlain.has(original)) members.wasPlain.add(spare);
+    for (const discovery of [members.discovery.get(original)!, discoveryOf([spare])]) {
+      members.discovery.set(spare, discovery);
+      await members.launch(spare, [`--name=${original.name}`]);
+      await members.reaches(spare, /./);
+      await journal.linger(4_000);
+      world.anonymous.sweep(spare);
+      await members.stop(spare);
+    }
+    members.unmanaged.add(spare);
+    const unmanaged = await members.launch(spare, [], true).finally(() => members.unmanaged.clear());
+    await journal.until("the copy is refused without managed mode", () =>
+      unmanaged.log().includes(`is already running at ${original.peerUrl}`),
+    );
     members.discovery.set(spare, members.discovery.get(original)!);
-    await members.launch(spare, [`--name=${original.name}`]);
-    await members.reaches(spare, /./);
-    await journal.linger(4_000);
-    world.anonymous.sweep(spare);
     await members.wipe(spare);
     await world.settle();
     await checkSameMembers(world, `a copy of ${original.name}`, before);
@@ -196,6 +205,30 @@ export const rollBackVolume: Action = {
     rmSync(member.dataDir, { recursive: true });
     renameSync(snapshot, member.dataDir);
     members.willBeRepaired(member);
+    await members.launch(member);
+  },
+};
+
+/** A volume is restored from a volume snapshot of the time when its member was the whole cluster. */
+export const rollBackToSingle: Action = {
+  mayFail: ["peers"],
+  isCalm: true,
+  async run(world) {
+    const { members } = world;
+    const member = members.serving[0]!;
+    const others = await shrink(world, 1);
+    const snapshot = `${member.dataDir}-snapshot`;
+    await members.stop(member, "stop");
+    cpSync(member.dataDir, snapshot, { recursive: true });
+    await members.launch(member);
+    await world.settle();
+    await grow(world, others);
+    await members.stop(member, "stop");
+    rmSync(member.dataDir, { recursive: true });
+    renameSync(snapshot, member.dataDir);
+    await members.launch(member);
+    await members.reaches(member, /other-cluster/);
+    await members.wipe(member);
     await members.launch(member);
   },
 };
