@@ -16,7 +16,8 @@ import { cannotMix, joinCluster, type JoinIo, listMembers } from "./join";
 import { lostHistoryError } from "./lost-history";
 import { refuseOtherData, takeOverEtcd } from "./other-data";
 import type { PeerAnswer } from "./peer-pages";
-import { messageOf } from "../base/errors";
+import { withContext } from "../base/attempt";
+import { probeSpace } from "../storage/disk-full";
 import type { TakeOverOptions } from "./take-over";
 
 /** The settings that matter for the first start of a member. */
@@ -172,24 +173,10 @@ const spaceBytesMin = 20 * 1024 ** 2;
 function requireSpace(directory: string, disk: Disk): void {
   // If the process is killed here, the next start removes this file.
   const path = join(directory, scratchName);
-  try {
+  withContext(`cannot join the cluster because ${directory} does not have enough free space`, () => {
     if (disk.list(directory).includes(scratchName)) disk.remove(path);
-    const file = disk.open(path, "create");
-    try {
-      file.allocate(spaceBytesMin);
-    } finally {
-      file.close();
-      disk.remove(path);
-    }
-  } catch (error) {
-    const reason = messageOf(error);
-    throw new Error(
-      `cannot join the cluster because ${directory} does not have enough free space: ${reason}`,
-      {
-        cause: error,
-      },
-    );
-  }
+    probeSpace(disk, path, spaceBytesMin);
+  });
 }
 
 /**

@@ -21,12 +21,8 @@ export interface Note {
 
 /** Empty if the file is damaged. */
 export function noteOf(text: string): Note {
-  try {
-    const { checksum, note } = JSON.parse(text);
-    return checksum === noteChecksumOf(note) ? note : {};
-  } catch {
-    return {};
-  }
+  const { checksum, note = {} } = Object(attempt(() => JSON.parse(text)));
+  return checksum === noteChecksumOf(note) ? note : {};
 }
 
 export function noteIn(directory: string): Note {

@@ -23,6 +23,7 @@ import { managedKind, managedName } from "../state/managed-record";
 import type { StateMachine } from "../state/state-machine";
 import { KeyRing } from "../storage/encryption/key-ring";
 import type { IndexFile } from "../storage/index-file";
+import { readWholeFile, writeWholeFile } from "../storage/whole-files";
 import { keepStartReserve, releaseStartReserve } from "../storage/start-reserve";
 import { createLog, logExists, openLog } from "../storage/wal/open-log";
 import type { DurableLog, LogEncoding, LogIdentity, LogObserver, RecoveredLog } from "../storage/wal/types";
@@ -351,12 +352,7 @@ export const lostHistoryFileName = "lost-history";
 
 export function readForcedMarker(dataDirectory: string, disk: Disk): string | undefined {
   if (!disk.list(dataDirectory).includes(forcedFileName)) return undefined;
-  const file = disk.open(join(dataDirectory, forcedFileName), "read");
-  try {
-    return Buffer.from(file.read(0, 256)).toString();
-  } finally {
-    file.close();
-  }
+  return readWholeFile(join(dataDirectory, forcedFileName), 256, disk).toString();
 }
 
 async function rearmForce(dataDirectory: string, disk: Disk): Promise<void> {
@@ -384,13 +380,7 @@ async function forceNothing(options: DataDirectoryOptions, disk: Disk): Promise<
 }
 
 async function noteForced(dataDirectory: string, lastIndex: LogIndex, disk: Disk): Promise<void> {
-  const file = disk.open(join(dataDirectory, forcedFileName), "create");
-  try {
-    file.write(0, new TextEncoder().encode(`after index ${lastIndex}\n`));
-    await file.sync();
-  } finally {
-    file.close();
-  }
+  await writeWholeFile(join(dataDirectory, forcedFileName), `after index ${lastIndex}\n`, disk);
   disk.syncDirectory(dataDirectory);
 }
 
@@ -442,7 +432,6 @@ async function forceNewCluster(
     });
   }
   // Backups start a new series after the index in the marker, so it must be that of the latest use.
-  if (used !== undefined) disk.remove(marker);
   await noteForced(options.dataDirectory, recovered.lastIndex, disk);
   if (rewritten === undefined) return recovered;
   return {

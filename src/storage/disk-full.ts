@@ -7,15 +7,20 @@ const littleBytes = 64 * 1024;
 /** Tests whether the disk is full by allocating 64 KiB in a temporary file at `path`, which must not exist. */
 export function isDiskFull(disk: Disk, path: string): boolean {
   try {
-    const file = disk.open(path, "create");
-    try {
-      file.allocate(littleBytes);
-    } finally {
-      file.close();
-      disk.remove(path);
-    }
+    probeSpace(disk, path, littleBytes);
     return false;
   } catch (error) {
     return isFull(error);
+  }
+}
+
+/** Throws unless a temporary file of this size can be created at `path`. */
+export function probeSpace(disk: Disk, path: string, bytes: number): void {
+  const file = disk.open(path, "create");
+  try {
+    file.allocate(bytes);
+  } finally {
+    file.close();
+    disk.remove(path);
   }
 }

@@ -5,6 +5,7 @@ import { MissingDatabaseError } from "../../member/snapshots/generations";
 import type { Disk } from "../../base/ports";
 import { isDamage } from "../../state/database/damage";
 import { DatabaseDamagedError } from "../../storage/jobs/job-thread";
+import { readWholeFile } from "../../storage/whole-files";
 import { StateDatabaseError } from "../../storage/sqlite";
 import { LogDamagedError } from "../../storage/wal/errors";
 
@@ -43,13 +44,7 @@ export function takeDamageNote(
 ): string | undefined {
   if (!disk.list(dataDirectory).includes(noteName)) return undefined;
   const path = join(dataDirectory, noteName);
-  const file = disk.open(path, "read");
-  let text: string;
-  try {
-    text = Buffer.from(file.read(0, noteBytesMax)).toString();
-  } finally {
-    file.close();
-  }
+  const text = readWholeFile(path, noteBytesMax, disk).toString();
   disk.remove(path);
   const [, id, reason] = /^(\w+) (.*)$/s.exec(text) ?? [];
   return memberId !== undefined && id === hexId(memberId) ? reason : undefined;

@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import { Value } from "@sinclair/typebox/value";
+import { attempt } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
 import { forcedFileName, RemovedMemberError } from "../../member/data-directory";
@@ -235,13 +236,9 @@ export class ManagedNode {
 
   #readIdleLog(): Hello["idleLog"] {
     const { member } = this.#volume.note;
-    try {
-      const end = member && this.#volume.readLog()?.end;
-      return end && { clusterId: member!.clusterId, end };
-    } catch {
-      // The start reports why the log cannot be read.
-      return undefined;
-    }
+    // The start reports why the log cannot be read.
+    const end = member && attempt(() => this.#volume.readLog()?.end);
+    return end && { clusterId: member!.clusterId, end };
   }
 
   #hello(member: Member | undefined, about: string | undefined): Hello {

@@ -2,6 +2,7 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
+import { attempt } from "../../base/attempt";
 import { hex16 } from "../../base/ids";
 import { noteChecksumOf, volumeFileName } from "../../config/stored-member";
 import { removeJoinPlan } from "../../member/membership/join-plan";
@@ -9,6 +10,7 @@ import { HexId, oneOf } from "../../member/requests/peer-json";
 import type { Disk } from "../../base/ports";
 import { ForkShape } from "../../state/managed-record";
 import { copyRingFile } from "../../storage/encryption/ring-file";
+import { readWholeFile, writeWholeFile } from "../../storage/whole-files";
 import { LogDamagedError } from "../../storage/wal/errors";
 import { readLogIdentity } from "../../storage/wal/identity";
 import { logExists } from "../../storage/wal/open-log";
@@ -115,15 +117,8 @@ export class Volume {
     const disk = this.#disk;
     const path = join(dataDirectory, volumeFileName);
     this.#isStored = false;
-    if (disk.list(dataDirectory).includes(`${volumeFileName}.tmp`)) disk.remove(`${path}.tmp`);
-    const file = disk.open(`${path}.tmp`, "create");
-    try {
-      const content = { format: fileFormat, checksum: noteChecksumOf(note), note };
-      file.write(0, Buffer.from(`${JSON.stringify(content, undefined, 2)}\n`));
-      await file.sync();
-    } finally {
-      file.close();
-    }
+    const content = { format: fileFormat, checksum: noteChecksumOf(note), note };
+    await writeWholeFile(`${path}.tmp`, `${JSON.stringify(content, undefined, 2)}\n`, disk);
     disk.rename(`${path}.tmp`, path);
     disk.syncDirectory(dataDirectory);
     this.#note = note;
@@ -221,17 +216,8 @@ export function walDirectoryOf(dataDirectory: string, disk: Disk): string | unde
 
 /** Undefined if the file is damaged. */
 function readNote(path: string, disk: Disk): VolumeNote | undefined {
-  const file = disk.open(path, "read");
-  let content: { readonly format?: unknown; readonly checksum?: unknown; readonly note?: unknown };
-  try {
-    content = Object(JSON.parse(Buffer.from(file.read(0, fileBytesMax)).toString()));
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  } finally {
-    file.close();
-  }
-  const { format, checksum, note } = content;
+  const text = readWholeFile(path, fileBytesMax, disk).toString();
+  const { format, checksum, note }: Record<string, unknown> = Object(attempt(() => JSON.parse(text)));
   if (typeof format === "number" && format > fileFormat)
     throw new Error(
       `${path} has format ${format}, but this release supports formats up to ${fileFormat}: start the newer release`,

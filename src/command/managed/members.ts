@@ -1,6 +1,5 @@
 /** The commands `keelson managed add`, `remove` and `replace`, which change one member by name. */
 import { isatty } from "node:tty";
-import { messageOf } from "../../base/errors";
 import { plural } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
 import { boolean } from "../../config/flag-types";
@@ -105,16 +104,8 @@ async function request(
 ): Promise<ChangeJson> {
   const replaces = add === undefined || remove === undefined ? "" : `&replaces=${encodeURIComponent(remove)}`;
   const path = `/managed/members/${encodeURIComponent((add ?? remove)!)}?dryRun=${isDryRun}${replaces}`;
-  try {
-    return await session.retry(() =>
-      session.client.change<ChangeJson>(add === undefined ? "DELETE" : "PUT", path),
-    );
-  } catch (error) {
-    if (!(error instanceof Unavailable) || isDryRun) throw error;
-    throw new Error(`the change was not confirmed; run the command again: ${error.message}`, {
-      cause: error,
-    });
-  }
+  const send = () => session.client.change<ChangeJson>(add === undefined ? "DELETE" : "PUT", path);
+  return session.submit(send, "the change", isDryRun);
 }
 
 /** Resolves with undefined when the change is complete, or else with the reason why it is not. */
@@ -136,12 +127,7 @@ async function awaitChange(session: Session, change: NamedChange): Promise<strin
     const messages = state.waiting.filter(({ reason }) => reason !== "removed").map(({ message }) => message);
     throw new Unavailable(messages.join(" ") || `the cluster has ${plural(state.voters, "voting member")}`);
   };
-  try {
-    return await session.retry(check, Infinity);
-  } catch (error) {
-    const what = error instanceof Unavailable ? "timed out" : "cannot read the state";
-    return `${what}; the change continues in the cluster: ${messageOf(error)}`;
-  }
+  return session.follow(check, "the change continues in the cluster");
 }
 
 function isComplete({ add, remove }: NamedChange, { members, steps }: ManagedJson): boolean {

@@ -71,14 +71,11 @@ export const scaleCommand = command({
 
 async function setSize(session: Session, size: number, isDryRun: boolean): Promise<ScaleJson> {
   const path = `/managed/size${isDryRun ? "?dryRun=true" : ""}`;
-  try {
-    return await session.retry(() => session.client.change<ScaleJson>("PUT", path, { size }));
-  } catch (error) {
-    if (!(error instanceof Unavailable) || isDryRun) throw error;
-    throw new Error(`the new size was not confirmed; run the command again: ${error.message}`, {
-      cause: error,
-    });
-  }
+  return session.submit(
+    () => session.client.change<ScaleJson>("PUT", path, { size }),
+    "the new size",
+    isDryRun,
+  );
 }
 
 function startLines({ start }: ScaleJson): string[] {
@@ -115,12 +112,7 @@ async function awaitSize(
       : `the cluster has ${plural(state.voters, "voting member")}`;
     throw new Unavailable(messages.join(" ") || progress);
   };
-  try {
-    return await session.retry(check, Infinity);
-  } catch (error) {
-    const what = error instanceof Unavailable ? "timed out" : "cannot read the state";
-    return `${what}; the size is set, and scaling continues in the cluster: ${messageOf(error)}`;
-  }
+  return session.follow(check, "the size is set, and scaling continues in the cluster");
 }
 
 function resultText(

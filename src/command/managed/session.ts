@@ -55,6 +55,21 @@ export class Session {
     this.#said.add(line);
   }
 
+  submit<Result>(send: () => Promise<Result>, what: string, isDryRun: boolean): Promise<Result> {
+    return this.retry(send).catch((error: unknown) => {
+      if (!(error instanceof Unavailable) || isDryRun) throw error;
+      throw new Error(`${what} was not confirmed; run the command again: ${error.message}`, { cause: error });
+    });
+  }
+
+  /** Polls an accepted change. Resolves with the reason why it is not complete, if any. */
+  follow(check: () => Promise<string | undefined>, outlook: string): Promise<string | undefined> {
+    return this.retry(check, Infinity).catch((error: unknown) => {
+      const what = error instanceof Unavailable ? "timed out" : "cannot read the state";
+      return `${what}; ${outlook}: ${messageOf(error)}`;
+    });
+  }
+
   /** Repeats `attempt` while it throws {@link Unavailable}. Throws the last such error when the time is up. */
   async retry<Result>(attempt: () => Promise<Result>, limitMs = retryMs): Promise<Result> {
     const endMs = performance.now() + limitMs;

@@ -4,6 +4,7 @@ import { isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import { managedKind, managedName, type ManagedRecord, type ManagedStep } from "../../state/managed-record";
 import type { ClusterView } from "../membership/cluster-view";
+import { unlessExpected } from "../membership/quorum-guard";
 import { PeerCallError } from "../requests/peer-calls";
 import { json, noBody, peerMethod } from "../requests/peer-method";
 import type { PeerMessage } from "../requests/peer-message";
@@ -157,13 +158,8 @@ export class ManagedCluster {
   async waitingInCluster(): Promise<Waiting[]> {
     const { view, calls, electionTimeoutMs } = this.parts;
     if (view.isLeader || view.leader === noMember || !this.isEnabled) return this.waiting;
-    try {
-      const answer = await calls.callLeader(waitingMethod, undefined, electionTimeoutMs);
-      return [...this.waiting, ...answer];
-    } catch (error) {
-      if (error instanceof StoreError || error instanceof PeerCallError) return this.waiting;
-      throw error;
-    }
+    const answer = await unlessExpected(calls.callLeader(waitingMethod, undefined, electionTimeoutMs));
+    return [...this.waiting, ...(answer ?? [])];
   }
 
   /**

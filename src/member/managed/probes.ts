@@ -1,8 +1,7 @@
 /** The leader asks all members how they are, so that each step rests on fresh answers. */
-import { StoreError } from "../../base/errors";
 import type { LogIndex, MemberId } from "../../base/ids";
 import type { Uses } from "../parts";
-import { PeerCallError } from "../requests/peer-calls";
+import { unlessExpected } from "../membership/quorum-guard";
 import { json, peerMethod } from "../requests/peer-method";
 import { AcknowledgedShape, type Probe, ProbeShape } from "./protocol";
 import { acknowledgedBy } from "./rollback";
@@ -65,13 +64,8 @@ export class Probes {
     const { self, raft, calls, peers, electionTimeoutMs } = this.parts;
     if (id !== self && peers.activeSinceMs(id) === undefined) return undefined;
     const acknowledged = acknowledgedBy(raft, id) ?? { index: 0 };
-    try {
-      return await calls.call(id, probeMethod, acknowledged, electionTimeoutMs);
-    } catch (error) {
-      // Earlier releases do not know the call.
-      if (error instanceof StoreError || error instanceof PeerCallError) return undefined;
-      throw error;
-    }
+    // Earlier releases do not know the call.
+    return unlessExpected(calls.call(id, probeMethod, acknowledged, electionTimeoutMs));
   }
 
   answerOf(id: MemberId): Probe | undefined {

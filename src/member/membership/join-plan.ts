@@ -4,10 +4,14 @@
  * without flags. The member uses the plan to find its peers until it has received the replicated member list.
  */
 import { join } from "node:path";
+import { Type } from "@sinclair/typebox";
+import { Value } from "@sinclair/typebox/value";
 import { type ClusterId, hexId, type MemberId } from "../../base/ids";
 import type { PeerAddress } from "../ports";
 import type { Disk } from "../../base/ports";
 import { messageOf } from "../../base/errors";
+import { readWholeFile, writeWholeFile } from "../../storage/whole-files";
+import { HexId } from "../requests/peer-json";
 
 export interface JoinPlan {
   readonly clusterId: ClusterId;
@@ -24,7 +28,13 @@ const fileName = "join.json";
 const fileFormat = 1;
 const fileBytesMax = 1024 ** 2;
 
-const idPattern = /^[0-9a-f]{1,16}$/;
+const PlanShape = Type.Object({
+  clusterId: HexId,
+  memberId: HexId,
+  name: Type.String(),
+  members: Type.Array(Type.Object({ id: HexId, peerUrls: Type.Array(Type.String()) })),
+  promote: Type.Boolean(),
+});
 
 /**
  * Reads the plan that an earlier start left in the data directory, if there is one.
@@ -33,33 +43,23 @@ const idPattern = /^[0-9a-f]{1,16}$/;
 export function readJoinPlan(dataDirectory: string, disk: Disk): JoinPlan | undefined {
   if (!disk.list(dataDirectory).includes(fileName)) return undefined;
   const path = join(dataDirectory, fileName);
-  const file = disk.open(path, "read");
+  const text = readWholeFile(path, fileBytesMax, disk).toString();
   try {
-    return decode(JSON.parse(new TextDecoder().decode(file.read(0, fileBytesMax))));
+    return decode(JSON.parse(text));
   } catch (error) {
     throw new Error(
       `cannot read ${path} (${messageOf(error)}). If this member has served requests before, delete the ` +
         "file. Otherwise remove the member from the cluster, empty its data directory, and join again",
       { cause: error },
     );
-  } finally {
-    file.close();
   }
 }
 
 /** Writes the plan to disk. When this resolves, the file survives a power failure. */
 export async function writeJoinPlan(dataDirectory: string, disk: Disk, plan: JoinPlan): Promise<void> {
   const path = join(dataDirectory, fileName);
-  const unfinished = `${path}.tmp`;
-  if (disk.list(dataDirectory).includes(`${fileName}.tmp`)) disk.remove(unfinished);
-  const file = disk.open(unfinished, "create");
-  try {
-    file.write(0, new TextEncoder().encode(`${JSON.stringify(encode(plan), undefined, 2)}\n`));
-    await file.sync();
-  } finally {
-    file.close();
-  }
-  disk.rename(unfinished, path);
+  await writeWholeFile(`${path}.tmp`, `${JSON.stringify(encode(plan), undefined, 2)}\n`, disk);
+  disk.rename(`${path}.tmp`, path);
   disk.syncDirectory(dataDirectory);
 }
 
@@ -82,32 +82,10 @@ function encode({ clusterId, memberId, name, members, promote }: JoinPlan): unkn
 }
 
 function decode(content: unknown): JoinPlan {
-  const fields = record(content);
-  if (fields["format"] !== fileFormat) throw new Error(`unknown format ${String(fields["format"])}`);
-  const { name, members, promote } = fields;
-  if (typeof name !== "string" || typeof promote !== "boolean" || !Array.isArray(members)) {
-    throw new Error("the file is incomplete");
-  }
-  return {
-    clusterId: id(fields["clusterId"]),
-    memberId: id(fields["memberId"]),
-    name,
-    promote,
-    members: members.map((one: unknown): PeerAddress => {
-      const member = record(one);
-      const peerUrls = member["peerUrls"];
-      if (!Array.isArray(peerUrls)) throw new Error("the file is incomplete");
-      return { id: id(member["id"]), peerUrls: peerUrls.map(String) };
-    }),
-  };
-}
-
-function record(value: unknown): Readonly<Record<string, unknown>> {
-  if (typeof value !== "object" || value === null) throw new Error("the file is incomplete");
-  return value as Record<string, unknown>;
-}
-
-function id(value: unknown): bigint {
-  if (typeof value !== "string" || !idPattern.test(value)) throw new Error("the file contains an invalid ID");
-  return BigInt(`0x${value}`);
+  const { format } = Object(content) as { format?: unknown };
+  if (format !== fileFormat) throw new Error(`unknown format ${String(format)}`);
+  if (!Value.Check(PlanShape, content)) throw new Error("the file is incomplete");
+  const { clusterId, memberId, name, promote } = content;
+  const members = content.members.map(({ id, peerUrls }) => ({ id: BigInt(`0x${id}`), peerUrls }));
+  return { clusterId: BigInt(`0x${clusterId}`), memberId: BigInt(`0x${memberId}`), name, promote, members };
 }

@@ -6,6 +6,7 @@ import { type Cipher, Place, positionOf } from "../../base/crypto/cipher";
 import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { messageOf } from "../../base/errors";
 import type { Disk } from "../../base/ports";
+import { readWholeFile, writeWholeFile } from "../whole-files";
 import type { WrappedKey } from "./master-key";
 
 export const keyRingFileName = "keyring.json";
@@ -54,12 +55,7 @@ export function hasRingFile(directory: string, disk: Disk): boolean {
 }
 
 function bytesOfRingFile(directory: string, disk: Disk): Uint8Array {
-  const file = disk.open(join(directory, keyRingFileName), "read");
-  try {
-    return file.read(0, Math.min(fileBytesMax, file.size()));
-  } finally {
-    file.close();
-  }
+  return readWholeFile(join(directory, keyRingFileName), fileBytesMax, disk);
 }
 
 /** Needs no key. @throws {EncryptionKeyError} */
@@ -120,14 +116,7 @@ export async function writeRingFile(directory: string, disk: Disk, ring: RingFil
 
 async function replaceFile(directory: string, disk: Disk, content: Uint8Array): Promise<void> {
   const unfinished = join(directory, unfinishedName);
-  if (disk.list(directory).includes(unfinishedName)) disk.remove(unfinished);
-  const file = disk.open(unfinished, "create");
-  try {
-    file.write(0, content);
-    await file.sync();
-  } finally {
-    file.close();
-  }
+  await writeWholeFile(unfinished, content, disk);
   disk.rename(unfinished, join(directory, keyRingFileName));
   await disk.syncDirectoryLater(directory);
 }
