@@ -18,7 +18,8 @@ type Options = Pick<
 type Io = Pick<BootstrapIo, "addresses" | "askPeers" | "disk"> & { readonly rng: Rng };
 
 const retryMs = 100;
-const originalTimeoutMs = 1_000;
+/** A busy original must not be taken for a stopped one. */
+const originalTimeoutMs = 5_000;
 
 /** The peers would take a copy for the original at a new address, and disconnect the original. */
 export async function refuseCopy(
