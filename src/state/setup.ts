@@ -55,7 +55,7 @@ const BaselineEntryShape = Type.Object({
   listed: Type.Optional(ListedShape),
   /** Hashes of the values that only earlier versions of the file listed, the oldest first. */
   former: Type.Optional(Type.Array(Type.String())),
-  /** Hashes of the values that `keelson apply` has set, and that the file has not listed since. */
+  /** Hashes of the values that `keelson apply` has set, or that the file has dropped without revoking them. */
   applied: Type.Optional(Type.Array(Type.String())),
 });
 export type BaselineEntry = JsonOf<typeof BaselineEntryShape>;

@@ -6,7 +6,7 @@ import { hash } from "node:crypto";
 import { digestLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { type Permission, Permission_Type } from "../../proto/gen/etcd/auth_pb";
-import type { Issuer as StoredIssuer } from "../../proto/gen/keelson/command_pb";
+import type { Issuer as StoredIssuer, Issuer_Rule } from "../../proto/gen/keelson/command_pb";
 import { inByteOrder, rootName } from "../../state/auth/auth-table";
 import { PermittedRanges } from "../../state/auth/permitted-ranges";
 import { keyRange } from "../../state/mvcc/key-range";
@@ -26,6 +26,7 @@ import { declarationOf, permissionOf, permissionText, rangeText } from "./sectio
 import type { Setup } from "./setup";
 
 type Issuer = NonNullable<Setup["issuers"]>[number];
+type Rule = Pick<Issuer_Rule, "claim" | "value" | "user">;
 
 /** The grants of one user, role or issuer. */
 interface Grants<Grant> {
@@ -34,6 +35,8 @@ interface Grants<Grant> {
   readonly current: readonly Grant[] | undefined;
   /** The name in the cluster, if the file renames the object. */
   readonly currentName?: string | undefined;
+  /** Set if it was deleted under another name. */
+  readonly wasDeleted?: boolean;
   textOf(grant: Grant): string;
   /** Returns the key that identifies a grant within its user, role or issuer. */
   scopeOf(grant: Grant): string;
@@ -70,6 +73,10 @@ const settingGroups = [
 const grantsPerTurn = 500;
 const objectIdOf = (object: SetupObject): string => hash("sha256", objectText(object), "base64").slice(0, 12);
 const grantIdOf = (text: string): string => hash("sha256", text, "base64").slice(0, 6);
+const matchOf = ({ claim, value }: Rule): string => `${claim} ${value}`;
+const grantTextOf = (rule: Rule): string => `rule ${ruleText(rule)}`;
+const settingIdsOf = (issuer: Issuer): string[] =>
+  settingGroups.map((group) => grantIdOf(JSON.stringify(group.map((field) => issuer[field]))));
 
 /** Compares one version of the file with the baseline and the cluster. */
 export class FileBaseline {
@@ -80,7 +87,7 @@ export class FileBaseline {
   readonly #after = new Map<string, { id: string; grants?: string; settings?: string; password?: string }>();
   readonly #deletedUsers = new Set<string>();
   /** The grants of each object that the cluster has before the file is applied, but not afterwards. */
-  readonly #undone = new Map<string, ReadonlySet<string>>();
+  readonly #undone = new Map<string, Set<string>>();
   #visited = 0;
 
   constructor(
@@ -107,6 +114,11 @@ export class FileBaseline {
     if (name === rootName) return [rootName];
     const listed = this.setup.roles?.find((role) => role.name === name)?.permissions;
     return listed?.map(permissionOf) ?? this.member.state.auth.permissionsOf(name) ?? [];
+  }
+
+  #accessOfUser(name: string): Access {
+    const found = this.setup.users?.find((one) => one.name === name) ?? this.member.state.auth.user(name);
+    return found?.roles?.flatMap((role) => this.#accessOfRole(role)) ?? [];
   }
 
   /** Returns the setup without the removed access. */
@@ -160,6 +172,7 @@ export class FileBaseline {
     const object = { kind: "authentication" };
     const [id, off] = [objectIdOf(object), grantIdOf("off")];
     this.#after.set(id, { id, grants: authentication === false ? off : "" });
+    this.#undone.set(id, new Set([off]));
     if (authentication !== false || !this.member.state.auth.enabled) return false;
     if (this.mayRollBack && this.#before.get(id)?.grants !== undefined && !this.#known(object).has(off))
       return false;
@@ -170,7 +183,7 @@ export class FileBaseline {
   /** A setting keeps its value in the cluster until the file's own value changes. */
   #mergeSettings(listed: Issuer, current: StoredIssuer | undefined): Issuer {
     const object = { kind: "issuer", name: listed.name };
-    const ids = settingGroups.map((group) => grantIdOf(JSON.stringify(group.map((field) => listed[field]))));
+    const ids = settingIdsOf(listed);
     this.#after.get(objectIdOf(object))!.settings = ids.join();
     if (current === undefined) return listed;
     const known = this.#known({ ...object, name: current.name });
@@ -182,33 +195,78 @@ export class FileBaseline {
     return { ...listed, ...Object.fromEntries(replaced.map((field) => [field, current[field]])) };
   }
 
-  #mergeRules({ name, rules }: Issuer, current: StoredIssuer | undefined) {
-    return this.#merge("issuer", name, {
-      listed: rules.flatMap(({ user, ...match }) =>
+  async #mergeRules(issuer: Issuer, current: StoredIssuer | undefined): Promise<Rule[] | undefined> {
+    const rules = await this.#merge<Rule>("issuer", issuer.name, {
+      listed: issuer.rules.flatMap(({ user, ...match }) =>
         Object.entries(match).map(([claim, value]) => ({ claim, value, user })),
       ),
       current: current?.rules,
       currentName: current?.name,
-      textOf: (rule) => `rule ${ruleText(rule)}`,
-      scopeOf: ({ claim, value }) => `${claim} ${value}`,
-      accessOf: ({ user }) => {
-        const found = this.setup.users?.find((one) => one.name === user) ?? this.member.state.auth.user(user);
-        return found?.roles?.flatMap((role) => this.#accessOfRole(role)) ?? [];
-      },
+      wasDeleted: current === undefined && this.#hasDeletedTwin(issuer),
+      textOf: grantTextOf,
+      scopeOf: matchOf,
+      accessOf: ({ user }) => this.#accessOfUser(user),
     });
+    if (rules === undefined || current === undefined) return rules;
+    await this.#keepPrecedence(rules, current);
+    // A rule that the file does not list must not block the file if its user is deleted.
+    for (const { user } of new Set(rules).intersection(new Set(current.rules))) this.#deletedUsers.add(user);
+    return rules;
+  }
+
+  /** Whether the baseline has an issuer with this URL and audience that the cluster lacks. */
+  #hasDeletedTwin(issuer: Issuer): boolean {
+    const start = settingIdsOf(issuer).slice(0, 2).join();
+    const existing = new Set(
+      this.member.state.auth.issuers.map(({ name }) => objectIdOf({ kind: "issuer", name })),
+    );
+    return this.#before.values().some(({ id, settings }) => settings?.startsWith(start) && !existing.has(id));
+  }
+
+  /** The first match decides, so a rule that was put above a wider one has removed access. Puts it there in `rules` too. */
+  async #keepPrecedence(rules: Rule[], { name, rules: current }: StoredIssuer): Promise<void> {
+    const object = { kind: "issuer", name };
+    if (!this.#known(object).has(existence)) return;
+    const latest = [...valuesOf(this.#before.get(objectIdOf(object)))];
+    const ids = await this.#idsOf(current, grantTextOf);
+    const places = ids.map((id) => latest.indexOf(id));
+    const byMatch = new Map(rules.map((rule) => [matchOf(rule), rule]));
+    const merged = current.map((rule) => byMatch.get(matchOf(rule)));
+    for (const [at, rule] of current.entries()) {
+      const [own, place] = [merged[at], places[at]!];
+      // The edit decides on a rule that it adds, changes or removes.
+      if (place < 0 ? (own ?? rule) !== rule : own?.user !== rule.user) continue;
+      const overtaken = new Set(
+        merged.filter((_, other) => other > at && (place < 0 || places[other]! < place)),
+      );
+      if (overtaken.size === 0) continue;
+      await this.member.pause(1);
+      const above = rules.slice(0, own && rules.indexOf(own)).filter((one) => overtaken.has(one));
+      const access = this.#accessOfUser(rule.user);
+      const narrowed = above.find(({ claim, user }) => {
+        const wider = this.#accessOfUser(user);
+        // A token has only one subject and one email address.
+        return (claim === "group" || claim !== rule.claim) && within(wider)(access) && !within(access)(wider);
+      });
+      if (narrowed === undefined) continue;
+      if (own !== undefined) rules.splice(rules.indexOf(own), 1);
+      rules.splice(rules.indexOf(above[0]!), 0, own ?? rule);
+      this.#undone.get(objectIdOf(object))?.delete(ids[at]!);
+      this.removed.push(`${grantTextOf(narrowed)} of ${objectText(object)} for ${matchOf(rule)}`);
+    }
   }
 
   /** Returns the grants that the object should have, or undefined if it stays deleted. */
   async #merge<Grant>(
     kind: string,
     name: string,
-    { listed, current, currentName = name, textOf, scopeOf, accessOf }: Grants<Grant>,
+    { listed, current, currentName = name, wasDeleted = false, textOf, scopeOf, accessOf }: Grants<Grant>,
   ): Promise<Grant[] | undefined> {
     const id = objectIdOf({ kind, name });
     const known = this.#known({ kind, name }, { kind, name: currentName });
     const listedIds = await this.#idsOf(listed, textOf);
     this.#after.set(id, { id, grants: listedIds.join("") });
-    if (!known.has(existence)) return [...listed];
+    if (!known.has(existence) && !wasDeleted) return [...listed];
     const object = objectText({ kind, name });
     if (current === undefined) return void this.removed.push(object);
     const currentIds = await this.#idsOf(current, textOf);
@@ -216,26 +274,37 @@ export class FileBaseline {
     const { kept = [], removed = [] } = Object.groupBy(listed, (_, at) =>
       removedIds.has(listedIds[at]!) ? "removed" : "kept",
     );
-    for (const grant of removed) this.removed.push(`${textOf(grant)} of ${object}`);
     const undone = new Set(currentIds).difference(new Set(listedIds));
-    this.#undone.set(id, undone);
+    const currentId = objectIdOf({ kind, name: currentName });
+    this.#undone.set(id, undone).set(currentId, undone);
     if (removed.length === 0) return kept;
     // A grant may have been replaced with a narrower one. Dropping that too would lock its clients out.
-    const latest = valuesOf(this.#before.get(objectIdOf({ kind, name: currentName })));
+    const latest = valuesOf(this.#before.get(currentId));
     const isOutdated = !removedIds.isSubsetOf(latest);
     const scopes = new Set(kept.map(scopeOf));
     // A rule can only replace one that matches the same tokens.
     const holderOf = (grant: Grant) => (kind === "issuer" ? scopeOf(grant) : "");
-    const limits = new Map(
-      Array.from(Map.groupBy(removed, holderOf), ([holder, all]) => [holder, within(all.flatMap(accessOf))]),
+    const coveredBy = (grants: readonly Grant[]) => {
+      const limits = new Map(
+        Array.from(Map.groupBy(grants, holderOf), ([holder, all]) => [holder, within(all.flatMap(accessOf))]),
+      );
+      return (grant: Grant) => limits.get(holderOf(grant))?.(accessOf(grant)) === true;
+    };
+    const added = current.filter(
+      (grant, at) => !scopes.has(scopeOf(grant)) && (isOutdated || !latest.has(currentIds[at]!)),
     );
-    for (const [at, grant] of current.entries()) {
-      if (scopes.has(scopeOf(grant)) || (latest.has(currentIds[at]!) && !isOutdated)) continue;
-      if (limits.get(holderOf(grant))?.(accessOf(grant)) !== true) continue;
-      kept.splice(at, 0, grant);
-      undone.delete(currentIds[at]!);
-    }
-    return kept;
+    const narrower = new Map(added.filter(coveredBy(removed)).map((grant) => [scopeOf(grant), grant]));
+    for (const keptId of await this.#idsOf([...narrower.values()], textOf)) undone.delete(keptId);
+    const isWidened = coveredBy(added.filter((grant) => !narrower.has(scopeOf(grant))));
+    const merged = listed.flatMap((grant, at) => {
+      if (!removedIds.has(listedIds[at]!)) return [grant];
+      const replacement = narrower.get(scopeOf(grant));
+      // A grant that was only widened is still in effect. Any role covers an empty one, which proves nothing.
+      if (!replacement && isWidened(grant) && (kind !== "user" || accessOf(grant).length > 0)) return [grant];
+      this.removed.push(`${textOf(grant)} of ${object}`);
+      return replacement ? [replacement] : [];
+    });
+    return [...new Set([...merged, ...narrower.values()])];
   }
 
   async #idsOf<Grant>(grants: readonly Grant[], textOf: (grant: Grant) => string): Promise<string[]> {
@@ -264,15 +333,21 @@ export class FileBaseline {
     }
     const entries = new Map(this.#before);
     for (const id of new Set([...entries.keys(), ...this.#after.keys()])) {
-      const { former = [], applied = [], ...before } = entries.get(id) ?? {};
+      const { former = [], applied = [], ...before } = entries.get(id) ?? { id };
       const after = this.#after.get(id) ?? { id };
       // What the file lists now is the last to be forgotten later.
       if (after.grants !== undefined) entries.delete(id);
+      // A rollback may grant again only what the file itself has taken away.
+      const granted = new Set([
+        ...applied,
+        ...valuesOf(before.grants === undefined ? {} : { grants: before.grants }),
+      ]);
+      const lasting = granted.difference(this.#undone.get(id) ?? new Set());
       entries.set(
         id,
         withHistory(after, {
-          former: [...former, ...valuesOf(before)],
-          applied: applied.filter((value) => this.#undone.get(id)?.has(value) !== true),
+          former: [...former, ...valuesOf(before).difference(lasting)],
+          applied: [...lasting],
         }),
       );
     }

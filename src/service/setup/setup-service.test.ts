@@ -512,11 +512,68 @@ describe("at member startup", () => {
     const { auth } = scene.member.state;
     expect([auth.permissionsOf("web"), auth.user("web")!.roles, auth.issuers[0]!.rules]).toEqual([
       [],
-      [],
-      [],
+      ["web"],
+      [expect.objectContaining({ value: "staff", user: "web" })],
     ]);
     await scene.restart(scene.cluster.nodes[0]!, wider);
     expect(await scene.apply(wider)).toEqual([]);
+  });
+
+  test("an edit takes a widened permission back to the listed one", async () => {
+    const scene = await tracking(setupWith("one"));
+    await scene.apply({ roles: [{ name: "web", permissions: [{ prefix: "web/", access: "readwrite" }] }] });
+    await scene.restart(scene.cluster.nodes[0]!, setupWith("one", edit));
+    expect(await scene.apply(setupWith("one"))).toEqual([]);
+  });
+
+  /** Each rule is written as GROUP:USER. */
+  const withRules = (text: string): Setup => {
+    const rules = text.split(" ").map((one) => ({ group: one[0]!, user: one.slice(2) }));
+    const users = [...setupWith("one").users!, { name: "none", noPassword: true }];
+    return setupWith("one", { users, issuers: [{ ...issuer("corp"), rules }] });
+  };
+
+  test.each([
+    ["a:root b:root c:web", "a:root b:none c:web", "b:root c:web", "b:none c:web"],
+    ["b:root", "b:web", "a:none b:root", "a:none b:web"],
+    ["c:web", "a:root b:none c:web d:none", "c:web", "b:none c:web"],
+    ["c:root", "a:none b:web c:root", "d:none c:root", "d:none a:none b:web c:root"],
+    ["a:root b:web", "b:web a:root", "a:root b:web", "b:web a:root"],
+    ["b:web a:root", "a:root b:web", "b:web a:root", "b:web a:root"],
+    ["c:none b:web a:root", "c:none b:web a:root", "a:root b:web", "a:root b:web"],
+  ])("rules %p, changed to %p, and then edited to %p, become %p", async (file, manual, edited, expected) => {
+    const scene = await tracking(withRules(file));
+    await scene.apply(withRules(manual));
+    for (const prefix of ["first/", "second/"]) {
+      await scene.restart(scene.cluster.nodes[0]!, { ...withRules(edited), protectedPrefixes: [prefix] });
+      const { rules } = scene.member.state.auth.issuers[0]!;
+      expect(rules.map(({ value, user }) => `${value}:${user}`).join(" ")).toBe(expected);
+    }
+    await reported(scene, "setup-file", edited === expected ? "verified" : "failed");
+  });
+
+  test.each(["before", "after"])("a rollback restores nothing that was removed %s the edit", async (when) => {
+    const scene = await tracking(setupWith("one"));
+    const removed = { ...onlyRoot, roles: [{ name: "web" }] };
+    if (when === "before") await scene.apply(removed, { prune: true });
+    await scene.restart(scene.cluster.nodes[0]!, onlyRoot);
+    await scene.apply(removed, { prune: true });
+    await scene.restart(scene.cluster.nodes[0]!, setupWith("one"));
+    expect(await scene.apply(removed, { prune: true })).toEqual([]);
+  });
+
+  test("a rollback restores what only the file has removed", async () => {
+    const scene = await tracking(withRules("a:web"));
+    for (const setup of [{ ...withRules("b:web"), roles: [{ name: "web" }] }, withRules("a:web")])
+      await scene.restart(scene.cluster.nodes[0]!, setup);
+    expect(await scene.apply(withRules("a:web"))).toEqual([]);
+  });
+
+  test("a deleted issuer stays deleted when the file renames it", async () => {
+    const scene = await tracking(setupWith("one", { issuers: [issuer("corp")] }));
+    await scene.apply({ issuers: [] }, { prune: true });
+    await scene.restart(scene.cluster.nodes[0]!, setupWith("one", { issuers: [issuer("company")] }));
+    expect(scene.member.state.auth.issuers).toEqual([]);
   });
 
   test("an issuer's replaced setting stays replaced until the file's own value changes", async () => {
