@@ -58,7 +58,10 @@ async function asRoot(path: string, body?: object): Promise<string> {
   return text;
 }
 
-function apply(corpRules: readonly object[]): Promise<string> {
+function apply(
+  corpRules: readonly object[],
+  mockRules: readonly object[] = [{ subject: "alice", user: "web" }],
+): Promise<string> {
   const client = { audience: "api", clientId: "keelson" };
   const setup = {
     authentication: true,
@@ -69,7 +72,7 @@ function apply(corpRules: readonly object[]): Promise<string> {
     ],
     issuers: [
       { ...corp, url: providerUrl, clientSecretFile: secretFile, rules: corpRules },
-      { name: "mock", url: mock.url, ...client, rules: [{ subject: "alice", user: "web" }] },
+      { name: "mock", url: mock.url, ...client, rules: mockRules },
     ],
   };
   return asRoot("/apply", { setup });
@@ -218,6 +221,21 @@ test("a session fits into a cookie with many groups, returns only to the console
   for (const _ of members) expect((await visitor.get("/ui/account")).text).toContain("web (mock:alice)");
   await visitor.submit(page.form("/ui/logout"));
   expect((await visitor.get("/ui/account")).title).toBe("Sign in");
+});
+
+test("a session with many groups ends when a rule for another of them takes precedence", async () => {
+  const groups = Array.from({ length: 200 }, () => crypto.randomUUID());
+  const [wide, narrow] = ["root", "web"].map((user, at) => ({ group: groups[at], user }));
+  mockSignsIn({ groups }, {});
+  await apply(rules, [wide!]);
+  const visitor = new Visitor(origin);
+  await visitor.finished("/ui/login/mock");
+  await apply(rules, [wide!, narrow!]);
+  const before = await visitor.get("/ui/account");
+  await apply(rules, [narrow!, wide!]);
+  const after = await visitor.get("/ui/account");
+  await apply(rules);
+  expect([before.text, after.title]).toEqual([expect.stringContaining("root (mock:alice)"), "Sign in"]);
 });
 
 test("the redirect URI has the scheme of a proxy that terminates TLS", async () => {

@@ -1,4 +1,5 @@
 /** Who a provider says that a client is, and the rules that map that identity to a user. */
+import { hash } from "node:crypto";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import type { Issuer, Issuer_Rule as Rule } from "../../../proto/gen/keelson/command_pb";
@@ -13,6 +14,8 @@ export const IdentityShape = Type.Object({
   /** Present only if the provider has verified it. */
   email: Type.Optional(Type.String()),
   groups: Type.Array(Type.String()),
+  /** Set if `groups` is incomplete: see {@link groupsAbove}. */
+  groupsAbove: Type.Optional(Type.String()),
 });
 export type Identity = Static<typeof IdentityShape>;
 
@@ -81,14 +84,24 @@ function valueAt(parent: unknown, path: string): unknown {
 export const lowerCase = (text: string): string =>
   text.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
 
-/** The first rule that matches. */
-export function ruleFor({ rules }: Issuer, { sub, email, groups }: Identity): Rule | undefined {
+/** A hash of the groups whose rules take precedence over `rule`. */
+export function groupsAbove({ rules }: Issuer, rule: Rule): string {
+  const above = rules.slice(0, rules.indexOf(rule)).filter(({ claim }) => claim === "group");
+  return hash("sha256", above.map(({ value }) => value).join("\n"), "base64url");
+}
+
+/** The first rule that matches. Undefined also if one above it might match a group that the identity omits. */
+export function ruleFor(
+  issuer: Issuer,
+  { sub, email, groups, groupsAbove: checked }: Identity,
+): Rule | undefined {
   const address = email && lowerCase(email);
   const memberships = new Set(groups);
-  return rules.find(({ claim, value }) => {
+  const rule = issuer.rules.find(({ claim, value }) => {
     if (claim === "subject") return value === sub;
     return claim === "email" ? lowerCase(value) === address : claim === "group" && memberships.has(value);
   });
+  return rule && (checked === undefined || checked === groupsAbove(issuer, rule)) ? rule : undefined;
 }
 
 /** The name in logs and histories. It includes the email address, because `sub` is often an opaque id. */

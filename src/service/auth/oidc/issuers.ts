@@ -6,7 +6,7 @@ import type { Logger } from "../../../base/log";
 import { systemClock } from "../../../base/system";
 import type { MemberWith } from "../../../member/member";
 import type { Issuer } from "../../../proto/gen/keelson/command_pb";
-import { type Identity, identityOf, type Presented, ruleFor, subjectOf } from "./identity";
+import { groupsAbove, type Identity, identityOf, type Presented, ruleFor, subjectOf } from "./identity";
 import { Mismatch } from "./mismatch";
 import { Provider } from "./provider";
 import { type Grant, LoginEnds, ProviderLogin } from "./provider-login";
@@ -149,7 +149,8 @@ export class Issuers {
   reduced(identity: Identity): Identity {
     const issuer = this.named(identity.issuer);
     const rule = issuer && ruleFor(issuer, identity);
-    return { ...identity, groups: rule?.claim === "group" ? [rule.value] : [] };
+    const groups = rule?.claim === "group" ? [rule.value] : [];
+    return { ...identity, groups, ...(rule && { groupsAbove: groupsAbove(issuer, rule) }) };
   }
 
   /** The caller for a console session, or for a request that another member has authenticated. */
