@@ -62,6 +62,8 @@ export class TlsFiles {
   readonly #paths: readonly string[];
   /** The public keys of the CAs that have verified a client since the start. */
   readonly #usedCas = new Set<string>();
+  /** The last usable content of each key pair, of the CA file and of the CRL file. */
+  readonly #parts = new Map<string, unknown>();
   #state: string;
   #content: TlsContent;
   #isWatched = false;
@@ -85,7 +87,7 @@ export class TlsFiles {
     }
     this.#paths = tlsPathsOf(settings);
     this.#state = fingerprintOf(this.#paths);
-    this.#content = read(settings, kind, this.#usedCas, issuer?.cas);
+    this.#content = this.#read([]);
     this.#warn();
   }
 
@@ -105,7 +107,7 @@ export class TlsFiles {
 
   /**
    * Returns the files' contents, reloading them if they have changed. Called for each new connection, as in etcd. If
-   * the new files are unusable, the old contents stay in use. This happens, for example, when a certificate is replaced
+   * a new file is unusable, its old contents stay in use. This happens, for example, when a certificate is replaced
    * before its key.
    */
   current(): TlsContent {
@@ -135,16 +137,31 @@ export class TlsFiles {
     const state = fingerprintOf(this.#paths);
     if (state === this.#state) return this.#content;
     this.#state = state;
+    const errors: unknown[] = [];
     try {
-      this.#content = read(this.settings, this.kind, this.#usedCas, this.issuer?.cas);
-      this.log.info("reloaded TLS files", { files: this.#paths });
+      this.#content = this.#read(errors);
+      if (errors.length === 0) this.log.info("reloaded TLS files", { files: this.#paths });
       this.#warn();
     } catch (error) {
-      this.log.warn("cannot use the changed TLS files; continuing with the previous ones", {
-        error: messageOf(error),
-      });
+      errors.push(error);
     }
+    for (const error of errors.map(messageOf))
+      this.log.warn("cannot use the changed TLS files; continuing with the previous ones", { error });
     return this.#content;
+  }
+
+  /** Each part is replaced separately, so that an unusable file does not hold back a revocation in another. */
+  #read(errors: unknown[]): TlsContent {
+    const part = <Part>(name: string, load: () => Part): Part => {
+      try {
+        this.#parts.set(name, load());
+      } catch (error) {
+        if (!this.#parts.has(name)) throw error;
+        errors.push(error);
+      }
+      return this.#parts.get(name) as Part;
+    };
+    return read(this.settings, this.kind, this.#usedCas, part, this.issuer?.cas);
   }
 }
 
@@ -180,38 +197,34 @@ function read(
   settings: TlsSettings,
   kind: EndpointKind,
   usedCas: ReadonlySet<string>,
+  part: <Part>(name: string, load: () => Part) => Part,
   secretCas: readonly Certificate[] = [],
 ): TlsContent {
   const { certFile, keyFile, trustedCaFile, crlFile, outgoing, ciphers, minVersion, maxVersion } = settings;
   const expiries: CertificateExpiry[] = [];
   const own: OwnChain[] = [];
   const pair = (file: string, keyPath: string, usages: OwnChain["usages"]) => {
-    const { chain, texts } = readKeyPair(file, keyPath, kind === "peer");
-    withContext(`cannot use ${file} with ${keyPath}`, () =>
-      createSecureContext({ ...texts, ciphers, minVersion, maxVersion }),
-    );
+    const { chain, ...loaded } = part(usages.join(), () => {
+      const { chain: found, texts } = readKeyPair(file, keyPath, kind === "peer");
+      withContext(`cannot use ${file} with ${keyPath}`, () =>
+        createSecureContext({ ...texts, ciphers, minVersion, maxVersion }),
+      );
+      const needsCover = kind === "client" && usages.includes("server") && lacksDigitalSignature(found[0]!);
+      const covered = needsCover ? readKeyPair(file, keyPath, true).texts : texts;
+      return { chain: found, ...texts, coveredCert: covered.cert };
+    });
     expiries.push({ file, atMs: Math.min(...chain.map(({ notAfterMs }) => notAfterMs)) });
     own.push({ file, chain, usages });
-    return texts;
+    return loaded;
   };
   const isAlsoClient = kind === "peer" && outgoing === undefined && settings.needsClientCertificate;
   const hasPair = certFile !== undefined && keyFile !== undefined;
   const texts = hasPair
     ? pair(certFile, keyFile, isAlsoClient ? ["server", "client"] : ["server"])
-    : { cert: "", key: "" };
-  const needsCover = hasPair && kind === "client" && lacksDigitalSignature(own[0]!.chain[0]!);
+    : { cert: "", coveredCert: "", key: "" };
   if (outgoing !== undefined) pair(outgoing.certFile, outgoing.keyFile, ["client"]);
-  const warnings: string[] = [];
-  const caText = trustedCaFile === undefined ? "" : readPem(trustedCaFile);
-  const isTruncated = /^-----BEGIN (?![^]*-----END [^\n-]+-----)/m.test(caText);
-  if (isTruncated) warnings.push(`${trustedCaFile} is truncated; copy it again`);
-  const ca =
-    trustedCaFile === undefined
-      ? undefined
-      : {
-          file: trustedCaFile,
-          trust: new TrustStore(readCas(trustedCaFile, caText, (warning) => warnings.push(warning))),
-        };
+  const ca = trustedCaFile === undefined ? undefined : part("CA", () => readCaFile(trustedCaFile));
+  const warnings = [...(ca?.warnings ?? [])];
   const ownCas = ca === undefined ? [] : own.flatMap(({ chain }) => caKeyOf(chain, ca.trust));
   if (ca !== undefined)
     expiries.push(caExpiry(ca.file, ca.trust, (key) => ownCas.includes(key) || usedCas.has(key)));
@@ -220,17 +233,24 @@ function read(
     secretCas.length === 0 ? ca?.trust : new TrustStore([...secretCas, ...(ca?.trust.anchors ?? [])]);
   return {
     ...texts,
-    coveredCert: needsCover ? readKeyPair(certFile, keyFile, true).texts.cert : texts.cert,
     ca: trust && certificatesPem(trust.anchors),
     trust:
       settings.needsClientCertificate || secretCas.length > 0
         ? (trust ?? trustStoreOf(undefined))
         : undefined,
-    isTrustSuspect: isTruncated || (kind === "peer" && ownCas.length < own.length),
+    isTrustSuspect: ca?.isTruncated === true || (kind === "peer" && ownCas.length < own.length),
     warnings,
-    revoked: crlFile === undefined ? new Set() : readRevoked(crlFile),
+    revoked: crlFile === undefined ? new Set() : part("CRL", () => readRevoked(crlFile)),
     expiries,
   };
+}
+
+function readCaFile(file: string) {
+  const text = readPem(file);
+  const isTruncated = /^-----BEGIN (?![^]*-----END [^\n-]+-----)/m.test(text);
+  const warnings = isTruncated ? [`${file} is truncated; copy it again`] : [];
+  const trust = new TrustStore(readCas(file, text, (warning) => warnings.push(warning)));
+  return { file, trust, isTruncated, warnings };
 }
 
 function readRevoked(path: string): ReadonlySet<string> {

@@ -412,6 +412,23 @@ describe("changed files", () => {
     expect(port.log.lines.at(-1)?.message).toBe("reloaded TLS files");
   });
 
+  test.each(["keyFile", "trustedCaFile", "crlFile"] as const)(
+    "apply although the %s is unusable",
+    async (broken) => {
+      const removedCa = new TestCa(directory, "removed-ca");
+      const [lost, stranger] = [client("lost"), client("stranger", removedCa)];
+      const [trustedCaFile, crlFile] = [join(directory, "apart-ca.crt"), join(directory, "apart.crl")];
+      writeFileSync(trustedCaFile, authority.certificate + removedCa.certificate);
+      writeFileSync(crlFile, revocationList());
+      const { port, files } = await open({ trustedCaFile, crlFile });
+      writeFileSync(trustedCaFile, authority.certificate);
+      writeFileSync(crlFile, revocationList(lost.cert));
+      writeFileSync(files.settings[broken]!, "");
+      const answers = await Promise.all([lost, stranger, client("kept")].map((one) => ask(port, one)));
+      expect(answers.map(Boolean)).toEqual([broken === "crlFile", broken === "trustedCaFile", true]);
+    },
+  );
+
   test("that cannot be accessed leave the previous ones in effect", async () => {
     const { certFile, keyFile } = authority.issue("looped");
     const port = await open({ certFile, keyFile });
