@@ -89,8 +89,12 @@ export async function bindServerPorts(
   const adminToken =
     options.adminTokenFile === undefined ? undefined : new ReloadedSecret(tokenFrom(options.adminTokenFile));
   const jwt = options.jwt && new ReloadedSecret(readJwtOptions(options.jwt));
+  // A token that nobody knows. Without any, local callers would be accepted.
+  const withdrawn = crypto.randomUUID();
   const startFiles = new StartFiles(options, (found) => {
-    if (adminToken?.replace(found.adminToken)) log.info("reloaded the admin token");
+    if (found.adminToken === null) {
+      if (adminToken?.replace(withdrawn)) log.warn("disabled the admin token: its file has no valid token");
+    } else if (adminToken?.replace(found.adminToken)) log.info("reloaded the admin token");
     if (jwt?.replace(found.jwt)) log.info("reloaded the token signing key");
   });
   const warning = pasteWarningOf(adminToken?.value ?? "", "token");

@@ -59,4 +59,6 @@ test("the old secret stops working, also on open connections and watches", async
     true,
     true,
   ]);
+  replace("token", `# ${third}`);
+  await until("a file without a token withdraws the last one", async () => !(await works(third)));
 });

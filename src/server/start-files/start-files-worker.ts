@@ -1,5 +1,6 @@
 /** Reads the files that the settings name, as the next start would. A Worker does this, because they may hang. */
 import { readFileSync } from "node:fs";
+import { attempt } from "../../base/attempt";
 import { readRecipientsFile } from "../../base/crypto/age/keys";
 import { messageOf } from "../../base/errors";
 import { fingerprintOf, isBesideData } from "../../base/files/outside-files";
@@ -38,7 +39,10 @@ function readAll({ options: running, environment, pipes }: ReadJob): Findings {
       if (!(error instanceof PipeError)) found.problems.set(kind, messageOf(error));
     }
   };
-  read("admin token file", (path) => (found.adminToken = tokenOf(readSmallFile(path))));
+  read("admin token file", (path) => {
+    const content = readSmallFile(path);
+    found.adminToken = attempt(() => tokenOf(content)) ?? null;
+  });
   read("token signing key", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
   // The configuration file may name other paths for the next start.
   found.problems.clear();
