@@ -1,8 +1,12 @@
 /** Leaked secrets that are replaced in files, and setup files that still list them. */
+import { readFileSync } from "node:fs";
 import { Auth } from "../../../../src/proto/gen/etcd/rpc_pb";
+import type { Setup } from "../../../../src/service/setup/setup";
+import { revocationList } from "../../../../src/transport/tls/test-support";
 import type { ClusterMember } from "../../../tools/cluster";
 import { GrpcClient } from "../../../tools/grpc-client";
 import { shuffled } from "../draw";
+import { secureUrl } from "../members";
 import { newSecret } from "../secrets";
 import type { Action, World } from "../world";
 import { restart } from "./restarts";
@@ -13,13 +17,21 @@ interface Login {
 }
 
 /** Each file has `authentication: false`, as if it were from before authentication was enabled. */
-async function restartWithFile(world: World, member: ClusterMember, logins: readonly Login[]): Promise<void> {
+async function restartWithFile(
+  world: World,
+  member: ClusterMember,
+  logins: readonly Login[],
+  more: Setup = {},
+): Promise<void> {
   const { secrets, journal } = world;
   const users = logins.map(({ name, password }) => ({
     name,
     passwordFile: secrets.write(`${member.name}-${name}`, password),
   }));
-  const path = secrets.write(`${newSecret()}.yaml`, JSON.stringify({ authentication: false, users }));
+  const path = secrets.write(
+    `${newSecret()}.yaml`,
+    JSON.stringify({ authentication: false, users, ...more }),
+  );
   await restart(world, member, [`--apply-file=${path}`]);
   await journal.until(`${member.name} applies its setup file`, async () =>
     member
@@ -41,6 +53,44 @@ async function checkRejected({ journal, operator }: World, login: Login): Promis
   );
 }
 
+/** Changes access outside the file, and then edits the file and rolls it back. */
+async function editAfterChanges(world: World, member: ClusterMember, login: Login): Promise<void> {
+  const { operator, journal, pod } = world;
+  const apply = (setup: Setup, more = {}) => operator.send("POST", "/apply", { setup, ...more });
+  const issuer = (name: string, rules: Record<string, string>, audience = name) => ({
+    name: `${login.name}-${name}`,
+    url: pod.issuer.url,
+    audience: `${login.name}-${audience}`,
+    rules: Object.entries(rules).map(([group, user]) => ({ group, user })),
+  });
+  const role = (access: "read" | "readwrite") => ({
+    name: login.name,
+    permissions: [{ key: "listed", access }],
+  });
+  const roles = [role("read")];
+  const issuers = [issuer("kept", { a: "root", b: "root", c: "root" }), issuer("deleted", { a: "pod" })];
+  await restartWithFile(world, member, [login], { roles, issuers });
+  const narrowed = { b: "pod", added: "pod", c: "root" };
+  await apply({ issuers: [pod.issuer, issuer("kept", { a: "root", ...narrowed })] }, { prune: true });
+  await apply({ roles: [role("readwrite")] });
+  await operator.remove(`/users/${login.name}`);
+  const edited = [issuer("kept", { b: "root", c: "root" }), issuer("renamed", { a: "pod" }, "deleted")];
+  for (const logins of [[], [login]])
+    await restartWithFile(world, member, logins, { roles, issuers: edited });
+  await checkRejected(world, login);
+  for (const setup of [{ roles }, { issuers: [pod.issuer, issuer("kept", narrowed)] }]) {
+    const { changes } = (await apply(setup, { dryRun: true, prune: "issuers" in setup })) as {
+      changes: object[];
+    };
+    journal.check(
+      "removed access stays removed",
+      changes.map((one) => `the edit needs ${JSON.stringify(one)}`),
+    );
+  }
+  await apply({ issuers: [pod.issuer] }, { prune: true });
+  await operator.remove(`/roles/${login.name}`);
+}
+
 /** Both actions are calm, because a member that crashes restarts without their flags. */
 export const outdatedSetupFile: Action = {
   isCalm: true,
@@ -56,9 +106,35 @@ export const outdatedSetupFile: Action = {
     await restartWithFile(world, second, [reset, deleted]);
     for (const login of [reset, deleted]) await checkRejected(world, login);
     await operator.remove(`/users/${reset.name}`);
+    await editAfterChanges(world, second, newLogin());
     for (const member of [first, second]) await restart(world, member);
   },
 };
+
+/** Revokes a certificate while the member's own key file is unusable. */
+async function revokeCertificate(world: World, member: ClusterMember): Promise<void> {
+  const { secrets, journal, calendar } = world;
+  const { certFile, keyFile } = secrets.authorities.client.issue("leaked", {
+    until: new Date(calendar.nowMs() + 3_600_000),
+  });
+  const tls = { ...secrets.root.tls, cert: readFileSync(certFile), key: readFileSync(keyFile) };
+  const connects = async () => {
+    const client = new GrpcClient(secureUrl(member), { tls });
+    const reply = await client.unary(Auth.method.authStatus, {}).catch(() => undefined);
+    client.close();
+    return reply?.ok === true;
+  };
+  const ownKey = readFileSync(`${secrets.directory}/client.pem`);
+  await restart(world, member, [
+    `--client-crl-file=${secrets.write("crl", revocationList())}`,
+    `--key-file=${secrets.write("own.key", ownKey)}`,
+  ]);
+  await journal.until("the certificate is accepted", connects);
+  secrets.write("own.key", "");
+  secrets.write("crl", revocationList(tls.cert));
+  await journal.until("the revoked certificate is rejected", async () => !(await connects()));
+  secrets.write("own.key", ownKey);
+}
 
 export const replaceAdminToken: Action = {
   isCalm: true,
@@ -76,6 +152,7 @@ export const replaceAdminToken: Action = {
       "removed access stays removed",
       outcome.includes(": 401 ") ? [] : [`the replaced admin token: ${outcome}`],
     );
+    await revokeCertificate(world, at);
     await restart(world, at);
   },
 };
