@@ -1,59 +1,10 @@
 /** The Auth service: users, roles, permissions and logins (E17). */
-import { create } from "@bufbuild/protobuf";
+import { create, type DescMessage } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { type RefusalName, refuse } from "../../base/errors";
 import { usersLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
-import {
-  type AuthDisableRequest,
-  type AuthDisableResponse,
-  AuthDisableResponseSchema,
-  type AuthEnableRequest,
-  type AuthEnableResponse,
-  AuthEnableResponseSchema,
-  type AuthenticateRequest,
-  type AuthenticateResponse,
-  AuthenticateResponseSchema,
-  type AuthRoleAddRequest,
-  type AuthRoleAddResponse,
-  AuthRoleAddResponseSchema,
-  type AuthRoleDeleteRequest,
-  type AuthRoleDeleteResponse,
-  AuthRoleDeleteResponseSchema,
-  type AuthRoleGetRequest,
-  type AuthRoleGetResponse,
-  AuthRoleGetResponseSchema,
-  type AuthRoleGrantPermissionRequest,
-  type AuthRoleGrantPermissionResponse,
-  AuthRoleGrantPermissionResponseSchema,
-  type AuthRoleListResponse,
-  AuthRoleListResponseSchema,
-  type AuthRoleRevokePermissionRequest,
-  type AuthRoleRevokePermissionResponse,
-  AuthRoleRevokePermissionResponseSchema,
-  type AuthStatusResponse,
-  AuthStatusResponseSchema,
-  type AuthUserAddRequest,
-  type AuthUserAddResponse,
-  AuthUserAddResponseSchema,
-  type AuthUserChangePasswordRequest,
-  type AuthUserChangePasswordResponse,
-  AuthUserChangePasswordResponseSchema,
-  type AuthUserDeleteRequest,
-  type AuthUserDeleteResponse,
-  AuthUserDeleteResponseSchema,
-  type AuthUserGetRequest,
-  type AuthUserGetResponse,
-  AuthUserGetResponseSchema,
-  type AuthUserGrantRoleRequest,
-  type AuthUserGrantRoleResponse,
-  AuthUserGrantRoleResponseSchema,
-  type AuthUserListResponse,
-  AuthUserListResponseSchema,
-  type AuthUserRevokeRoleRequest,
-  type AuthUserRevokeRoleResponse,
-  AuthUserRevokeRoleResponseSchema,
-} from "../../proto/gen/etcd/rpc_pb";
+import * as rpc from "../../proto/gen/etcd/rpc_pb";
 import type { AuthChange } from "../../proto/gen/keelson/command_pb";
 import { isPermissionRange } from "../../state/auth/auth-table";
 import type { Access } from "./access";
@@ -70,20 +21,20 @@ export class AuthService {
   ) {}
 
   /** As in etcd 3.7, this needs no login, but an invalid token is refused. */
-  async authStatus(_request: unknown, call: Call): Promise<AuthStatusResponse> {
+  async authStatus(_request: unknown, call: Call) {
     await this.member.linearizable();
     const { enabled, revision } = this.member.state.auth;
     if (enabled && call.caller.hasBadToken === true) throw refuse("invalidAuthToken");
-    return create(AuthStatusResponseSchema, { header: this.#header(), enabled, authRevision: revision });
+    return create(rpc.AuthStatusResponseSchema, { header: this.#header(), enabled, authRevision: revision });
   }
 
-  async authenticate(request: AuthenticateRequest, call: Call): Promise<AuthenticateResponse> {
+  async authenticate(request: rpc.AuthenticateRequest, call: Call) {
     const { token, revision } = await this.access.logIn(request.name, request.password, call);
-    return create(AuthenticateResponseSchema, { header: this.#header(revision), token });
+    return create(rpc.AuthenticateResponseSchema, { header: this.#header(revision), token });
   }
 
-  async authEnable(value: AuthEnableRequest, call: Call): Promise<AuthEnableResponse> {
-    return create(AuthEnableResponseSchema, await this.#change({ case: "enable", value }, call));
+  authEnable(value: rpc.AuthEnableRequest, call: Call) {
+    return this.#change(rpc.AuthEnableResponseSchema, { case: "enable", value }, call);
   }
 
   /** True under `--secure`, where authentication cannot be disabled. */
@@ -91,97 +42,91 @@ export class AuthService {
     return this.access.isRequired;
   }
 
-  async authDisable(value: AuthDisableRequest, call: Call): Promise<AuthDisableResponse> {
+  async authDisable(value: rpc.AuthDisableRequest, call: Call) {
     if (this.access.isRequired) {
       checkRoot(this.member, call);
       throw refuse("authRequired");
     }
-    return create(AuthDisableResponseSchema, await this.#change({ case: "disable", value }, call));
+    return this.#change(rpc.AuthDisableResponseSchema, { case: "disable", value }, call);
   }
 
-  async userList(_request: unknown, call: Call): Promise<AuthUserListResponse> {
+  async userList(_request: unknown, call: Call) {
     const auth = await this.#newest(call);
-    return create(AuthUserListResponseSchema, { header: this.#header(), users: auth.userNames() });
+    return create(rpc.AuthUserListResponseSchema, { header: this.#header(), users: auth.userNames() });
   }
 
-  async roleList(_request: unknown, call: Call): Promise<AuthRoleListResponse> {
+  async roleList(_request: unknown, call: Call) {
     const auth = await this.#newest(call);
-    return create(AuthRoleListResponseSchema, { header: this.#header(), roles: auth.roleNames() });
+    return create(rpc.AuthRoleListResponseSchema, { header: this.#header(), roles: auth.roleNames() });
   }
 
-  async userAdd(request: AuthUserAddRequest, call: Call): Promise<AuthUserAddResponse> {
+  async userAdd(request: rpc.AuthUserAddRequest, call: Call) {
     const value = { ...request, password: "" };
     if (request.options?.noPassword !== true) value.hashedPassword = await this.#hash(request.password, call);
-    return create(AuthUserAddResponseSchema, await this.#change({ case: "userAdd", value }, call));
+    return this.#change(rpc.AuthUserAddResponseSchema, { case: "userAdd", value }, call);
   }
 
   /** Users may look up themselves. Looking up another user requires the role root. */
-  async userGet({ name }: AuthUserGetRequest, call: Call): Promise<AuthUserGetResponse> {
+  async userGet({ name }: rpc.AuthUserGetRequest, call: Call) {
     const auth = await this.#newest(call, ({ user }) => user === name);
     const user = auth.user(name);
     if (user === undefined) throw refuse("userNotFound");
-    return create(AuthUserGetResponseSchema, { header: this.#header(), roles: user.roles });
+    return create(rpc.AuthUserGetResponseSchema, { header: this.#header(), roles: user.roles });
   }
 
-  async userDelete(value: AuthUserDeleteRequest, call: Call): Promise<AuthUserDeleteResponse> {
-    return create(AuthUserDeleteResponseSchema, await this.#change({ case: "userDelete", value }, call));
+  userDelete(value: rpc.AuthUserDeleteRequest, call: Call) {
+    return this.#change(rpc.AuthUserDeleteResponseSchema, { case: "userDelete", value }, call);
   }
 
-  async userChangePassword(
-    request: AuthUserChangePasswordRequest,
-    call: Call,
-  ): Promise<AuthUserChangePasswordResponse> {
+  async userChangePassword(request: rpc.AuthUserChangePasswordRequest, call: Call) {
     const value = { ...request, password: "" };
     if (request.password !== "") value.hashedPassword = await this.#hash(request.password, call);
-    const answer = await this.#change({ case: "userChangePassword", value }, call);
-    return create(AuthUserChangePasswordResponseSchema, answer);
-  }
-
-  async userGrantRole(value: AuthUserGrantRoleRequest, call: Call): Promise<AuthUserGrantRoleResponse> {
-    return create(
-      AuthUserGrantRoleResponseSchema,
-      await this.#change({ case: "userGrantRole", value }, call),
+    return this.#change(
+      rpc.AuthUserChangePasswordResponseSchema,
+      { case: "userChangePassword", value },
+      call,
     );
   }
 
-  async userRevokeRole(value: AuthUserRevokeRoleRequest, call: Call): Promise<AuthUserRevokeRoleResponse> {
-    return create(
-      AuthUserRevokeRoleResponseSchema,
-      await this.#change({ case: "userRevokeRole", value }, call),
-    );
+  userGrantRole(value: rpc.AuthUserGrantRoleRequest, call: Call) {
+    return this.#change(rpc.AuthUserGrantRoleResponseSchema, { case: "userGrantRole", value }, call);
   }
 
-  async roleAdd(value: AuthRoleAddRequest, call: Call): Promise<AuthRoleAddResponse> {
-    return create(AuthRoleAddResponseSchema, await this.#change({ case: "roleAdd", value }, call));
+  userRevokeRole(value: rpc.AuthUserRevokeRoleRequest, call: Call) {
+    return this.#change(rpc.AuthUserRevokeRoleResponseSchema, { case: "userRevokeRole", value }, call);
+  }
+
+  roleAdd(value: rpc.AuthRoleAddRequest, call: Call) {
+    return this.#change(rpc.AuthRoleAddResponseSchema, { case: "roleAdd", value }, call);
   }
 
   /** Whoever has a role may read its permissions. */
-  async roleGet({ role }: AuthRoleGetRequest, call: Call): Promise<AuthRoleGetResponse> {
+  async roleGet({ role }: rpc.AuthRoleGetRequest, call: Call) {
     const { state } = this.member;
     const auth = await this.#newest(call, ({ user }) => state.auth.user(user)?.roles.includes(role) === true);
     const perm = auth.permissionsOf(role);
     if (perm === undefined) throw refuse("roleNotFound");
-    return create(AuthRoleGetResponseSchema, { header: this.#header(), perm: [...perm] });
+    return create(rpc.AuthRoleGetResponseSchema, { header: this.#header(), perm: [...perm] });
   }
 
-  async roleDelete(value: AuthRoleDeleteRequest, call: Call): Promise<AuthRoleDeleteResponse> {
-    return create(AuthRoleDeleteResponseSchema, await this.#change({ case: "roleDelete", value }, call));
+  roleDelete(value: rpc.AuthRoleDeleteRequest, call: Call) {
+    return this.#change(rpc.AuthRoleDeleteResponseSchema, { case: "roleDelete", value }, call);
   }
 
-  async roleGrantPermission(
-    value: AuthRoleGrantPermissionRequest,
-    call: Call,
-  ): Promise<AuthRoleGrantPermissionResponse> {
-    const answer = await this.#change({ case: "roleGrantPermission", value }, call);
-    return create(AuthRoleGrantPermissionResponseSchema, answer);
+  roleGrantPermission(value: rpc.AuthRoleGrantPermissionRequest, call: Call) {
+    return this.#change(
+      rpc.AuthRoleGrantPermissionResponseSchema,
+      { case: "roleGrantPermission", value },
+      call,
+    );
   }
 
-  async roleRevokePermission(
-    value: AuthRoleRevokePermissionRequest,
-    call: Call,
-  ): Promise<AuthRoleRevokePermissionResponse> {
-    const answer = await this.#change({ case: "roleRevokePermission", value }, call);
-    return create(AuthRoleRevokePermissionResponseSchema, answer);
+  roleRevokePermission(value: rpc.AuthRoleRevokePermissionRequest, call: Call) {
+    return this.#change(
+      rpc.AuthRoleRevokePermissionResponseSchema,
+      { case: "roleRevokePermission", value },
+      call,
+    );
   }
 
   #header(revision = this.member.state.revision) {
@@ -205,16 +150,16 @@ export class AuthService {
     return Buffer.from(await hashPassword(password, this.bcryptCost)).toString("base64");
   }
 
-  async #change(change: Change, call: Call) {
+  async #change<Schema extends DescMessage>(response: Schema, change: Change, call: Call) {
     const member = this.member;
     if (!(await member.reachesLevel(usersLevel))) {
       const refusal = refusalOfOlder(change, member.state.auth.isEmpty);
       if (refusal !== undefined) throw refuse(refusal);
-      return { header: this.#header() };
+      return Object.assign(create(response), { header: this.#header() });
     }
     const value = { $typeName: "keelson.AuthChange" as const, change };
     const { revision } = await member.write({ case: "auth", value }, "auth", call);
-    return { header: this.#header(revision) };
+    return Object.assign(create(response), { header: this.#header(revision) });
   }
 }
 
