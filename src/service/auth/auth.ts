@@ -21,19 +21,19 @@ export class AuthService {
   ) {}
 
   /** As in etcd 3.7, this needs no login, but an invalid token is refused. */
-  async authStatus(_request: unknown, call: Call) {
+  async authStatus(_request: unknown, call: Call): Promise<rpc.AuthStatusResponse> {
     await this.member.linearizable();
     const { enabled, revision } = this.member.state.auth;
     if (enabled && call.caller.hasBadToken === true) throw refuse("invalidAuthToken");
     return create(rpc.AuthStatusResponseSchema, { header: this.#header(), enabled, authRevision: revision });
   }
 
-  async authenticate(request: rpc.AuthenticateRequest, call: Call) {
+  async authenticate(request: rpc.AuthenticateRequest, call: Call): Promise<rpc.AuthenticateResponse> {
     const { token, revision } = await this.access.logIn(request.name, request.password, call);
     return create(rpc.AuthenticateResponseSchema, { header: this.#header(revision), token });
   }
 
-  authEnable(value: rpc.AuthEnableRequest, call: Call) {
+  authEnable(value: rpc.AuthEnableRequest, call: Call): Promise<rpc.AuthEnableResponse> {
     return this.#change(rpc.AuthEnableResponseSchema, { case: "enable", value }, call);
   }
 
@@ -42,7 +42,7 @@ export class AuthService {
     return this.access.isRequired;
   }
 
-  async authDisable(value: rpc.AuthDisableRequest, call: Call) {
+  async authDisable(value: rpc.AuthDisableRequest, call: Call): Promise<rpc.AuthDisableResponse> {
     if (this.access.isRequired) {
       checkRoot(this.member, call);
       throw refuse("authRequired");
@@ -50,35 +50,38 @@ export class AuthService {
     return this.#change(rpc.AuthDisableResponseSchema, { case: "disable", value }, call);
   }
 
-  async userList(_request: unknown, call: Call) {
+  async userList(_request: unknown, call: Call): Promise<rpc.AuthUserListResponse> {
     const auth = await this.#newest(call);
     return create(rpc.AuthUserListResponseSchema, { header: this.#header(), users: auth.userNames() });
   }
 
-  async roleList(_request: unknown, call: Call) {
+  async roleList(_request: unknown, call: Call): Promise<rpc.AuthRoleListResponse> {
     const auth = await this.#newest(call);
     return create(rpc.AuthRoleListResponseSchema, { header: this.#header(), roles: auth.roleNames() });
   }
 
-  async userAdd(request: rpc.AuthUserAddRequest, call: Call) {
+  async userAdd(request: rpc.AuthUserAddRequest, call: Call): Promise<rpc.AuthUserAddResponse> {
     const value = { ...request, password: "" };
     if (request.options?.noPassword !== true) value.hashedPassword = await this.#hash(request.password, call);
     return this.#change(rpc.AuthUserAddResponseSchema, { case: "userAdd", value }, call);
   }
 
   /** Users may look up themselves. Looking up another user requires the role root. */
-  async userGet({ name }: rpc.AuthUserGetRequest, call: Call) {
+  async userGet({ name }: rpc.AuthUserGetRequest, call: Call): Promise<rpc.AuthUserGetResponse> {
     const auth = await this.#newest(call, ({ user }) => user === name);
     const user = auth.user(name);
     if (user === undefined) throw refuse("userNotFound");
     return create(rpc.AuthUserGetResponseSchema, { header: this.#header(), roles: user.roles });
   }
 
-  userDelete(value: rpc.AuthUserDeleteRequest, call: Call) {
+  userDelete(value: rpc.AuthUserDeleteRequest, call: Call): Promise<rpc.AuthUserDeleteResponse> {
     return this.#change(rpc.AuthUserDeleteResponseSchema, { case: "userDelete", value }, call);
   }
 
-  async userChangePassword(request: rpc.AuthUserChangePasswordRequest, call: Call) {
+  async userChangePassword(
+    request: rpc.AuthUserChangePasswordRequest,
+    call: Call,
+  ): Promise<rpc.AuthUserChangePasswordResponse> {
     const value = { ...request, password: "" };
     if (request.password !== "") value.hashedPassword = await this.#hash(request.password, call);
     return this.#change(
@@ -88,20 +91,20 @@ export class AuthService {
     );
   }
 
-  userGrantRole(value: rpc.AuthUserGrantRoleRequest, call: Call) {
+  userGrantRole(value: rpc.AuthUserGrantRoleRequest, call: Call): Promise<rpc.AuthUserGrantRoleResponse> {
     return this.#change(rpc.AuthUserGrantRoleResponseSchema, { case: "userGrantRole", value }, call);
   }
 
-  userRevokeRole(value: rpc.AuthUserRevokeRoleRequest, call: Call) {
+  userRevokeRole(value: rpc.AuthUserRevokeRoleRequest, call: Call): Promise<rpc.AuthUserRevokeRoleResponse> {
     return this.#change(rpc.AuthUserRevokeRoleResponseSchema, { case: "userRevokeRole", value }, call);
   }
 
-  roleAdd(value: rpc.AuthRoleAddRequest, call: Call) {
+  roleAdd(value: rpc.AuthRoleAddRequest, call: Call): Promise<rpc.AuthRoleAddResponse> {
     return this.#change(rpc.AuthRoleAddResponseSchema, { case: "roleAdd", value }, call);
   }
 
   /** Whoever has a role may read its permissions. */
-  async roleGet({ role }: rpc.AuthRoleGetRequest, call: Call) {
+  async roleGet({ role }: rpc.AuthRoleGetRequest, call: Call): Promise<rpc.AuthRoleGetResponse> {
     const { state } = this.member;
     const auth = await this.#newest(call, ({ user }) => state.auth.user(user)?.roles.includes(role) === true);
     const perm = auth.permissionsOf(role);
@@ -109,11 +112,14 @@ export class AuthService {
     return create(rpc.AuthRoleGetResponseSchema, { header: this.#header(), perm: [...perm] });
   }
 
-  roleDelete(value: rpc.AuthRoleDeleteRequest, call: Call) {
+  roleDelete(value: rpc.AuthRoleDeleteRequest, call: Call): Promise<rpc.AuthRoleDeleteResponse> {
     return this.#change(rpc.AuthRoleDeleteResponseSchema, { case: "roleDelete", value }, call);
   }
 
-  roleGrantPermission(value: rpc.AuthRoleGrantPermissionRequest, call: Call) {
+  roleGrantPermission(
+    value: rpc.AuthRoleGrantPermissionRequest,
+    call: Call,
+  ): Promise<rpc.AuthRoleGrantPermissionResponse> {
     return this.#change(
       rpc.AuthRoleGrantPermissionResponseSchema,
       { case: "roleGrantPermission", value },
@@ -121,7 +127,10 @@ export class AuthService {
     );
   }
 
-  roleRevokePermission(value: rpc.AuthRoleRevokePermissionRequest, call: Call) {
+  roleRevokePermission(
+    value: rpc.AuthRoleRevokePermissionRequest,
+    call: Call,
+  ): Promise<rpc.AuthRoleRevokePermissionResponse> {
     return this.#change(
       rpc.AuthRoleRevokePermissionResponseSchema,
       { case: "roleRevokePermission", value },
