@@ -234,10 +234,11 @@ export class FileBaseline {
     const merged = current.map((rule) => byMatch.get(matchOf(rule)));
     for (const [at, rule] of current.entries()) {
       const [own, place] = [merged[at], places[at]!];
-      // The edit decides on a rule that it adds, changes or removes.
-      if (place < 0 ? (own ?? rule) !== rule : own?.user !== rule.user) continue;
+      // The edit decides on a rule that it adds or changes. An outdated copy cannot remove or move one.
+      const isKnown = place >= 0 && this.mayRollBack;
+      if (own === undefined ? isKnown : place < 0 ? own !== rule : own.user !== rule.user) continue;
       const overtaken = new Set(
-        merged.filter((_, other) => other > at && (place < 0 || places[other]! < place)),
+        merged.filter((_, other) => other > at && (!isKnown || places[other]! < place)),
       );
       if (overtaken.size === 0) continue;
       await this.member.pause(1);

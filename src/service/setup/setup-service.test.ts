@@ -552,6 +552,20 @@ describe("at member startup", () => {
     await reported(scene, "setup-file", edited === expected ? "verified" : "failed");
   });
 
+  test.each(["a:root", "a:root b:none"])(
+    "an outdated file with %p keeps a newer restriction",
+    async (old) => {
+      const scene = await tracking(withRules(old));
+      const [first, second] = scene.cluster.nodes as [Node, Node];
+      await scene.restart(second, withRules(old));
+      await scene.restart(first, withRules("b:none a:root"));
+      for (const prefix of ["first/", "second/"]) {
+        await scene.restart(second, { ...withRules(old), protectedPrefixes: [prefix] });
+        expect(scene.member.state.auth.issuers[0]!.rules.map(({ user }) => user)).toEqual(["none", "root"]);
+      }
+    },
+  );
+
   test.each(["before", "after"])("a rollback restores nothing that was removed %s the edit", async (when) => {
     const scene = await tracking(setupWith("one"));
     const removed = { ...onlyRoot, roles: [{ name: "web" }] };

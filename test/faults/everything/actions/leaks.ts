@@ -53,8 +53,13 @@ async function checkRejected({ journal, operator }: World, login: Login): Promis
   );
 }
 
-/** Changes access outside the file, and then edits the file and rolls it back. */
-async function editAfterChanges(world: World, member: ClusterMember, login: Login): Promise<void> {
+/** Changes access outside the file, and then edits the file, rolls it back, and edits an outdated copy. */
+async function editAfterChanges(
+  world: World,
+  member: ClusterMember,
+  outdated: ClusterMember,
+  login: Login,
+): Promise<void> {
   const { operator, journal, pod } = world;
   const apply = (setup: Setup, more = {}) => operator.send("POST", "/apply", { setup, ...more });
   const issuer = (name: string, rules: Record<string, string>, audience = name) => ({
@@ -75,10 +80,15 @@ async function editAfterChanges(world: World, member: ClusterMember, login: Logi
   await apply({ roles: [role("readwrite")] });
   await operator.remove(`/users/${login.name}`);
   const edited = [issuer("kept", { b: "root", c: "root" }), issuer("renamed", { a: "pod" }, "deleted")];
-  for (const logins of [[], [login]])
-    await restartWithFile(world, member, logins, { roles, issuers: edited });
+  await restartWithFile(world, member, [], { roles, issuers: edited });
+  const newest = issuer("kept", { newest: "pod", b: "root", c: "root" });
+  await restartWithFile(world, member, [login], { roles, issuers: edited.with(0, newest) });
+  await restartWithFile(world, outdated, [], { roles, issuers: edited });
   await checkRejected(world, login);
-  for (const setup of [{ roles }, { issuers: [pod.issuer, issuer("kept", narrowed)] }]) {
+  for (const setup of [
+    { roles },
+    { issuers: [pod.issuer, issuer("kept", { newest: "pod", ...narrowed })] },
+  ]) {
     const { changes } = (await apply(setup, { dryRun: true, prune: "issuers" in setup })) as {
       changes: object[];
     };
@@ -106,7 +116,7 @@ export const outdatedSetupFile: Action = {
     await restartWithFile(world, second, [reset, deleted]);
     for (const login of [reset, deleted]) await checkRejected(world, login);
     await operator.remove(`/users/${reset.name}`);
-    await editAfterChanges(world, second, newLogin());
+    await editAfterChanges(world, second, first, newLogin());
     for (const member of [first, second]) await restart(world, member);
   },
 };
