@@ -3,7 +3,7 @@
 import { type Problem, type ProblemKind, problemKinds } from "../api/http/problem";
 import { NoticeBox } from "./components/boxes";
 import { LinkButton } from "./components/button";
-import { Prose } from "./components/prose";
+import { ProseParagraph } from "./components/prose";
 import { Commands, ExactTime, Fact, Facts } from "./components/values";
 import type { PageContent, PageRequest } from "./page";
 
@@ -39,9 +39,7 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
                   : "The change may have been applied. Check the current state before you retry."}
               </p>
             )}
-            <p>
-              <Prose text={problem.details.fix ?? fixesHere[problem.kind] ?? fix} />
-            </p>
+            <ProseParagraph text={problem.details.fix ?? fixesHere[problem.kind] ?? fix} />
           </NoticeBox>
         </div>
         {lacksToken && (

@@ -8,7 +8,7 @@ import type { Answer } from "../api/http/answer";
 import { type Deployment, inTermsOf, settingName, settingSteps } from "../service/status/advice";
 import { assetAnswer } from "./assets";
 import { LinkButton } from "./components/button";
-import { Prose } from "./components/prose";
+import { Prose, ProseParagraph } from "./components/prose";
 import { Instructions, LastResort, NextStep } from "./components/recovery";
 import { pageHeaders } from "./headers";
 import type { Html } from "./html";
@@ -66,9 +66,7 @@ export async function waitingAnswer(
           <div class="hero-verdict">
             <h1 class="verdict-word">{title}</h1>
             <p class="verdict-sentence">This member is not serving clients.</p>
-            <p>
-              <Prose text={`${known} ${wait.hint}.`} />
-            </p>
+            <ProseParagraph text={`${known} ${wait.hint}.`} />
           </div>
           <div class="remedies">
             <NextStep>

@@ -1,5 +1,6 @@
 /** @jsxImportSource #console */
 /** Plots the members' recorded metrics over time. */
+import { remember } from "../../service/auth/remember";
 import { methodKinds } from "../../service/status/activity/sampler";
 import type { ClusterView } from "../../service/status/cluster-status";
 import type { Series, SeriesName } from "../../service/status/series";
@@ -142,12 +143,8 @@ export function drawnOnce(
     Math.min(span.to, all.get(id)?.last ?? 0),
   ]);
   const key = JSON.stringify([name, span, newest]);
-  let html = drawn.get(key);
-  if (html === undefined) {
-    if (drawn.size >= drawnMax) drawn.delete(drawn.keys().next().value!);
-    drawn.set(key, (html = draw()));
-  }
-  return html;
+  if (!drawn.has(key)) remember(drawn, drawnMax, key, draw());
+  return drawn.get(key)!;
 }
 
 /** Plots of one member's requests, latency, CPU and fsync time over the last 15 minutes. */

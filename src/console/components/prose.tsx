@@ -24,3 +24,11 @@ export function Prose({ text }: { readonly text: string }): Html {
     </>
   );
 }
+
+export function ProseParagraph({ text }: { readonly text: string }): Html {
+  return (
+    <p>
+      <Prose text={text} />
+    </p>
+  );
+}

@@ -3,15 +3,10 @@
 import type { Child, Html } from "../html";
 import { Disclosure } from "./boxes";
 import { Icon } from "./icon";
-import { Prose } from "./prose";
+import { Prose, ProseParagraph } from "./prose";
 
 export function Instructions({ of }: { readonly of: readonly string[] }): Html {
-  if (of.length === 1)
-    return (
-      <p>
-        <Prose text={of[0]!} />
-      </p>
-    );
+  if (of.length === 1) return <ProseParagraph text={of[0]!} />;
   return (
     <ol>
       {of.map((text) => (

@@ -13,7 +13,7 @@ import {
 } from "../../service/status/conditions/list";
 import { Disclosure, Section } from "../components/boxes";
 import { Live } from "../components/live";
-import { Prose } from "../components/prose";
+import { Prose, ProseParagraph } from "../components/prose";
 import { State } from "../components/state";
 import { type Column, Table } from "../components/table";
 import type { Child, Html } from "../html";
@@ -43,9 +43,7 @@ export function Result(props: {
 }): Html {
   return (
     <>
-      <p>
-        <Prose text={props.text} />
-      </p>
+      <ProseParagraph text={props.text} />
       {props.remedy !== undefined && (
         <p class="muted">
           <Prose text={props.remedy} /> {props.children}

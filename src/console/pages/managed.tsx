@@ -14,7 +14,7 @@ import type { ClusterView } from "../../service/status/cluster-status";
 import { NoticeBox, Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { Live } from "../components/live";
-import { Prose } from "../components/prose";
+import { Prose, ProseParagraph } from "../components/prose";
 import { State } from "../components/state";
 import { type Column, Table } from "../components/table";
 import { Commands, Fact, Facts, Time } from "../components/values";
@@ -128,9 +128,7 @@ export function StartCommands({ start }: { readonly start: NewMembers }): Html {
   return (
     <>
       {start.instructions.map((text) => (
-        <p>
-          <Prose text={text} />
-        </p>
+        <ProseParagraph text={text} />
       ))}
       <Commands title="" of={start.commands.map((text) => ({ tool: "start", text }))} />
     </>

@@ -9,7 +9,7 @@ import { NoticeBox, Section } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Confirmed, ConfirmName } from "../components/confirmed";
 import { QueryForm, TextField } from "../components/form";
-import { Prose } from "../components/prose";
+import { ProseParagraph } from "../components/prose";
 import { QuorumChange } from "../components/quorum";
 import { type Command, shellQuoted } from "../components/values";
 import type { Html } from "../html";
@@ -84,9 +84,7 @@ async function previewOf(request: PageRequest, choice: Choice, confirmProblem?: 
     return (
       <div class="stack narrow-page">
         <NoticeBox tone="bad" title={`Cannot ${choice.verb} ${plainText((change.remove ?? change.add)!)}`}>
-          <p>
-            <Prose text={plan.refusal} />
-          </p>
+          <ProseParagraph text={plan.refusal} />
         </NoticeBox>
         {preview.after.spare < 0 && <QuorumChange preview={{ ...preview, problems: [] }} view={view} />}
         <p>

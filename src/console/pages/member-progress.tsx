@@ -13,7 +13,7 @@ import { isFresh } from "../../service/status/member-state";
 import { Empty, NoticeBox } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { Live } from "../components/live";
-import { Prose } from "../components/prose";
+import { ProseParagraph } from "../components/prose";
 import { Step } from "../components/steps";
 import { Commands, CommandsSection } from "../components/values";
 import type { Child, Html } from "../html";
@@ -59,9 +59,7 @@ function Tasks({ of }: { readonly of: readonly MachineTask[] }): Html {
     <>
       {of.map(({ text, command }) => (
         <div class="stack">
-          <p>
-            <Prose text={text} />
-          </p>
+          <ProseParagraph text={text} />
           {command !== undefined && <Commands title="" of={[{ tool: "shell", text: command }]} />}
         </div>
       ))}

@@ -88,15 +88,8 @@ export function newMemberSettings(
   name?: string,
   clientUrl?: string,
 ): NewMemberSettings {
-  const [peerUrl] = urls;
-  const { protocol, hostname } =
-    peerUrl !== undefined && URL.canParse(peerUrl)
-      ? new URL(peerUrl)
-      : { protocol: "http:", hostname: "ADDRESS" };
-  return {
-    name: name !== undefined && name !== "" ? name : freeName(view),
-    clientUrl: clientUrl !== undefined && clientUrl !== "" ? clientUrl : `${protocol}//${hostname}:2379`,
-  };
+  const { protocol, hostname } = URL.parse(urls[0] ?? "") ?? { protocol: "http:", hostname: "ADDRESS" };
+  return { name: name || freeName(view), clientUrl: clientUrl || `${protocol}//${hostname}:2379` };
 }
 
 /** Checks name and client URL. Both may be empty. */
@@ -104,10 +97,7 @@ export function newMemberProblems(
   view: Pick<ClusterView, "members">,
   name: string,
   clientUrl: string,
-): {
-  readonly name: string | undefined;
-  readonly clientUrl: string | undefined;
-} {
+): Record<keyof NewMemberSettings, string | undefined> {
   return {
     name:
       name === ""

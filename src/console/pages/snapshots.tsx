@@ -14,7 +14,7 @@ import { Live } from "../components/live";
 import { actionsColumn, Table } from "../components/table";
 import { Amount, Commands, CommandsSection, Fact, Facts, Mono, SizeFact, Time } from "../components/values";
 import type { Html } from "../html";
-import { succeeded } from "../outcome";
+import { jobStarted, succeeded } from "../outcome";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
 import { bytesOf, plural, written } from "../../base/text/format";
@@ -322,11 +322,10 @@ const takeSnapshot: Action = {
       const taken = await services.snapshots.take(BigInt(`0x${id}`), context);
       return { name: taken.name, revision: String(taken.revision) };
     });
-    return {
-      kind: "done",
-      to: address("/ui/snapshots", { job: job.id }),
-      command: keelson(request, `snapshot take --member ${id}`).text,
-    };
+    return jobStarted(
+      address("/ui/snapshots", { job: job.id }),
+      keelson(request, `snapshot take --member ${id}`),
+    );
   },
 };
 
@@ -340,11 +339,7 @@ const verifySnapshot: Action = {
     const job = services.jobs.start("verify", request.call, (context) =>
       services.snapshots.verify(name, context),
     );
-    return {
-      kind: "done",
-      to: address(`/ui/snapshots/${name}`, { job: job.id }),
-      command: verifyCommand(request, name).text,
-    };
+    return jobStarted(address(`/ui/snapshots/${name}`, { job: job.id }), verifyCommand(request, name));
   },
 };
 

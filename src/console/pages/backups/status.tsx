@@ -12,6 +12,7 @@ import { Live } from "../../components/live";
 import { State } from "../../components/state";
 import { CommandsSection, Fact, Facts, Time } from "../../components/values";
 import type { Html } from "../../html";
+import { jobStarted } from "../../outcome";
 import type { Action, Page, PageRequest } from "../../page";
 import { address } from "../../query";
 import { bytesOf, plural, spanOf, written } from "../../../base/text/format";
@@ -251,10 +252,6 @@ export const backUpNow: Action = {
   run(request) {
     const { jobs, backups } = request.services;
     const { id } = jobs.start("backup", request.call, (job) => backups.backUp(job));
-    return {
-      kind: "done",
-      to: address("/ui/backups", { job: id }),
-      command: keelson(request, "backup now").text,
-    };
+    return jobStarted(address("/ui/backups", { job: id }), keelson(request, "backup now"));
   },
 };

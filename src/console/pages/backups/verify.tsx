@@ -10,6 +10,7 @@ import { Form, Hidden } from "../../components/form";
 import { Live } from "../../components/live";
 import { CommandsSection, Fact, Facts, Meter } from "../../components/values";
 import type { Html } from "../../html";
+import { jobStarted } from "../../outcome";
 import type { Action, Page, PageRequest } from "../../page";
 import { address } from "../../query";
 import { countOf } from "../../../base/text/format";
@@ -35,11 +36,10 @@ export const startVerification: Action = {
     const from = form.text("from")?.trim() ?? "";
     const series = form.text("series") || undefined;
     const { id } = jobs.start(verifyJobKind, call, (job) => backups.verify(from, series, job, identities));
-    return {
-      kind: "done",
-      to: address("/ui/backups/verification", { from, series, decrypted: identities.length > 0, job: id }),
-      command: verifyCommand(request, from, series, identities.length > 0).text,
-    };
+    return jobStarted(
+      address("/ui/backups/verification", { from, series, decrypted: identities.length > 0, job: id }),
+      verifyCommand(request, from, series, identities.length > 0),
+    );
   },
 };
 

@@ -13,6 +13,7 @@ import { Form } from "../../components/form";
 import { ChangeTag } from "./difference";
 import { Amount, Bytes, Commands, Fact, Facts, SizeFact } from "../../components/values";
 
+import { succeeded } from "../../outcome";
 import type { Action, Outcome, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf, plural } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
@@ -210,24 +211,13 @@ export async function carryOut(request: PageRequest, work: Work): Promise<Outcom
   const { writes, done, to = "" } = work;
   const whole =
     work.script === undefined ? work.command?.text : fitsCommand(writes) ? undefined : work.script;
-  const command = whole ?? scriptOf(request, writes);
+  const command = { text: whole ?? scriptOf(request, writes) };
   const count = plural(writes.length, "key");
   if (!isOneStep(request, work)) {
-    return {
-      kind: "done",
-      to: `/ui/jobs/${startWriteJob(request, writes).id}`,
-      command,
-      notice: { tone: "ok", text: `Job started: ${count}` },
-    };
+    return succeeded(`/ui/jobs/${startWriteJob(request, writes).id}`, `Job started: ${count}`, command);
   }
   const { response, revision } = await services.browser.writeInOneStep(txnOf(writes), call);
-  if (response.succeeded)
-    return {
-      kind: "done",
-      to,
-      command,
-      notice: { tone: "ok", text: `${count} ${done} at revision ${revision}` },
-    };
+  if (response.succeeded) return succeeded(to, `${count} ${done} at revision ${revision}`, command);
   const body = (
     <NoticeBox tone="warn" title="One of the keys has changed since the preview" role="alert">
       <p>Nothing was written. Review the keys and try again.</p>
