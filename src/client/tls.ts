@@ -9,8 +9,6 @@ import { coverFor, keyUsageFix, lacksDigitalSignature } from "./x509/key-usage";
 import type { Certificate } from "./x509/parse";
 import { certificatesPem, readCas, readCertificates, readPem, readPrivateKey } from "./x509/pem";
 
-export { readPem } from "./x509/pem";
-
 /** The TLS settings of a client. Their names follow etcdctl's. */
 export interface ClientTls {
   /** PEM file with the CA certificates that verify servers. Default: the system's CAs. */

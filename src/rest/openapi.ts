@@ -106,12 +106,7 @@ function problemsOf(operation: Operation): Map<number, ProblemKind[]> {
   if (operation.body !== undefined) kinds.add("too-large").add("bad-body").add("unsupported-encoding");
   if (operation.body?.kind === "json") kinds.add("unsupported-media-type");
   if (operation.write === "replicated") kinds.add("idempotency-key-reused").add("idempotency-full");
-  const byStatus = new Map<number, ProblemKind[]>();
-  for (const kind of kinds) {
-    const { status } = problemKinds[kind];
-    byStatus.set(status, [...(byStatus.get(status) ?? []), kind]);
-  }
-  return byStatus;
+  return Map.groupBy(kinds, (kind) => problemKinds[kind].status);
 }
 
 /** Whether `name` is the base64url form of another field, as `key64` is of `key`. */
