@@ -73,6 +73,11 @@ export class FolderFiles implements FolderOperations {
     return mountPointOf(path);
   }
 
+  async inode(): Promise<string> {
+    const { dev, ino } = await stat(this.root, { bigint: true });
+    return `${dev}-${ino}`;
+  }
+
   async list(folder: string): Promise<string[]> {
     if (folder === "") await this.#requireMounted();
     const names = await unlessMissing(readdir(join(this.root, folder)));

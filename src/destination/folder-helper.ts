@@ -66,6 +66,7 @@ export function startFolderHelper(root: string, idle: () => void): FolderHelper 
     checkIdle() {
       if (performance.now() - answeredAtMs >= idleMs) idle();
     },
+    inode: remote("inode"),
     locate: remote("locate"),
     list: remote("list"),
     size: remote("size"),

@@ -6,6 +6,7 @@ export const chunkBytes = 256 * 1024;
 
 /** Paths are relative to the backup folder. `file` is a number that `open` or `create` has returned. */
 export interface FolderOperations {
+  inode?(): Promise<string>;
   /** See `Store.locate`. */
   locate(create: boolean): Promise<string | undefined>;
   list(folder: string): Promise<string[]>;

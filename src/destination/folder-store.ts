@@ -40,6 +40,11 @@ export class FolderStore implements Store {
     return await use.run((helper) => helper.locate(create));
   }
 
+  async inode(): Promise<string | undefined> {
+    using use = this.#use();
+    return await use.run(async (helper) => helper.inode?.());
+  }
+
   async list(folder: string): Promise<string[]> {
     using use = this.#use();
     return await use.run((helper) => helper.list(folder));

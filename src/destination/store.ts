@@ -38,6 +38,8 @@ export interface Store {
    * `create`, a missing folder is created. No other method creates it.
    */
   locate?(create: boolean): Promise<string | undefined>;
+  /** Folders only. The same for all paths to one folder on this machine. */
+  inode?(): Promise<string | undefined>;
   /** Releases what the store holds while it is idle. A Worker must call this before it ends. */
   close?(): Promise<void>;
 }

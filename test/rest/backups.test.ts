@@ -1,6 +1,6 @@
 /** Reading backups through REST: across a clock jump, past a damaged backup, and to verify them. */
 import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
-import { readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Runner } from "../../src/backup/runner";
 import { storedClockJumps } from "../../src/state/history/clock-jumps";
@@ -84,6 +84,16 @@ test("the latest state has the newest write, however the destination is written"
   } finally {
     await api.ok("PUT", "/backups/schedule", schedule);
   }
+});
+
+test("while archiving fails, the latest state is refused through a link, but not from a copy", async () => {
+  const [link, copy] = [join(scratchDir("rest-backups-link"), "link"), scratchDir("rest-backups-copy")];
+  symlinkSync(folder, link);
+  using _ = spyOn(Runner.prototype, "archive").mockImplementation(() => Promise.reject(new Error("full")));
+  await api.put({ unarchived: "1" });
+  await expect(preview(`destination=${link}`)).rejects.toThrow("could not be archived");
+  cpSync(folder, copy, { recursive: true });
+  await preview(`destination=${copy}`);
 });
 
 test("a restore and a verification do not wait for another destination", async () => {

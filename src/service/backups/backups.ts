@@ -277,10 +277,11 @@ export class Backups {
     const destination = await this.#normalized(given);
     const plan = await this.#using(async (destinations) => {
       const original = await this.#originalOf(destinations, destination);
+      const isCopy = original !== destination && !(await this.#isLink(destinations, destination, original));
       // A copy must stay usable while its original fails or hangs.
-      if (original !== destination && point.name === undefined)
+      if (isCopy && point.name === undefined)
         await Promise.any([askLeader(member, "archive", original), member.pause(member.requestTimeoutMs)]);
-      const found = await this.#plan(destinations, destination, point);
+      const found = await this.#plan(destinations, isCopy ? destination : original, point);
       if ((point.series ?? point.name) === undefined) this.#requireOwn(original, found);
       const { requireIdentity } = await import("../../backup/encryption");
       requireIdentity({ destination, identities }, found.backup);
@@ -324,6 +325,16 @@ export class Backups {
     if (scheduled.length === 0 || scheduled.includes(destination)) return destination;
     const present = await destinations.catalog(destination).presentSeries();
     return scheduled.find((to) => present.has(this.seriesAt(to) ?? "")) ?? destination;
+  }
+
+  /** `path` has just been listed, so an `original` that fails or hangs is another folder. */
+  #isLink(destinations: Destinations, path: string, original: string): Promise<boolean | void> {
+    const { member } = this.parts;
+    const inodes = Promise.all(
+      [path, original].map(async (one) => destinations.catalog(one).store.inode?.()),
+    );
+    const isSame = inodes.then(([a, b]) => a !== undefined && a === b);
+    return Promise.race([isSame.catch(() => false), member.pause(member.requestTimeoutMs)]);
   }
 
   /** At a shared destination, another cluster's series may be the only one that covers a point. */
