@@ -41,6 +41,8 @@ const LineageShape = Type.Object({
   /** Present if the cluster was created by `--restore-from`. */
   restored: optional(RestoredShape),
   lastRecipients: optional(LastRecipientsShape),
+  /** The old cluster's hashes of `--apply-file`, unless it has recorded which backup recipients the file listed. */
+  appliedFiles: optional(Type.Array(Type.String())),
   /** The first revision and the time of each restore. The history lacks what was written between a backup and that time. */
   starts: optional(Type.Array(Type.Object({ revision: Type.Integer(), atMs: Type.Number() }))),
 });

@@ -2,7 +2,10 @@
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { thisMember } from "../../src/api/caller";
 import { generateIdentity } from "../../src/base/crypto/age/keys";
+import { RecordService } from "../../src/service/records";
+import { backupScheduleKind, scheduleName } from "../../src/state/backup-records";
 import { momentBetween, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir } from "../tools/server";
@@ -10,12 +13,12 @@ import { RestHarness } from "./harness";
 
 async function withMember<Result>(
   flags: string[],
-  use: (api: RestoreClient) => Promise<Result>,
+  use: (api: RestoreClient, harness: RestHarness) => Promise<Result>,
 ): Promise<Result> {
   const member = await RestHarness.start(["--bcrypt-cost=4", ...flags]);
   try {
     await untilBackedUp(member.url);
-    return await use(new RestoreClient(member.url));
+    return await use(new RestoreClient(member.url), member);
   } finally {
     await member.stop();
   }
@@ -39,9 +42,13 @@ test("the restored state is not taken for that of a time between the backup and 
   });
 });
 
-test.each([0, 1])(
-  "a setup file with %d recipients does not undo a change of them until its own list changes",
-  async (count) => {
+test.each([
+  [0, "0.6.0"],
+  [1, "0.6.0"],
+  [1, "0.5.0"],
+])(
+  "a setup file with %d recipients does not undo a change of them until its own list changes (records of %s)",
+  async (count, release) => {
     const folder = scratchDir("recovered-recipients");
     const [file, keyFile, to] = [join(folder, "apply.yaml"), join(folder, "key"), join(folder, "backups")];
     const [old, current, next] = [generateIdentity(), generateIdentity(), generateIdentity()];
@@ -55,12 +62,24 @@ test.each([0, 1])(
         api.ok("GET", "/backups/schedule"),
       );
     const listed = [old.recipient].slice(0, count);
-    await withMember([listing(listed)], async (api) => {
+    await withMember([listing(listed)], async (api, { server: { member } }) => {
       await api.ok("PUT", "/backups/schedule", {
         when: "@yearly",
         to: [to],
         recipients: [current.recipient],
       });
+      expect(JSON.stringify(member.conditions.list())).toContain("setup file are not in effect");
+      if (release === "0.5.0") {
+        const { value, version } = member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
+        const older = { ...value, fileRecipients: undefined };
+        await new RecordService(member).put(
+          backupScheduleKind,
+          scheduleName,
+          older,
+          { caller: thisMember },
+          version,
+        );
+      }
       await api.run("/backups");
     });
     expect(await recover(listed)).toMatchObject({ recipients: [current.recipient] });

@@ -9,6 +9,7 @@ import type { Logger } from "../../base/log";
 import { shortened } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
 import { rootName } from "../../state/auth/auth-table";
+import { storedRecipients, storedSchedule } from "../../state/backup-records";
 import { appliedFilesKind, appliedFilesName, baselineKind } from "../../state/setup";
 import { changeText, objectText } from "./diff";
 import { BadSetup } from "./field";
@@ -124,6 +125,13 @@ export class StartupApply {
       const forRoot = { text: `${text}: ${this.#removed.list}.`, remedy };
       return { ...warning(conditionName, `${text}.`, remedy), forRoot };
     }
+    const listed = this.#applied.backup?.recipients?.toSorted();
+    if (listed && listed.join() !== storedRecipients(this.parts.member.state.namedRecords).toSorted().join())
+      return warning(
+        conditionName,
+        "The backup recipients in the setup file are not in effect, because they were changed in the cluster.",
+        "Update the file. To use its recipients again, run keelson apply with the file.",
+      );
     return file === undefined
       ? notChecked(conditionName, "The setup file was applied, but has not been read recently.")
       : verified(conditionName, "The setup file is applied.");
@@ -314,7 +322,10 @@ async function planAtStart(
     if (known === undefined && (await matches(hash))) known = hash;
   const isNew = known === undefined || (setup.authentication === true && !auth.enabled);
   const mayRollBack = isComparison || (latest !== undefined && applied[id] === latest);
-  const warnings = isNew ? await planFile(setup, plan, mayRollBack) : undefined;
+  let wasApplied = false;
+  if (isNew && storedSchedule(namedRecords)?.fileRecipients === undefined)
+    for (const hash of member.state.lineage?.appliedFiles ?? []) wasApplied ||= await matches(hash);
+  const warnings = isNew ? await planFile(setup, plan, mayRollBack, wasApplied) : undefined;
   if (!isNew && setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
   const hash = shared ?? known ?? (await plan.passwords.hash(id, digest));
   if (isNew || applied[id] !== hash) {
@@ -325,13 +336,19 @@ async function planAtStart(
 }
 
 /** Plans the file without the access that was removed since it was last applied. Returns warnings. */
-async function planFile(setup: Setup, plan: Plan, mayRollBack: boolean): Promise<string[]> {
+async function planFile(
+  setup: Setup,
+  plan: Plan,
+  mayRollBack: boolean,
+  wasApplied: boolean,
+): Promise<string[]> {
   const { auth, namedRecords } = plan.member.state;
   const baseline = new FileBaseline(plan.member, setup, mayRollBack);
   plan.renamesIssuers = true;
   const { backup, ...others } = await baseline.plan(plan);
   await planSetup(others, plan);
-  if (backup && planFileBackup(backup, plan, mayRollBack)) baseline.removed.push("the backup recipients");
+  if (backup && planFileBackup(backup, plan, mayRollBack, wasApplied))
+    baseline.removed.push("the backup recipients");
   planGranted(setup, plan);
   const isUntracked =
     namedRecords.count(baselineKind) === 0 &&

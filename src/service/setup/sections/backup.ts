@@ -98,16 +98,23 @@ const checksumOf = (recipients: readonly string[]): number => Bun.hash.crc32(rec
 
 /**
  * Plans the section for `--apply-file`, which sets each list of recipients only once: a replaced identity may have leaked.
- * With `mayRollBack`, the file may return to an earlier list. Returns true if other recipients than the file's are kept.
+ * With `mayRollBack`, the file may return to an earlier list. `wasApplied` is set if the cluster that this one was restored
+ * from has applied the same file. Returns true if other recipients than the file's are kept.
  */
-export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayRollBack: boolean): boolean {
-  const { recipients: current = [], fileRecipients = [] } =
+export function planFileBackup(
+  { recipients, ...rest }: Wanted,
+  plan: Plan,
+  mayRollBack: boolean,
+  wasApplied: boolean,
+): boolean {
+  const inherited = wasApplied && recipients ? { fileRecipients: [checksumOf(recipients)] } : undefined;
+  const { recipients: current = [], fileRecipients = inherited?.fileRecipients ?? [] } =
     storedSchedule(plan.member.state.namedRecords) ?? {};
   const known = mayRollBack ? fileRecipients.slice(0, 1) : fileRecipients;
   // Enabling encryption again discloses nothing.
   const enables = current.length === 0 && recipients?.[0] !== undefined;
   if (recipients === undefined || (known.includes(checksumOf(recipients)) && !enables)) {
-    planBackup(rest, plan);
+    planBackup(rest, plan, inherited);
     return (recipients ?? current).join() !== current.join();
   }
   const lists = [checksumOf(recipients), ...fileRecipients].slice(0, fileRecipientsMax);
