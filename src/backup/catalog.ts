@@ -105,12 +105,18 @@ export class Catalog {
    */
   async prune(backups: readonly Backup[], segments: readonly Segment[], keep: string): Promise<string[]> {
     const kept = retained(backups, parseRetention(keep));
+    const oldestIndex = kept.at(-1)?.appliedIndex ?? 0;
+    // The log after a gap can only be replayed onto the backup that ended the gap. Frequent gaps must not fill the disk.
+    const isArchived = (index: number) =>
+      segments.some((one) => one.firstIndex <= index && index <= one.lastIndex);
+    const endsGap = ({ appliedIndex: at }: Backup) =>
+      at > oldestIndex && !isArchived(at) && isArchived(at + 1);
+    kept.push(...backups.filter(endsGap).slice(0, kept.length));
     // Oldest first, because those are the first that Object Lock releases.
     const removed = backups
       .filter((backup) => !kept.includes(backup))
       .map(({ name }) => name)
       .toReversed();
-    const oldestIndex = kept.at(-1)?.appliedIndex ?? 0;
     await this.remove(removed.flatMap((name) => [`${name}.json`, `${name}.db`]));
     await this.remove(segments.filter(({ lastIndex }) => lastIndex < oldestIndex).map(pathOf));
     return removed;

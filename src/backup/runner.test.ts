@@ -128,6 +128,23 @@ test.each<[string, number, (cluster: TestCluster) => unknown]>([
   expect(new Set(spans.map(({ series }) => series)).size).toBe(seriesCount);
 });
 
+test("retention keeps the backups that ended gaps in the log, up to a limit", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect({ ...archiving, keep: "daily=2" });
+  await runner.tick();
+  cluster.nowMs += 24 * hourMs;
+  for (const id of "abcd") {
+    cluster.apply({ operation: { case: "restore", value: { id } } });
+    for (let ticks = 0; ticks < 3; ticks++) await runner.tick();
+    const fromRevision = cluster.state.revision;
+    cluster.put(id);
+    await runner.archive(false);
+    await runner.backUp();
+    expect(spansOf(await cluster.contents())[0]).toMatchObject({ fromRevision });
+  }
+  expect((await cluster.contents()).backups).toHaveLength(4);
+});
+
 test("a rolled-back cluster keeps its new backups and those of the lost history", async () => {
   const lost = new TestCluster();
   for (let at = 0; at < 10; at++) lost.put("a");
