@@ -1,12 +1,13 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { scratchDir } from "../../test/tools/server";
-import { backupProgressKind } from "../state/backup-records";
+import { backupProgressKind, backupScheduleKind, scheduleName } from "../state/backup-records";
 import { rebaseState } from "../state/restore/rebase";
 import { openStateDatabase } from "../storage/sqlite";
 import { Catalog } from "./catalog";
 import { decodeManifest, encodeManifest } from "./manifest";
 import type { RestoreSource } from "../destination/options";
+import { compareDestinations } from "./other-destinations";
 import { buildExactPoint, planRecovery, tryRecovery } from "./recovery";
 import { bumpMin, revisionAbove, writeRestoreMark } from "./revision-bump";
 import { pathOf } from "./segment";
@@ -114,6 +115,32 @@ test.each(["before", "after"])(
     expect(cluster.progress!.newest).toEqual(newest);
   },
 );
+
+test("a destination that is far behind another is refused, unless that one is unreadable", async () => {
+  const { cluster, write } = await running();
+  const { namedRecords } = cluster.state;
+  const stored = {
+    schedule: { ...schedule, when: "1h", to: ["/memory", "/other"], maxAge: "auto" },
+    setAtMs: 0,
+  };
+  const asNew = { ifVersion: 0, byMember: true };
+  for (const value of [
+    namedRecords.changeOf(backupScheduleKind, scheduleName, stored, asNew),
+    namedRecords.changeOf(backupProgressKind, "/other", cluster.progress, asNew),
+  ])
+    cluster.apply({ operation: { case: "record", value } });
+  await write("at both");
+  const behind = new TestCluster(new Map(cluster.files));
+  const trial = await trialOf(behind);
+  const compare = () => compareDestinations(behind.store, trial, folder, () => cluster.store);
+  await write("a moment later");
+  expect(await compare()).toEqual([]);
+  cluster.nowMs += dayMs;
+  await write("a day later");
+  await expect(compare()).rejects.toThrow("/other has backups up to");
+  cluster.step = () => Promise.reject(new Error("down"));
+  expect(await compare()).toEqual(["cannot check whether /other has newer backups: down"]);
+});
 
 test("retention in a restored cluster keeps its parent's files", async () => {
   const parent = await running();

@@ -6,6 +6,7 @@ import { BackupError } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { withIdentities } from "../../backup/encryption";
 import { lastRecipientsAt } from "../../backup/last-recipients";
+import { compareDestinations } from "../../backup/other-destinations";
 import type { S3Settings } from "../../destination/options";
 import { buildExactPoint, trialPathOf, tryRecovery } from "../../backup/recovery";
 import type { RestorePlan } from "../../backup/restore-plan";
@@ -21,7 +22,7 @@ import { answerJobs } from "../../storage/jobs/job-thread";
 import type { Choice } from "./choice";
 
 export type RecoveryTask =
-  | { readonly kind: "try"; readonly plan: RestorePlan }
+  | { readonly kind: "try"; readonly plan: RestorePlan; readonly needsNewest?: boolean }
   | { readonly kind: "build"; readonly choice: Choice; readonly founding: Founding };
 
 export interface RecoveryJob {
@@ -81,7 +82,7 @@ async function run(job: RecoveryJob): Promise<RecoveryOutcome<unknown>> {
   }
 }
 
-async function perform({ task, places }: RecoveryJob, catalog: Catalog, progress: ReportProgress) {
+async function perform({ task, places, s3 }: RecoveryJob, catalog: Catalog, progress: ReportProgress) {
   // The next start removes this folder after a crash.
   const folder = join(places.dataDirectory, unfinishedName);
   if (task.kind === "build") {
@@ -103,7 +104,10 @@ async function perform({ task, places }: RecoveryJob, catalog: Catalog, progress
   rmSync(folder, { recursive: true, force: true });
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
-    return await tryRecovery(catalog.store, task.plan, folder, progress);
+    const trial = await tryRecovery(catalog.store, task.plan, folder, progress);
+    if (!task.needsNewest) return trial;
+    const unchecked = await compareDestinations(catalog.store, trial, folder, (to) => openStore(to, s3));
+    return { ...trial, warnings: [...trial.warnings, ...unchecked] };
   } catch (error) {
     rmSync(folder, { recursive: true, force: true });
     throw error;

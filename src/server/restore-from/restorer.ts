@@ -75,8 +75,10 @@ export class Restorer implements RestoreHook {
     const newest = await planRecovery(this.#catalog, this.from).catch(throwWithServerFlags);
     const recovery = (this.#begun = this.#mayContinue(newest) ? this.#begun! : newest);
     const { plan, ancestors, lastRecipients, marks } = recovery;
-    const { point, time, warnings } = await this.#inWorker<Trial>({ kind: "try", plan }, (percent) =>
-      progress(`verifying backup ${plan.backup.name} from ${this.source}: ${percent} %`),
+    const needsNewest = !this.#isTest && (this.from.backup ?? this.from.revision) === undefined;
+    const { point, time, warnings } = await this.#inWorker<Trial>(
+      { kind: "try", plan, needsNewest },
+      (percent) => progress(`verifying backup ${plan.backup.name} from ${this.source}: ${percent} %`),
     );
     const { backup, revision } = point;
     const atMs = Math.floor(clock.wallMs());

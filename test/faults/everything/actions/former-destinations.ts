@@ -1,7 +1,8 @@
 /** A recovery from a destination that has left the schedule, and that started with a copy of another one. */
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDir, startKeelson } from "../../../tools/server";
+import { operatorPrefix } from "../epoch";
 import type { Action } from "../world";
 
 export const recoverFromFormerDestination: Action = {
@@ -26,12 +27,22 @@ export const recoverFromFormerDestination: Action = {
       `--restore-from=${former}`,
       `--restore-identity-file=${keys[0]!.file}`,
       `--restore-series=${series}`,
-      "--backup-schedule=off",
+      ...destinations.flags(),
     ];
-    const outcome = await startKeelson({ flags, readyTimeoutMs: 60_000 }).then(async (server) => {
-      await server.kill();
-      return "stale data was restored";
-    }, String);
+    const recover = (...more: string[]) =>
+      startKeelson({ flags: [...flags, ...more], readyTimeoutMs: 60_000 }).then(async (server) => {
+        await server.kill();
+        return "stale data was restored";
+      }, String);
+    const outcome = await recover("--backup-schedule=off");
     journal.check("mistake has no effect", outcome.includes("another destination") ? [] : [outcome]);
+    // Now it looks like a destination that has failed ever since its first backup.
+    await journal.linger(32_000);
+    await operator.send("PUT", `/kv/${operatorPrefix}later`, "1");
+    await schedule.archived();
+    for (const name of readdirSync(former))
+      if (/^(moved|log)-/.test(name)) rmSync(join(former, name), { recursive: true });
+    const behind = await recover();
+    journal.check("mistake has no effect", behind.includes("is out of date") ? [] : [behind]);
   },
 };
