@@ -167,7 +167,7 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
   assert(found !== undefined, "the log was opened without reading its state");
   const isForced = options.forceNewCluster === true && !begins;
   try {
-    return await completeOpening({ ...options, forceNewCluster: isForced }, disk, opened, found);
+    return await completeOpening({ ...options, forceNewCluster: isForced }, ports, opened, found);
   } catch (error) {
     // A managed process outlives a failed start.
     found.database.close();
@@ -180,7 +180,7 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
 /** Checks that the open log and database may be used, and writes what a start must add to the log. */
 async function completeOpening(
   options: DataDirectoryOptions,
-  disk: Disk,
+  { disk, clock }: Ports,
   opened: Pick<OpenedData, "log" | "recovered">,
   { database, path: databasePath, state, indexFile }: ReturnType<typeof openState>,
 ): Promise<OpenedData> {
@@ -221,7 +221,7 @@ async function completeOpening(
   }
   const { identity, lastIndex } = recovered;
   if (options.forceNewCluster === true)
-    recovered = await forceNewCluster(options, disk, log, recovered, state);
+    recovered = await forceNewCluster(options, disk, log, recovered, state, clock.wallMs());
   const forcedIndex = recovered.lastIndex > lastIndex ? recovered.lastIndex : 0;
   if (forcedIndex === 0) await options.beforeContact?.({ identity, members: state.cluster.members() });
   recovered = { ...recovered, tail: tailForConsensus(log, recovered, state.appliedIndex) };
@@ -390,6 +390,7 @@ async function forceNewCluster(
   log: DurableLog,
   recovered: RecoveredLog,
   state: StateMachine,
+  atMs: number,
 ): Promise<RecoveredLog> {
   const self = recovered.identity.memberId;
   const used = readForcedMarker(options.dataDirectory, disk);
@@ -400,6 +401,7 @@ async function forceNewCluster(
     hardState: recovered.hardState,
     lastIndex: recovered.lastIndex,
     unapplied: entriesBetween(log, state.appliedIndex + 1, recovered.lastIndex + 1),
+    atMs,
   });
   if (rewritten === "removed") throw removedMemberError(self, options);
   if (rewritten === undefined) {

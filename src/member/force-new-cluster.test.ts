@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster, type Node } from "../../test/sim/cluster";
 import { PutRequestSchema, RangeRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import { HistoryService } from "../service/browse/history";
 import type { Member } from "./member";
 
 function put(key: string) {
@@ -52,6 +53,19 @@ function stopAtSync({ world: { disk } }: Node, limit: number, effective: boolean
 }
 
 const alone = (member: Member) => member.state.cluster.members().map(({ ID }) => ID);
+
+test("the survivor's state is not taken for that of a time before the recovery", async () => {
+  const { cluster, survivor } = disaster(1);
+  const { clock } = cluster;
+  const wait = () => clock.settle(new Promise<void>((resolve) => void clock.after(5_000, resolve)));
+  wait();
+  const member = force(survivor);
+  clock.settle(member.ready());
+  const history = new HistoryService(member);
+  await expect(history.revisionAt(member.logTimeMs() - 3_000, true)).rejects.toThrow("recovered after");
+  wait();
+  expect(await history.revisionAt(member.logTimeMs(), true)).toBe(11);
+});
 
 for (const seed of [1, 2, 3, 4, 5, 6]) {
   test(`a survivor continues alone with all data, also after a restart without the flag (seed ${seed})`, () => {

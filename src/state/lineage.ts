@@ -1,5 +1,7 @@
 /** The backup series that a cluster descends from. `backup/chain.ts` orders series by it. */
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
+import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
 import { jsonCodec, type JsonOf, optional } from "./database/codecs";
 import { clusterFates, declareValue } from "./database/kinds";
 
@@ -56,6 +58,23 @@ export const lineageKind = declareValue({
   scope: "local",
   ...clusterFates,
 });
+
+/** The context of a removal by a forced recovery. Older releases ignore the member that a removal names there. */
+export function forcedContext(atMs: number): Uint8Array {
+  return toBinary(MemberSchema, create(MemberSchema, { name: `forced at ${Math.floor(atMs)}` }));
+}
+
+/** Adds a forced recovery to `starts`, because it may have lost writes. Undefined for any other removal. */
+export function afterRemoval(
+  before: Lineage | undefined,
+  context: Uint8Array,
+  revision: number,
+): Lineage | undefined {
+  const time = /^forced at (\d+)$/.exec(fromBinary(MemberSchema, context).name)?.[1];
+  if (time === undefined) return undefined;
+  const earlier = before?.starts?.filter((one) => one.revision !== revision).slice(-ancestorsMax) ?? [];
+  return { ancestors: [], ...before, starts: [...earlier, { revision, atMs: Number(time) }] };
+}
 
 /** Lists each series once, at its first position, with the highest known end. */
 export function mergeAncestors(ancestors: readonly Ancestor[]): Ancestor[] {

@@ -45,7 +45,7 @@ import type { RecordReader } from "./database/named-records";
 import type { Applied, ApplyResult } from "./results";
 import type { Steps } from "./slices";
 import type { LeaseTable } from "./lease/lease-table";
-import type { Lineage } from "./lineage";
+import { afterRemoval, type Lineage } from "./lineage";
 import type { History } from "./mvcc/history";
 
 export interface StateMachineOptions {
@@ -267,13 +267,15 @@ export class StateMachine {
   }
 
   /**
-   * Applies a membership change. `change.context` is an encoded etcdserverpb.Member, or empty for a removal. If the
+   * Applies a membership change. `change.context` is an encoded etcdserverpb.Member, or empty. If the
    * result is "refused", the caller must not apply the change to Raft's configuration.
    */
   applyConfiguration(index: LogIndex, term: Term, change: ConfigurationChange): Applied {
     this.#expect(index);
     const { revision } = this;
     const refusal = this.#now.cluster.change(change);
+    const lineage = change.type === "remove" && afterRemoval(this.lineage, change.context, revision);
+    if (lineage) this.#now.lineage.set(lineage);
     if (refusal === undefined) return this.#finish(index, term, { kind: "configuration", revision });
     return this.#finish(index, term, { kind: "refused", name: refusal, revision });
   }
@@ -484,7 +486,7 @@ export class StateMachine {
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
   }
-  /** Undefined unless the cluster was restored from one that had backups. */
+  /** Undefined unless the cluster was restored or has had a forced recovery. */
   get lineage(): Lineage | undefined {
     return this.#now.lineage.get();
   }

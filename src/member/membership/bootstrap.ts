@@ -8,6 +8,7 @@ import { decodeConfigurationChange, encodeConfigurationChange } from "../../cons
 import type { Configuration, ConfigurationChange, Entry, HardState } from "../../consensus/types";
 import { type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
+import { forcedContext } from "../../state/lineage";
 import type { LogIdentity } from "../../storage/wal/types";
 import { clusterIdOf, memberIdOf } from "./identity";
 
@@ -92,6 +93,8 @@ interface LogEnd {
   readonly lastIndex: LogIndex;
   /** All entries that the state has not applied yet, whether committed or not. */
   readonly unapplied: Iterable<Entry>;
+  /** The time of the forced recovery. */
+  readonly atMs?: number;
 }
 
 /**
@@ -102,7 +105,7 @@ interface LogEnd {
 export function standAlone(
   self: MemberId,
   applied: Configuration,
-  { hardState, lastIndex, unapplied }: LogEnd,
+  { hardState, lastIndex, unapplied, atMs }: LogEnd,
 ): { readonly entries: readonly Entry[]; readonly hardState: HardState } | "removed" | undefined {
   let configuration = applied;
   let hasUncommittedChange = false;
@@ -113,7 +116,8 @@ export function standAlone(
   }
   const changes: ConfigurationChange[] = [];
   const step = (type: ConfigurationChange["type"], memberId: MemberId): void => {
-    changes.push({ type, memberId, context: new Uint8Array(0) });
+    const context = type === "remove" && atMs !== undefined ? forcedContext(atMs) : new Uint8Array(0);
+    changes.push({ type, memberId, context });
   };
   const { voters, learners } = configuration;
   if (!voters.includes(self)) {

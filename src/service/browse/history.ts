@@ -100,7 +100,7 @@ export class HistoryService {
     const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);
     const isLost = state.lineage?.starts?.some((one) => one.revision === revision && timeMs < one.atMs);
     const problem = isLost
-      ? `the cluster was restored after that time, and its first revision, ${revision}, may be an older state`
+      ? `the cluster was restored or recovered after that time, and its first revision, ${revision}, may be an older state`
       : uncertain && uncertaintyText(uncertain);
     if (problem === undefined) return revision;
     throw new StoreError(GrpcCode.failedPrecondition, `${problem}; specify a revision instead`);

@@ -106,6 +106,20 @@ export const forceMemberCutOff: Action = {
   },
 };
 
+/** Returns the check that the recovered cluster does not claim to know its state at this time. */
+async function noteLostTime(world: World): Promise<() => Promise<void>> {
+  const lostAt = new Date(world.calendar.nowMs() + 1_000).toISOString();
+  // Times are exact to a second.
+  await world.journal.linger(1_000);
+  return async () => {
+    const outcome = await world.operator.call("GET", `/keys?time=${lostAt}`).then(
+      () => [`the restored state is reported as that of ${lostAt}`],
+      () => [],
+    );
+    world.journal.check("state after a recovery", outcome);
+  };
+}
+
 /** Two volumes are lost, and the cluster continues with a member that may be behind. */
 export const forceSurvivor: Action = {
   isCalm: true,
@@ -122,8 +136,10 @@ export const forceSurvivor: Action = {
     members.serve([survivor, ...lost]);
     // The forced member drops the others from its member list, so they have to find it.
     members.listCurrentPeers(lost);
+    const checkLostTime = await noteLostTime(world);
     await members.launchAll(members.serving, forceFlag(survivor));
     await continueFrom(world, epoch.timeline(), received);
+    await checkLostTime();
     // The last step of the manual: remove the flag.
     await members.stop(survivor, "stop");
     await members.launch(survivor);
@@ -143,20 +159,14 @@ export async function restoreAfterLoss(
   await world.closeEpoch();
   for (const member of members.serving) await members.wipe(member);
   members.listCurrentPeers(members.serving);
-  const lostAt = new Date(world.calendar.nowMs() + 1_000).toISOString();
-  // Times are exact to a second.
-  await world.journal.linger(1_000);
+  const checkLostTime = await noteLostTime(world);
   await steps.before?.();
   // One of the current keys must be enough.
   world.secrets.write("identities", pick(rng, schedule.keys!).text);
   await members.launchAll(members.serving, [`--restore-from=${destination}`, `--restore-series=${series}`]);
   await steps.meanwhile?.();
   await continueFrom(world, epoch.timeline(), archived);
-  const outcome = await world.operator.call("GET", `/keys?time=${lostAt}`).then(
-    () => [`the restored state is reported as that of ${lostAt}`],
-    () => [],
-  );
-  world.journal.check("state after a recovery", outcome);
+  await checkLostTime();
 }
 
 export const restoreEmptyCluster: Action = {
