@@ -43,18 +43,23 @@ test("the restored state is not taken for that of a time between the backup and 
 });
 
 test.each([
-  [0, "0.6.0"],
-  [1, "0.6.0"],
-  [1, "0.5.0"],
+  [0, "0.6.0", "same"],
+  [1, "0.6.0", "same"],
+  [1, "0.5.0", "same"],
+  [1, "0.5.0", "edited"],
 ])(
-  "a setup file with %d recipients does not undo a change of them until its own list changes (records of %s)",
-  async (count, release) => {
+  "a setup file with %d recipients does not undo a change of them until its own list changes (records of %s, %s file)",
+  async (count, release, state) => {
     const folder = scratchDir("recovered-recipients");
     const [file, keyFile, to] = [join(folder, "apply.yaml"), join(folder, "key"), join(folder, "backups")];
     const [old, current, next] = [generateIdentity(), generateIdentity(), generateIdentity()];
     writeFileSync(keyFile, current.text, { mode: 0o600 });
+    const protectedPrefixes: string[] = [];
     const listing = (recipients: string[]): string => {
-      writeFileSync(file, JSON.stringify({ backup: { schedule: "@yearly", to: [to], recipients } }));
+      writeFileSync(
+        file,
+        JSON.stringify({ protectedPrefixes, backup: { schedule: "@yearly", to: [to], recipients } }),
+      );
       return `--apply-file=${file}`;
     };
     const recover = (recipients: string[]) =>
@@ -82,6 +87,7 @@ test.each([
       }
       await api.run("/backups");
     });
+    if (state === "edited") protectedPrefixes.push("edited/");
     expect(await recover(listed)).toMatchObject({ recipients: [current.recipient] });
     expect(await recover([next.recipient])).toMatchObject({ recipients: [next.recipient] });
   },

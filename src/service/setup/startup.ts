@@ -322,9 +322,13 @@ async function planAtStart(
     if (known === undefined && (await matches(hash))) known = hash;
   const isNew = known === undefined || (setup.authentication === true && !auth.enabled);
   const mayRollBack = isComparison || (latest !== undefined && applied[id] === latest);
+  // Release 0.5.0 did not record a file's recipients, so an edited file for the same destination may list replaced ones.
+  const { schedule, recipients, fileRecipients } = storedSchedule(namedRecords) ?? {};
+  const earlier = record ? Object.values(record.value) : (member.state.lineage?.appliedFiles ?? []);
+  const mayBeEdit = recipients !== undefined && setup.backup?.to?.some((to) => schedule?.to.includes(to));
   let wasApplied = false;
-  if (isNew && storedSchedule(namedRecords)?.fileRecipients === undefined)
-    for (const hash of member.state.lineage?.appliedFiles ?? []) wasApplied ||= await matches(hash);
+  if (isNew && (latest ?? fileRecipients) === undefined)
+    for (const hash of earlier) wasApplied ||= mayBeEdit || (await matches(hash));
   const warnings = isNew ? await planFile(setup, plan, mayRollBack, wasApplied) : undefined;
   if (!isNew && setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
   const hash = shared ?? known ?? (await plan.passwords.hash(id, digest));

@@ -98,8 +98,8 @@ const checksumOf = (recipients: readonly string[]): number => Bun.hash.crc32(rec
 
 /**
  * Plans the section for `--apply-file`, which sets each list of recipients only once: a replaced identity may have leaked.
- * With `mayRollBack`, the file may return to an earlier list. `wasApplied` is set if the cluster that this one was restored
- * from has applied the same file. Returns true if other recipients than the file's are kept.
+ * With `mayRollBack`, the file may return to an earlier list. `wasApplied` is set if an earlier release may have applied
+ * the same list. Returns true if other recipients than the file's are kept.
  */
 export function planFileBackup(
   { recipients, ...rest }: Wanted,
