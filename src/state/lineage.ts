@@ -61,7 +61,7 @@ export const lineageKind = declareValue({
 
 /** The context of a removal by a forced recovery. Older releases ignore the member that a removal names there. */
 export function forcedContext(atMs: number): Uint8Array {
-  return toBinary(MemberSchema, create(MemberSchema, { name: `forced at ${Math.floor(atMs)}` }));
+  return toBinary(MemberSchema, create(MemberSchema, { name: `forcedAtMs=${Math.floor(atMs)}` }));
 }
 
 /** Adds a forced recovery to `starts`, because it may have lost writes. Undefined for any other removal. */
@@ -70,7 +70,7 @@ export function afterRemoval(
   context: Uint8Array,
   revision: number,
 ): Lineage | undefined {
-  const time = /^forced at (\d+)$/.exec(fromBinary(MemberSchema, context).name)?.[1];
+  const time = /^forcedAtMs=(\d+)$/.exec(fromBinary(MemberSchema, context).name)?.[1];
   if (time === undefined) return undefined;
   const earlier = before?.starts?.filter((one) => one.revision !== revision).slice(-ancestorsMax) ?? [];
   return { ancestors: [], ...before, starts: [...earlier, { revision, atMs: Number(time) }] };
