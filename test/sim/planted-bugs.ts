@@ -848,7 +848,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     what: "a new data key encrypts before it is on disk",
     seed: 14,
     needs: encrypts,
-    patches: [{ file: "src/storage/encryption/ring-file.ts", find: "await file.sync();", replace: "" }],
+    patches: [
+      {
+        file: "src/storage/whole-files.ts",
+        find: "await file.sync();",
+        replace: 'if (!path.includes("keyring")) await file.sync();',
+      },
+    ],
   },
   {
     name: "key-retired-before-checkpoint",
