@@ -70,7 +70,7 @@ async function isSettled(
   const isTaken = differs && others.some(({ peerURLs }) => peerURLs.some((url) => given.includes(url)));
   const isInterim = differs && known.join() === interimUrls(given).join();
   if (isInterim && isTaken) return false;
-  // Managed peers also dial a member at an address that they cannot register for it.
+  // Managed peers find a moved member by discovery, so their connections do not prove that its stored URL works.
   const answers = isInterim ? [] : io.isDialed() && !isTaken ? [true] : await check(known);
   if (answers.includes(true)) {
     if (differs) {

@@ -38,7 +38,7 @@ export interface Store {
    * `create`, a missing folder is created. No other method creates it.
    */
   locate?(create: boolean): Promise<string | undefined>;
-  /** Folders only. The same for all paths to one folder on this machine. */
+  /** Returns the device and inode numbers of a folder, which are equal for all paths to it. Buckets have none. */
   inode?(): Promise<string | undefined>;
   /** Releases what the store holds while it is idle. A Worker must call this before it ends. */
   close?(): Promise<void>;

@@ -59,7 +59,7 @@ export const lineageKind = declareValue({
   ...clusterFates,
 });
 
-/** The context of a removal by a forced recovery. Older releases ignore the member that a removal names there. */
+/** Encodes the time of a forced recovery as the member name in a removal entry, which older releases ignore. */
 export function forcedContext(atMs: number): Uint8Array {
   return toBinary(MemberSchema, create(MemberSchema, { name: `forcedAtMs=${Math.floor(atMs)}` }));
 }

@@ -79,7 +79,7 @@ async function readKeys(
           fix: `Export the keys again. If you shortened the file on purpose, append the line "${yamlEnd}".`,
         });
       if (text.includes(`\n${yamlLease}`))
-        found.warn("Some keys had a lease. If written, they have none and will not expire.");
+        found.warn("Some keys had a lease. Keys that the import writes will not expire.");
       (await import("./yaml-file")).readYaml(text, found, indexLists);
       break;
     case "env":

@@ -63,7 +63,7 @@ export function readJsonList(text: string, found: FoundKeys, specified: ListForm
     if (own === "consul" && isSet(entry["flags"] ?? entry["Flags"]))
       found.warnAt(line, "the key has Consul flags, which are not imported");
     if (isSet(entry["lease"] ?? entry["Session"]))
-      found.warnAt(line, "the key had a lease or session. If written, it has none and will not expire");
+      found.warnAt(line, "the key had a lease or session. If the import writes it, it will not expire");
   }
   format ??= "json-list";
   if (format === "etcdctl-json" && found.keys.length > 0 && !hasValues) {

@@ -347,7 +347,7 @@ export const restoreKey: Page = {
             {`The value from revision ${then.kv.modRevision} will be written as a new revision. The current value remains in the history.`}
             {keepsOtherLease && " The key's lease has changed since then, and it keeps its current expiry."}
           </p>
-          {dropsLease && <NoticeBox tone="warn" title="The lease has expired, so the key will not expire" />}
+          {dropsLease && <NoticeBox tone="warn" title="Lease not found: the restored key will not expire" />}
           {hidden ? (
             <HiddenSecret title={hiddenTitle} href={`${request.target}&show`} />
           ) : (
