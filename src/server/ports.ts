@@ -93,7 +93,8 @@ export async function bindServerPorts(
   const withdrawn = crypto.randomUUID();
   const startFiles = new StartFiles(options, (found) => {
     if (found.adminToken === null) {
-      if (adminToken?.replace(withdrawn)) log.warn("disabled the admin token: its file has no valid token");
+      if (adminToken?.replace(withdrawn))
+        log.warn("disabled the admin token: its file is missing or invalid");
     } else if (adminToken?.replace(found.adminToken)) log.info("reloaded the admin token");
     if (jwt?.replace(found.jwt)) log.info("reloaded the token signing key");
   });

@@ -1,6 +1,6 @@
 /** Replacing the file of the admin token or of the signing key takes effect without a restart. */
 import { expect, onTestFinished, test } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { RestHarness } from "../../test/rest/harness";
 import { scratchDir } from "../../test/tools/server";
@@ -61,4 +61,8 @@ test("the old secret stops working, also on open connections and watches", async
   ]);
   replace("token", `# ${third}`);
   await until("a file without a token withdraws the last one", async () => !(await works(third)));
+  replace("token", third);
+  await until("the restored token is accepted", () => works(third));
+  rmSync(join(folder, "token"));
+  await until("a deleted file withdraws its token", async () => !(await works(third)));
 });

@@ -1,5 +1,5 @@
 /** Reads the files that the settings name, as the next start would. A Worker does this, because they may hang. */
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { attempt } from "../../base/attempt";
 import { readRecipientsFile } from "../../base/crypto/age/keys";
 import { messageOf } from "../../base/errors";
@@ -40,7 +40,7 @@ function readAll({ options: running, environment, pipes }: ReadJob): Findings {
     }
   };
   read("admin token file", (path) => {
-    const content = readSmallFile(path);
+    const content = statSync(path, { throwIfNoEntry: false }) ? readSmallFile(path) : Buffer.alloc(0);
     found.adminToken = attempt(() => tokenOf(content)) ?? null;
   });
   read("token signing key", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
