@@ -404,7 +404,9 @@ async function forceNewCluster(
     atMs,
   });
   if (rewritten === "removed") throw removedMemberError(self, options);
-  if (rewritten === undefined) {
+  if (rewritten.wasAlone) {
+    // The directory may be an old copy, so lookups by time need the entry even now.
+    await log.append(rewritten);
     options.report("--force-new-cluster has no effect because this is the only member; remove the flag", {});
   } else if (done) {
     // The flag is left over from an earlier start, and other members have joined since. Removing them without a
@@ -435,7 +437,6 @@ async function forceNewCluster(
   }
   // Backups start a new series after the index in the marker, so it must be that of the latest use.
   await noteForced(options.dataDirectory, recovered.lastIndex, disk);
-  if (rewritten === undefined) return recovered;
   return {
     ...recovered,
     hardState: rewritten.hardState,

@@ -16,14 +16,14 @@ function keys(member: Member): number {
   return member.state.keys.range(create(RangeRequestSchema, all)).count;
 }
 
-/** Creates a cluster of three with ten acknowledged writes, and stops all members. One of them survives. */
-function disaster(seed: number): { cluster: Cluster; survivor: Node } {
-  const cluster = new Cluster(3, seed).start();
+/** Creates a cluster with ten acknowledged writes, and stops all members. One of them survives. */
+function disaster(seed: number, size = 3): { cluster: Cluster; survivor: Node } {
+  const cluster = new Cluster(size, seed).start();
   const leader = cluster.leader();
   for (let count = 1; count <= 10; count++) cluster.clock.settle(leader.write(put(`k${count}`)));
   cluster.until(() => cluster.running().every((member) => keys(member) === 10));
   for (const node of cluster.nodes) cluster.crash(node);
-  return { cluster, survivor: cluster.nodes[seed % 3]! };
+  return { cluster, survivor: cluster.nodes[seed % size]! };
 }
 
 function force({ world, options }: Node, forceNewCluster = true): Member {
@@ -54,8 +54,8 @@ function stopAtSync({ world: { disk } }: Node, limit: number, effective: boolean
 
 const alone = (member: Member) => member.state.cluster.members().map(({ ID }) => ID);
 
-test("the survivor's state is not taken for that of a time before the recovery", async () => {
-  const { cluster, survivor } = disaster(1);
+test.each([1, 3])("a lookup by time is refused before the recovery of a cluster of %d", async (size) => {
+  const { cluster, survivor } = disaster(1, size);
   const { clock } = cluster;
   const wait = () => clock.settle(new Promise<void>((resolve) => void clock.after(5_000, resolve)));
   wait();

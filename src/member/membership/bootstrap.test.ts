@@ -76,7 +76,9 @@ describe("a surviving member forms a single-member cluster", () => {
   });
 
   test("unless it is already the only member", () => {
-    expect(standAlone(2n, alone, { hardState, lastIndex: 10, unapplied: [] })).toBeUndefined();
+    const { entries, wasAlone } = forced(2n, alone, { hardState, lastIndex: 10, unapplied: [] });
+    expect(wasAlone).toBe(true);
+    expect(entries.map(({ data }) => decodeConfigurationChange(data).memberId)).toEqual([0n]);
   });
 });
 

@@ -98,7 +98,7 @@ interface LogEnd {
 }
 
 /**
- * For --force-new-cluster: returns log entries that remove all members except `self`, or undefined if there are no
+ * For --force-new-cluster: returns log entries that remove all members except `self`, and whether there were no
  * others. The caller appends these entries, which have a new term. This also commits all earlier entries. They must be
  * kept, because the old leader may have acknowledged them to clients. Returns "removed" if `self` is no longer a member.
  */
@@ -106,7 +106,9 @@ export function standAlone(
   self: MemberId,
   applied: Configuration,
   { hardState, lastIndex, unapplied, atMs }: LogEnd,
-): { readonly entries: readonly Entry[]; readonly hardState: HardState } | "removed" | undefined {
+):
+  | { readonly entries: readonly Entry[]; readonly hardState: HardState; readonly wasAlone: boolean }
+  | "removed" {
   let configuration = applied;
   let hasUncommittedChange = false;
   for (const entry of unapplied) {
@@ -125,7 +127,9 @@ export function standAlone(
     step("add-voter", self);
   }
   for (const id of [...voters, ...learners]) if (id !== self) step("remove", id);
-  if (changes.length === 0 && !hasUncommittedChange) return undefined;
+  const wasAlone = changes.length === 0 && !hasUncommittedChange;
+  // The state machine refuses this removal, but it still records the time and commits the earlier entries.
+  if (changes.length === 0) step("remove", noMember);
   const term = hardState.term + 1;
   const entries = changes.map((change, position): Entry => ({
     term,
@@ -133,9 +137,5 @@ export function standAlone(
     kind: "configuration",
     data: encodeConfigurationChange(change),
   }));
-  // An uncommitted entry already removes the last other member, and would never be committed without a quorum. Append
-  // an empty entry of the new term, which commits it.
-  if (entries.length === 0)
-    entries.push({ term, index: lastIndex + 1, kind: "command", data: new Uint8Array(0) });
-  return { entries, hardState: { term, vote: self, commit: lastIndex + entries.length } };
+  return { entries, wasAlone, hardState: { term, vote: self, commit: lastIndex + entries.length } };
 }
