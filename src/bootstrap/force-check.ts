@@ -24,15 +24,18 @@ const originalTimeoutMs = 5_000;
 /** The peers would take a copy for the original at a new address, and disconnect the original. */
 export async function refuseCopy(
   { identity, members }: Pick<ForcedData, "identity" | "members">,
-  { dataDirectory, listenPeerEndpoints }: Options,
+  { dataDirectory, listenPeerEndpoints, initialAdvertisePeerUrls: advertised }: Options,
   io: Io,
 ): Promise<void> {
   if (members.length < 2) return;
   const own = members.find(({ ID }) => ID === identity.memberId)?.peerURLs ?? [];
   const elsewhere = own.filter((one) => !listenPeerEndpoints.some(({ url }) => url === one));
-  const original = (await io.askPeers(elsewhere, originalTimeoutMs)).find(
-    ({ clusterId, from }) => clusterId === identity.clusterId && from === hexId(identity.memberId),
-  );
+  // Releases up to 0.5.0 omit their id. Another member answers at that URL only after an exchange of addresses.
+  const others = members.filter(({ ID }) => ID !== identity.memberId).flatMap(({ peerURLs }) => peerURLs);
+  const isExchanged = advertised.some((url) => others.includes(url));
+  const original = (await io.askPeers(elsewhere, originalTimeoutMs))
+    .filter(({ clusterId, isEtcd }) => clusterId === identity.clusterId && !isEtcd)
+    .find(({ from }) => (from === undefined ? !isExchanged : from === hexId(identity.memberId)));
   if (original === undefined) return;
   throw new Error(
     `the member in ${dataDirectory} is already running at ${original.peerUrl}; to move it, stop it before you ` +

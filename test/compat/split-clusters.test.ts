@@ -1,8 +1,9 @@
 /** Mistakes that would leave two clusters with the same ids, or none. */
 import { afterEach, expect, test } from "bun:test";
-import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { newManagedCluster, startManagedCluster, waitsWith } from "../tools/managed-cluster";
+import { ensureReleased } from "../tools/released";
 import { untilAnswered } from "../tools/until";
 
 let cluster: Cluster;
@@ -54,15 +55,32 @@ test("--force-new-cluster is refused beside a quorum or a newer log, except on a
   expect((await m1.refused(forced)).log).toContain("would discard writes");
 });
 
-test("a copy of a running member does not start, but can take its place once it has stopped", async () => {
-  cluster = await startCluster({ size: 2, kind: "keelson" });
-  const [original, copy] = [cluster.members[0]!, await cluster.newMember()];
-  await original.stop();
-  cpSync(original.dataDir, copy.dataDir, { recursive: true });
-  await original.start();
-  expect((await copy.refused({ begin: [] })).log).toContain(`is already running at ${original.peerUrl}`);
-  await original.stop();
-  await copy.start({ begin: [] });
+test.each(["this release", "0.5.0"])(
+  "a copy starts only once its original (%s) has stopped",
+  async (name) => {
+    cluster = await startCluster({ size: 2, kind: "keelson" });
+    const [original, copy] = [cluster.members[0]!, await cluster.newMember()];
+    await original.stop();
+    cpSync(original.dataDir, copy.dataDir, { recursive: true });
+    await original.start(name === "0.5.0" ? { executable: ensureReleased(name) } : {});
+    expect((await copy.refused({ begin: [] })).log).toContain(`is already running at ${original.peerUrl}`);
+    await original.stop();
+    await copy.start({ begin: [] });
+  },
+);
+
+test("members that have exchanged their addresses can be upgraded one at a time", async () => {
+  // The two cannot reach each other yet, so the others must keep the leadership.
+  cluster = await startCluster({ size: 5, kind: "keelson" });
+  const [m1, m2] = cluster.members as [ClusterMember, ClusterMember];
+  await m1.stop();
+  await m2.stop();
+  renameSync(m1.dataDir, `${m1.dataDir}-old`);
+  renameSync(m2.dataDir, m1.dataDir);
+  renameSync(`${m1.dataDir}-old`, m2.dataDir);
+  await m1.start({ begin: ["--name", m2.name], executable: ensureReleased("0.5.0") });
+  await m2.start({ begin: ["--name", m1.name] });
+  expect(await listed(m2)).toHaveLength(5);
 });
 
 test("a repair keeps the writes that were left behind by a force and a join outside managed mode", async () => {
