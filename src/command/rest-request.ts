@@ -110,6 +110,6 @@ function reasonOf(response: RestResponse<unknown>, { showsFix }: RestRequest): s
   if (typeof detail !== "string" || response.status === 401) return refusalOf(response);
   if (showsFix && typeof fix === "string" && [400, 413].includes(response.status)) return `${detail} ${fix}`;
   return type === "urn:keelson:problem:permission-denied"
-    ? `${detail} Run the command as a user with the required role.`
+    ? `${detail.replace(/\.$/, "")}. Run the command as a user with the required role.`
     : detail;
 }
