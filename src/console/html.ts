@@ -34,6 +34,11 @@ export function escapeText(text: string): string {
   return Bun.escapeHTML(text).replaceAll("&#x27;", "&#39;").replaceAll("\0", "\u{fffd}");
 }
 
+/** The value of a `class` attribute. Names that are false or undefined are left out. */
+export function classNames(...names: readonly (string | false | undefined)[]): string {
+  return names.filter(Boolean).join(" ");
+}
+
 /** Joins children to one piece of markup. */
 export function join(children: Child): Html {
   const cells: LiveCell[] = [];

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Sections, panels, notices, empty states and placeholders. */
 import type { IconName } from "../../../web/icons";
-import type { Child, Html } from "../html";
+import { type Child, classNames, type Html } from "../html";
 import { Icon } from "./icon";
 import type { Tone } from "./state";
 
@@ -39,7 +39,7 @@ export function Panel({
   readonly class?: string;
   readonly children?: Child;
 }): Html {
-  return <div class={more === undefined ? "panel" : `panel ${more}`}>{children}</div>;
+  return <div class={classNames("panel", more)}>{children}</div>;
 }
 
 const icons: Readonly<Record<Tone, IconName>> = {
@@ -96,7 +96,7 @@ export function Disclosure({
   readonly children?: Child;
 }): Html {
   return (
-    <details class={more === undefined ? "disclosure" : `disclosure ${more}`} open={open}>
+    <details class={classNames("disclosure", more)} open={open}>
       <summary>
         <Icon name="chevron-right" />
         {summary}

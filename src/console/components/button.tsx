@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Buttons, and links that look like buttons. Their text is a verb with an object, such as "Remove n2". */
 import type { IconName } from "../../../web/icons";
-import type { Child, Html } from "../html";
+import { type Child, classNames, type Html } from "../html";
 import { Icon } from "./icon";
 
 /** "danger" is red and only used in confirmations. */
@@ -109,5 +109,5 @@ export function NextPageButton({ href }: { readonly href: string }): Html {
 }
 
 function classesOf(kind: ButtonKind, iconOnly: boolean, more?: string): string {
-  return `button ${kind}${iconOnly ? " icon-only" : ""}${more === undefined ? "" : ` ${more}`}`;
+  return classNames("button", kind, iconOnly && "icon-only", more);
 }

@@ -116,7 +116,7 @@ export function DiffView({ of, label }: { readonly of: Diff; readonly label: str
 }
 
 function Line({ of, endDiffers }: { readonly of: DiffLine; readonly endDiffers: boolean }): Html {
-  const { kind, before, after, bytes, count = 0 } = of;
+  const { kind, before, after, count = 0 } = of;
   if (kind === "skipped") {
     return (
       <tr class="skipped">
@@ -133,7 +133,7 @@ function Line({ of, endDiffers }: { readonly of: DiffLine; readonly endDiffers: 
         {marks[kind].word !== "" && <span class="unseen">{marks[kind].word}</span>}
       </td>
       <td class="text">
-        <LineText of={bytes} marked={of.marked} changed={kind !== "same"} endDiffers={endDiffers} />
+        <LineText line={of} endDiffers={endDiffers} />
       </td>
     </tr>
   );
@@ -143,20 +143,12 @@ function Line({ of, endDiffers }: { readonly of: DiffLine; readonly endDiffers: 
  * Renders one line of a diff. Line endings are invisible, so a changed line gets a label in two cases: it ends in CR
  * LF, or it lacks a final newline while the other value has one.
  */
-function LineText({
-  of,
-  marked,
-  changed,
-  endDiffers,
-}: {
-  readonly marked: DiffLine["marked"];
-  readonly of: Uint8Array;
-  readonly changed: boolean;
-  readonly endDiffers: boolean;
-}): Html {
-  const ended = of.at(-1) === 0x0a;
-  const crlf = ended && of.at(-2) === 0x0d;
-  const body = of.subarray(0, of.length - (crlf ? 2 : ended ? 1 : 0));
+function LineText({ line, endDiffers }: { readonly line: DiffLine; readonly endDiffers: boolean }): Html {
+  const { bytes: whole, marked } = line;
+  const changed = line.kind !== "same";
+  const ended = whole.at(-1) === 0x0a;
+  const crlf = ended && whole.at(-2) === 0x0d;
+  const body = whole.subarray(0, whole.length - (crlf ? 2 : ended ? 1 : 0));
   const shown = (part: Uint8Array): Child => {
     const { pieces, bytes } = visible(part, lineBytesMax);
     return [

@@ -12,7 +12,7 @@ import {
   stateLabels,
   stateOf,
 } from "../../service/status/member-state";
-import type { Html } from "../html";
+import { classNames, type Html } from "../html";
 import { millisecondsOf, plural, written } from "../../base/text/format";
 import { isSilent, nameOf, shortName } from "../words";
 
@@ -44,21 +44,15 @@ const frames: Readonly<Record<"wide" | "narrow", Frame>> = {
 export function Drawing({ view }: { readonly view: ClusterView }): Html {
   return (
     <>
-      <Form view={view} frame={frames.wide} class="drawing wide-only" />
-      <Form view={view} frame={frames.narrow} class="drawing narrow-only" />
+      <Form view={view} size="wide" />
+      <Form view={view} size="narrow" />
     </>
   );
 }
 
-function Form({
-  view,
-  frame,
-  class: classes,
-}: {
-  readonly view: ClusterView;
-  readonly frame: Frame;
-  readonly class: string;
-}): Html {
+function Form({ view, size }: { readonly view: ClusterView; readonly size: keyof typeof frames }): Html {
+  const frame = frames[size];
+  const classes = `drawing ${size}-only`;
   const leader = view.members.find((member) => member.id === view.leader);
   const hub = leader ?? view.members.find((member) => member.id === view.self);
   const others = view.members.filter((member) => member.id !== hub?.id);
@@ -157,15 +151,13 @@ function Lane({
   // A member without a name was added but never started, so its silence is not drawn as a failure.
   const expected = !isFresh(member) && member.name === "";
   const silent = isSilent(member);
-  const classes = [
+  const classes = classNames(
     "lane",
-    expected ? "ghost" : silent ? "silent" : "",
-    late ? "late" : "",
-    member.learner ? "learner" : "",
-    led ? "" : "unled",
-  ]
-    .filter((one) => one !== "")
-    .join(" ");
+    expected ? "ghost" : silent && "silent",
+    late && "late",
+    member.learner && "learner",
+    !led && "unled",
+  );
   const name = shortName(nameOf(member), frame.nameMax);
   const trip = tripOf(hub, member);
   const more = [

@@ -2,7 +2,7 @@
 /**
  * Forms with a label above each field, help below it, and the error next to it. They work without scripts.
  */
-import type { Child, Html } from "../html";
+import { type Child, classNames, type Html } from "../html";
 import type { PageRequest } from "../page";
 
 /** By default htmx shows the problem of an error page. For a form with invalid fields, the server overrides this. */
@@ -43,7 +43,7 @@ export function Form({
       action={`/ui${action}`}
       enctype={upload === true ? "multipart/form-data" : undefined}
       id={id}
-      class={more === undefined ? "form" : `form ${more}`}
+      class={classNames("form", more)}
       {...(inPlace === true && inPlaceAttributes(`/ui${action}`))}
     >
       <input type="hidden" name="form-token" value={request.formToken} />
@@ -66,12 +66,7 @@ export function QueryForm({
   readonly children?: Child;
 }): Html {
   return (
-    <form
-      method="get"
-      action={`/ui${action}`}
-      class={more === undefined ? "form" : `form ${more}`}
-      role={role}
-    >
+    <form method="get" action={`/ui${action}`} class={classNames("form", more)} role={role}>
       {children}
     </form>
   );

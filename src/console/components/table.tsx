@@ -3,7 +3,7 @@
  * Tables with a caption and real header cells. Sorting is part of the URL. On narrow windows each row
  * takes two lines.
  */
-import type { Child, Html } from "../html";
+import { type Child, classNames, type Html } from "../html";
 import { Icon } from "./icon";
 
 export interface Column<Row> {
@@ -57,20 +57,11 @@ export function Table<Row>({
   readonly class?: string;
 }): Html {
   return (
-    <div
-      class={more === undefined ? "table-frame" : `table-frame ${more}`}
-      role="region"
-      aria-label={caption}
-      tabindex="0"
-    >
+    <div class={classNames("table-frame", more)} role="region" aria-label={caption} tabindex="0">
       <table>
         <caption class="unseen">{caption}</caption>
         <thead>
-          <tr>
-            {columns.map((column) => (
-              <Head column={column as Column<never>} sorting={sorting} />
-            ))}
-          </tr>
+          <tr>{columns.map((column) => headOf(column, sorting))}</tr>
         </thead>
         <tbody>
           {rows.length === 0 && empty !== undefined && (
@@ -89,13 +80,7 @@ export function Table<Row>({
   );
 }
 
-function Head({
-  column,
-  sorting,
-}: {
-  readonly column: Column<never>;
-  readonly sorting: Sorting | undefined;
-}): Html {
+function headOf<Row>(column: Column<Row>, sorting: Sorting | undefined): Html {
   const { head, headContent, numeric, sort, priority = 2 } = column;
   const sorted = sorting !== undefined && sort === sorting.by;
   const order = !sorted ? undefined : sorting.descending ? "descending" : "ascending";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Components that display numbers, times, ids, keys and shell commands. */
 import { shellQuoted } from "../../base/text/shell-words";
-import type { Child, Html } from "../html";
+import { type Child, classNames, type Html } from "../html";
 import { bytesOf, type Measured, piecesOf, shortened, spanOf, written } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
 import { Disclosure } from "./boxes";
@@ -26,7 +26,7 @@ export function Facts({
   readonly class?: string;
   readonly children?: Child;
 }): Html {
-  return <dl class={more === undefined ? "facts" : `facts ${more}`}>{children}</dl>;
+  return <dl class={classNames("facts", more)}>{children}</dl>;
 }
 
 export function Fact({
@@ -229,13 +229,7 @@ export function Meter({
 }): Html {
   const width = Math.round(Math.min(1, Math.max(0, share)) * 1_000) / 10;
   return (
-    <svg
-      class={tone === undefined ? "meter" : `meter ${tone}`}
-      role="img"
-      aria-label={label}
-      width="100%"
-      height="4"
-    >
+    <svg class={classNames("meter", tone)} role="img" aria-label={label} width="100%" height="4">
       <rect class="track" width="100%" height="4" rx="2" />
       <rect class="fill" width={`${width}%`} height="4" rx="2" />
     </svg>
