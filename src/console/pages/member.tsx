@@ -21,8 +21,8 @@ import {
   Time,
 } from "../components/values";
 import type { Child, Html } from "../html";
-import { memberFlags, type Model, modelOf } from "../member-flags";
-import type { Page, StoreAccess } from "../page";
+import { memberFlags, modelOf } from "../member-flags";
+import type { Page, PageRequest, StoreAccess } from "../page";
 import { bytesOf, countOf, spanOf, written } from "../../base/text/format";
 import { followerOf, isFresh, lagWarningMs } from "../../service/status/member-state";
 import {
@@ -124,13 +124,12 @@ export const member: Page = {
           )}
           <Live id="start" as="div" still>
             {shown.name === "" && !isManaged(view) && (
-              <StartIt
-                model={modelOf(view, request)}
-                member={shown}
-                view={view}
-                name={request.query.text("name") ?? shown.expectedName}
-                clientUrl={request.query.text("client")}
-              />
+              <Section
+                title="Start the member"
+                lead="Run this command on the member's machine. The data directory is created in the working directory."
+              >
+                <Commands title="" of={[{ tool: "keelson", text: startCommand(request, view, shown) }]} />
+              </Section>
             )}
           </Live>
           {shown.status !== undefined && (
@@ -141,9 +140,7 @@ export const member: Page = {
             {shown.status !== undefined && (
               <div class="halves">
                 <Replication member={shown} view={view} nowMs={nowMs} />
-                {isFresh(shown) && (
-                  <Machine member={shown} status={shown.status} isSelf={shown.id === view.self} />
-                )}
+                <Machine member={shown} view={view} />
               </div>
             )}
           </Live>
@@ -235,41 +232,10 @@ function Silence({ member: shown, view }: Omit<Shown, "nowMs">): Html {
   );
 }
 
-/** Explains how to start a member that an operator has added. */
-function StartIt({
-  member: added,
-  view,
-  model,
-  name = "NAME",
-  clientUrl = "http://ADDRESS:2379",
-}: {
-  readonly member: MemberView;
-  readonly view: ClusterView;
-  readonly model: Model;
-  readonly name?: string | undefined;
-  readonly clientUrl?: string | undefined;
-}): Html {
-  return (
-    <Section
-      title="Start the member"
-      lead="Run this command on the member's machine. The data directory is created in the working directory."
-    >
-      <Commands
-        title=""
-        of={[{ tool: "keelson", text: startCommand(view, model, added, name, clientUrl) }]}
-      />
-    </Section>
-  );
-}
-
 /** The command that starts an added member with an empty data directory. */
-function startCommand(
-  view: ClusterView,
-  model: Model,
-  added: Pick<MemberView, "id" | "peerUrls">,
-  name: string,
-  clientUrl: string,
-): string {
+function startCommand(request: PageRequest, view: ClusterView, added: MemberView): string {
+  const name = request.query.text("name") ?? added.expectedName ?? "NAME";
+  const clientUrl = request.query.text("client") ?? "http://ADDRESS:2379";
   const cluster = [
     ...view.members
       .filter((one) => one.id !== added.id && one.name !== "")
@@ -282,7 +248,7 @@ function startCommand(
     `--initial-cluster-state existing --initial-cluster ${shellQuoted(cluster)}`,
     `--listen-peer-urls ${shellQuoted(listenUrls(peerUrls))} --initial-advertise-peer-urls ${shellQuoted(peerUrls)}`,
     `--listen-client-urls ${shellQuoted(listenUrls(clientUrl))} --advertise-client-urls ${shellQuoted(clientUrl)}`,
-    ...memberFlags(model, name, clientUrl, peerUrls),
+    ...memberFlags(modelOf(view, request), name, clientUrl, peerUrls),
   ].join(" \\\n  ");
 }
 
@@ -345,16 +311,9 @@ function lagWords(shown: MemberView): Child {
   return (shown.lagMs ?? 0) >= lagWarningMs ? <State tone="warn">{text}</State> : text;
 }
 
-function Machine({
-  member: shown,
-  status,
-  isSelf,
-}: {
-  readonly member: MemberView;
-  readonly status: MemberStatus;
-  readonly isSelf: boolean;
-}): Html {
-  const { skewMs, newestLevel } = shown;
+function Machine({ member: shown, view }: Omit<Shown, "nowMs">): Html {
+  const { status, skewMs, newestLevel } = shown;
+  if (status === undefined || !isFresh(shown)) return <></>;
   const recent = (ms: number | undefined): Html =>
     milliseconds(ms) ?? <span class="muted">no recent data</span>;
   return (
@@ -380,7 +339,7 @@ function Machine({
           figure("disk", "Free disk space", <Amount of={bytesOf(status.diskFreeBytes)} />)}
         {figure("encryption", "Data directory", <EncryptionState member={shown} />, true)}
         {figure("watchers", "Watchers", countOf(status.watchers))}
-        {!isSelf && skewMs !== undefined && figure("clock", "Clock", skewText(skewMs))}
+        {shown.id !== view.self && skewMs !== undefined && figure("clock", "Clock", skewText(skewMs))}
       </Facts>
     </Section>
   );

@@ -126,7 +126,7 @@ export const keyHistory: Page = {
                   )}
                 </div>
               </QueryForm>
-              {!more && <HistoryStart request={request} oldest={versions.at(-1)!} />}
+              {!more && <p class="muted note">{historyStart(request, versions.at(-1)!)}</p>}
             </>
           )}
           <CommandsSection
@@ -271,23 +271,13 @@ function columnsOf(
 }
 
 /** Says why the list of revisions does not go back further. */
-function HistoryStart({
-  request,
-  oldest,
-}: {
-  readonly request: PageRequest;
-  readonly oldest: KeyValue;
-}): Html {
+function historyStart(request: PageRequest, oldest: KeyValue): string {
   const { compactedRevision } = request.services.store;
   const cut =
     compactedRevision > 0 && (oldest.version !== 1n || Number(oldest.modRevision) <= compactedRevision);
-  return (
-    <p class="muted note">
-      {cut
-        ? `Compacted at revision ${compactedRevision}: earlier versions of this key are no longer available.`
-        : "This is the complete history of the key."}
-    </p>
-  );
+  return cut
+    ? `Compacted at revision ${compactedRevision}: earlier versions of this key are no longer available.`
+    : "This is the complete history of the key.";
 }
 
 const hiddenTitle = "Changes to this Kubernetes Secret are hidden";
