@@ -14,7 +14,7 @@ import { Problem } from "../../api/http/problem";
 import { NoticeBox, Panel, Section } from "../components/boxes";
 import { Button } from "../components/button";
 import { Confirmed, ConfirmName } from "../components/confirmed";
-import { QueryForm, TextField } from "../components/form";
+import { Hidden, QueryForm, TextField } from "../components/form";
 import { QuorumChange } from "../components/quorum";
 import { type Command, shellQuoted } from "../components/values";
 import { succeeded } from "../outcome";
@@ -207,10 +207,8 @@ async function addContent(request: PageRequest): Promise<PageContent> {
                 },
               ]}
             >
-              <input type="hidden" name="url" value={url} />
-              <input type="hidden" name="kind" value={voter ? "voter" : "learner"} />
-              <input type="hidden" name="name" value={settings.name} />
-              <input type="hidden" name="client" value={settings.clientUrl} />
+              <Hidden fields={{ url, kind: voter ? "voter" : "learner" }} />
+              <Hidden fields={{ name: settings.name, client: settings.clientUrl }} />
             </Confirmed>
           </Section>
         )}

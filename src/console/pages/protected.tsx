@@ -7,7 +7,7 @@ import { confirmationOf } from "../../service/safeguards/protection";
 import { Empty, Section } from "../components/boxes";
 import { Button } from "../components/button";
 import { Form, TextField } from "../components/form";
-import { Table } from "../components/table";
+import { actionsColumn, Table } from "../components/table";
 import { type Command, CommandsSection, Mono } from "../components/values";
 import { succeeded } from "../outcome";
 import type { Action, Page, PageContent, PageRequest } from "../page";
@@ -71,17 +71,14 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
                   cell: (prefix) => countOf(services.space.usage(prefix, call).keys),
                 },
                 {
-                  head: "Actions",
-                  priority: 1,
-                  headContent: <span class="unseen">Actions</span>,
-                  bare: true,
-                  numeric: true,
-                  cell: (prefix) => (
+                  ...actionsColumn((prefix: string) => (
                     <Form request={request} action="/protected/remove" class="bare row-form">
                       <input type="hidden" name="prefix64" value={base64Url(fromBinaryString(prefix))} />
                       <Button>Remove protection</Button>
                     </Form>
-                  ),
+                  )),
+                  priority: 1,
+                  numeric: true,
                 },
               ]}
             />

@@ -7,7 +7,7 @@ import type { RecentListing } from "../../../service/backups/recent-listings";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Field, Form, TextInput } from "../../components/form";
-import { Table } from "../../components/table";
+import { actionsColumn, Table } from "../../components/table";
 import { Amount, Mono } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
@@ -125,17 +125,14 @@ export function BackupTable({
               ),
           },
           {
-            head: "Actions",
-            priority: 1,
-            bare: true,
-            headContent: <span class="unseen">Actions</span>,
-            cell: ({ name }) => (
+            ...actionsColumn(({ name }: { readonly name: string }) => (
               <span class="row-actions">
                 <Button name="name" value={name} form={form}>
                   Preview restore
                 </Button>
               </span>
-            ),
+            )),
+            priority: 1,
           },
         ]}
         rows={backups.slice(0, shownMax)}

@@ -4,7 +4,7 @@ import { isRefusal } from "../../../base/errors";
 import { confirming } from "../../../service/safeguards/protection";
 import { NoticeBox } from "../../components/boxes";
 import { Button } from "../../components/button";
-import { Field, Form, Select, TextArea, TextInput } from "../../components/form";
+import { Field, Form, SelectField, TextArea, TextInput } from "../../components/form";
 import { CommandsSection } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
@@ -79,25 +79,21 @@ function RowFields({
   });
   const plain = (values: Iterable<string>) => [...values].map((value) => ({ value, text: value }));
   const isCondition = row.part === "if";
+  const kinds = isCondition
+    ? Object.entries(targets).map(([value, { text }]) => ({ value, text }))
+    : plain(operations);
   return (
     <div class={isCondition ? "txn-row condition" : "txn-row operation"}>
-      <Field {...field("kind", isCondition ? "Compare" : "Operation")}>
-        <Select
-          {...control("kind")}
-          options={
-            isCondition
-              ? Object.entries(targets).map(([value, { text }]) => ({ value, text }))
-              : plain(operations)
-          }
-        />
-      </Field>
+      <SelectField
+        {...field("kind", isCondition ? "Compare" : "Operation")}
+        {...control("kind")}
+        options={kinds}
+      />
       <Field {...field("key", "Key")}>
         <TextInput {...control("key")} mono autofocus={focus} />
       </Field>
       {isCondition && (
-        <Field {...field("sign", "Operator")}>
-          <Select {...control("sign")} options={plain(signs.keys())} />
-        </Field>
+        <SelectField {...field("sign", "Operator")} {...control("sign")} options={plain(signs.keys())} />
       )}
       <Field {...field("value", "Value")}>
         <TextArea {...control("value")} rows={Math.min(8, row.value.split("\n").length)} />

@@ -211,6 +211,12 @@ function Findings({
     cell: (key) => <Size of={key.historyBytes} />,
   };
   const stored: Column<RankedKey> = { head: "Versions", numeric: true, cell: (key) => countOf(key.versions) };
+  const sizeColumn = (head: string, sort: keyof typeof figures): Column<Group> => ({
+    head,
+    sort,
+    numeric: true,
+    cell: (group) => <Size of={figures[sort](group)} />,
+  });
   return (
     <>
       <Section
@@ -247,7 +253,7 @@ function Findings({
               cell: (group) => <Share of={group} allBytes={figures.total(total)} />,
             },
             { head: "Keys", sort: "keys", numeric: true, cell: (group) => countOf(group.keys) },
-            { head: "Current", sort: "bytes", numeric: true, cell: (group) => <Size of={group.bytes} /> },
+            sizeColumn("Current", "bytes"),
             {
               head: "Versions",
               sort: "versions",
@@ -255,18 +261,8 @@ function Findings({
               priority: 3,
               cell: (group) => countOf(group.versions),
             },
-            {
-              head: "History",
-              sort: "history",
-              numeric: true,
-              cell: (group) => <Size of={group.historyBytes} />,
-            },
-            {
-              head: `Growth (${span})`,
-              sort: "recent",
-              numeric: true,
-              cell: (group) => <Size of={group.recentBytes} />,
-            },
+            sizeColumn("History", "history"),
+            sizeColumn(`Growth (${span})`, "recent"),
           ]}
         />
       </Section>
