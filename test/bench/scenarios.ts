@@ -3,15 +3,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 
 import { callOnce, openConnections, storeRevision } from "../../src/command/bench/client";
 import { benchKey, benchValue, methodPaths } from "../../src/command/bench/requests";
-import {
-  CompactionRequestSchema,
-  CompactionResponseSchema,
-  PutRequestSchema,
-  PutResponseSchema,
-  RangeRequestSchema,
-  StatusRequestSchema,
-  StatusResponseSchema,
-} from "../../src/proto/gen/etcd/rpc_pb";
+import { KV, Maintenance, PutRequestSchema, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Server } from "../tools/server";
 import { clusterScenarios } from "./cluster-scenarios";
 import { restScenarios } from "./rest-scenarios";
@@ -43,21 +35,13 @@ async function fill(server: Server, keys: number): Promise<readonly string[]> {
 
 async function putOnce(server: Server): Promise<void> {
   const [connection] = await openConnections([targetOf(server)], 1);
-  const request = create(PutRequestSchema, { key, value });
-  await callOnce(connection!, methodPaths.put, PutRequestSchema, request, PutResponseSchema);
+  await callOnce(connection!, KV.method.put, { key, value });
   connection!.close();
 }
 
 async function databaseBytes(server: Server): Promise<number> {
   const [connection] = await openConnections([targetOf(server)], 1);
-  const path = "/etcdserverpb.Maintenance/Status";
-  const answer = await callOnce(
-    connection!,
-    path,
-    StatusRequestSchema,
-    create(StatusRequestSchema),
-    StatusResponseSchema,
-  );
+  const answer = await callOnce(connection!, Maintenance.method.status, {});
   connection!.close();
   return Number(answer.dbSize);
 }
@@ -67,13 +51,7 @@ async function compactAll(server: Server): Promise<number> {
   const [connection] = await openConnections([targetOf(server)], 1);
   const revision = await storeRevision(connection!);
   const beginMs = performance.now();
-  await callOnce(
-    connection!,
-    "/etcdserverpb.KV/Compact",
-    CompactionRequestSchema,
-    create(CompactionRequestSchema, { revision, physical: true }),
-    CompactionResponseSchema,
-  );
+  await callOnce(connection!, KV.method.compact, { revision, physical: true });
   connection!.close();
   return performance.now() - beginMs;
 }

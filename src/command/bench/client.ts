@@ -1,12 +1,18 @@
 /** Opens connections to the endpoints, and makes the calls that are not measured. */
-import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
+import {
+  create,
+  type DescMessage,
+  type DescMethodUnary,
+  fromBinary,
+  type MessageInitShape,
+  type MessageShape,
+  toBinary,
+} from "@bufbuild/protobuf";
 
 import { grpcCodeNames } from "../../base/errors";
-import type { RequestOf } from "../../client/grpc-client";
-import { RangeRequestSchema, type RangeResponse, RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import { KV } from "../../proto/gen/etcd/rpc_pb";
 import type { Target } from "../../client/connect";
 import { Connection } from "../../client/grpc-connection";
-import { methodPaths } from "./requests";
 
 const callError = (code: number, text: string): Error => new Error(`${codeName(code)}: ${text}`);
 
@@ -33,14 +39,12 @@ export async function openConnections(targets: readonly Target[], count: number)
 /** Makes one unary call: encodes the request and decodes the response. Rejects after a gRPC error. */
 export function callOnce<Input extends DescMessage, Output extends DescMessage>(
   connection: Connection,
-  path: string,
-  input: Input,
-  message: MessageShape<Input>,
-  output: Output,
+  { parent, name, input, output }: DescMethodUnary<Input, Output>,
+  request: MessageInitShape<Input>,
 ): Promise<MessageShape<Output>> {
   return new Promise((resolve, reject) => {
     let answer: MessageShape<Output> | undefined;
-    connection.call(path, toBinary(input, message), {
+    connection.call(`/${parent.typeName}/${name}`, toBinary(input, create(input, request)), {
       message: (bytes) => {
         answer = fromBinary(output, bytes);
       },
@@ -53,14 +57,10 @@ export function callOnce<Input extends DescMessage, Output extends DescMessage>(
   });
 }
 
-export function readRange(connection: Connection, fields: RequestOf<"range">): Promise<RangeResponse> {
-  const request = create(RangeRequestSchema, fields);
-  return callOnce(connection, methodPaths.range, RangeRequestSchema, request, RangeResponseSchema);
-}
-
 /** Reads the current revision of the store with a linearizable read. */
 export async function storeRevision(connection: Connection): Promise<bigint> {
-  const answer = await readRange(connection, { key: Buffer.from("\0keelson-bench"), countOnly: true });
+  const request = { key: Buffer.from("\0keelson-bench"), countOnly: true };
+  const answer = await callOnce(connection, KV.method.range, request);
   if (answer.header === undefined) throw callError(13, "the response has no header");
   return answer.header.revision;
 }

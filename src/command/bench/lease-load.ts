@@ -2,12 +2,9 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 
 import {
-  LeaseGrantRequestSchema,
-  LeaseGrantResponseSchema,
+  Lease,
   LeaseKeepAliveRequestSchema,
   LeaseKeepAliveResponseSchema,
-  LeaseRevokeRequestSchema,
-  LeaseRevokeResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { callOnce } from "./client";
 import type { CallHandler, Connection, Stream } from "../../client/grpc-connection";
@@ -108,13 +105,7 @@ export async function runLeaseLoad(load: LeaseLoad): Promise<void> {
   const keepers = await Promise.all(
     Array.from({ length: load.clients }, async (_, client) => {
       const connection = load.connections[client % load.connections.length]!;
-      const { ID } = await callOnce(
-        connection,
-        methodPaths.leaseGrant,
-        LeaseGrantRequestSchema,
-        create(LeaseGrantRequestSchema, { TTL: BigInt(load.ttlSeconds) }),
-        LeaseGrantResponseSchema,
-      );
+      const { ID } = await callOnce(connection, Lease.method.leaseGrant, { TTL: BigInt(load.ttlSeconds) });
       const keeper = new Keeper(load, connection, ID);
       await keeper.open();
       return keeper;
@@ -128,13 +119,7 @@ export async function runLeaseLoad(load: LeaseLoad): Promise<void> {
     await Promise.allSettled(
       keepers.map((keeper) => {
         keeper.close();
-        return callOnce(
-          keeper.connection,
-          methodPaths.leaseRevoke,
-          LeaseRevokeRequestSchema,
-          create(LeaseRevokeRequestSchema, { ID: keeper.leaseId }),
-          LeaseRevokeResponseSchema,
-        );
+        return callOnce(keeper.connection, Lease.method.leaseRevoke, { ID: keeper.leaseId });
       }),
     );
   }

@@ -7,13 +7,14 @@ import { Encoder } from "../../proto/codec/encode";
 import {
   Compare_CompareTarget,
   CompareSchema,
+  KV,
   PutRequestSchema,
   RangeRequestSchema,
   TxnRequestSchema,
   TxnResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { SeededRng } from "../../base/rng";
-import { readRange } from "./client";
+import { callOnce } from "./client";
 import type { Connection } from "../../client/grpc-connection";
 import type { BenchOptions } from "./options";
 import type { Profile, Share } from "./profiles";
@@ -55,7 +56,8 @@ export class ProfileLoad {
     const { resource } = this.#profile.shares.find(({ kind }) => kind === "update")!;
     const rangeEnd = this.#key(resource, this.#options.keySpace);
     for (let key = this.#key(resource, 0); ;) {
-      const page = await readRange(connection, { key, rangeEnd, keysOnly: true, limit: cachePageKeys });
+      const request = { key, rangeEnd, keysOnly: true, limit: cachePageKeys };
+      const page = await callOnce(connection, KV.method.range, request);
       for (const kv of page.kvs)
         this.#modRevisions[Number(Buffer.from(kv.key.subarray(-digits)).toString())] = kv.modRevision;
       if (!page.more) return;

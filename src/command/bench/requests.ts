@@ -16,8 +16,6 @@ export const methodPaths = {
   put: "/etcdserverpb.KV/Put",
   txn: "/etcdserverpb.KV/Txn",
   watch: "/etcdserverpb.Watch/Watch",
-  leaseGrant: "/etcdserverpb.Lease/LeaseGrant",
-  leaseRevoke: "/etcdserverpb.Lease/LeaseRevoke",
   leaseKeepAlive: "/etcdserverpb.Lease/LeaseKeepAlive",
 } as const;
 
@@ -113,9 +111,5 @@ export function keyChooser(options: BenchOptions, keys: number): () => number {
     return () => rng.below(keys);
   }
   let next = 0;
-  return () => {
-    const index = next;
-    next = index + 1 === keys ? 0 : index + 1;
-    return index;
-  };
+  return () => next++ % keys;
 }

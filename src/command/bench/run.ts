@@ -236,7 +236,6 @@ class Guard {
   /** Waits for the end of the load. Returns true when the run was aborted because there were no responses. */
   async run(load: Promise<void>): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>();
-    let seen = 0;
     let quietSinceMs = performance.now();
     let lastMs = quietSinceMs;
     let lastFinished = 0;
@@ -245,8 +244,7 @@ class Guard {
       const { finished } = this.measurement;
       if (this.shared.interrupted.aborted) this.pace?.stop();
       const due = this.limits.ratePerSecond === undefined ? 0 : 1000 / this.limits.ratePerSecond;
-      if (finished !== seen) {
-        seen = finished;
+      if (finished !== lastFinished) {
         quietSinceMs = nowMs;
       } else if (nowMs - quietSinceMs > responseTimeoutMs + due) {
         this.pace?.stop();

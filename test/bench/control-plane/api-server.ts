@@ -1,6 +1,7 @@
 /** The requests of one API server, on one connection. They use the compiled codecs, to leave the cores to the members. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import type { Connection, Stream } from "../../../src/client/grpc-connection";
+import { callOnce } from "../../../src/command/bench/client";
 import { methodPaths } from "../../../src/command/bench/requests";
 import { decodeUsual } from "../../../src/proto/codec/decode";
 import { Encoder } from "../../../src/proto/codec/encode";
@@ -15,7 +16,7 @@ import {
   WatchRequestSchema,
   WatchResponseSchema,
 } from "../../../src/proto/gen/etcd/rpc_pb";
-import { callOn, callRaw } from "../large/calls";
+import { callRaw } from "../large/calls";
 
 /** Events share leases as in Kubernetes. The TTL is shorter, so that expiry starts during the warm-up. */
 const eventLease = { ttlSeconds: 30n, reuseMs: 10_000, objectsMax: 1_000 };
@@ -89,7 +90,7 @@ export class ApiServer {
     const [lease, nowMs] = [this.#lease, performance.now()];
     if (lease !== undefined && nowMs < lease.untilMs && lease.objects++ < eventLease.objectsMax)
       return lease.id;
-    const granted = callOn(this.connection, Lease.method.leaseGrant, { TTL: eventLease.ttlSeconds });
+    const granted = callOnce(this.connection, Lease.method.leaseGrant, { TTL: eventLease.ttlSeconds });
     granted.catch(() => (this.#lease = undefined));
     this.#lease = { id: granted.then(({ ID }) => ID), untilMs: nowMs + eventLease.reuseMs, objects: 1 };
     return this.#lease.id;

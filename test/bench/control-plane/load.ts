@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { SeededRng } from "../../../src/base/rng";
 import { Connection } from "../../../src/client/grpc-connection";
-import { openConnections, storeRevision } from "../../../src/command/bench/client";
+import { callOnce, openConnections, storeRevision } from "../../../src/command/bench/client";
 import { Histogram } from "../../../src/command/bench/histogram";
 import { KV } from "../../../src/proto/gen/etcd/rpc_pb";
 import { until } from "../../tools/until";
-import { callOn, expectEqual } from "../large/calls";
+import { expectEqual } from "../large/calls";
 import { event, nodeLease, pod } from "../objects/kinds";
 import { KubernetesObjects } from "../objects/objects";
 import { ApiServer, Conflict } from "./api-server";
@@ -172,7 +172,7 @@ export class ControlPlaneLoad implements Disposable {
       revision = await this.#retried(async (isRetry) => {
         // The failed compaction may have been applied, so it is not repeated.
         if (isRetry) return await storeRevision(apiServer.connection);
-        return (await callOn(apiServer.connection, KV.method.compact, { revision })).header!.revision;
+        return (await callOnce(apiServer.connection, KV.method.compact, { revision })).header!.revision;
       });
     }
   }

@@ -5,9 +5,10 @@
 import { join } from "node:path";
 import type { Target } from "../../../src/client/fast-socket";
 import { Connection } from "../../../src/client/grpc-connection";
+import { callOnce } from "../../../src/command/bench/client";
 import { KV, Lease } from "../../../src/proto/gen/etcd/rpc_pb";
 import { backupStatus, untilBackedUp } from "../../tools/backups";
-import { callOn, expectEqual } from "../large/calls";
+import { expectEqual } from "../large/calls";
 import { encryptDataDirectory, recipient } from "../large/encryption";
 import { median, shown } from "../results";
 import { lower, outcomeOf, type Scenario } from "../scenario";
@@ -35,10 +36,10 @@ async function visit(target: Target, number: number): Promise<void> {
   const connection = await Connection.open(target, { userAgent: `visitor-${number}` });
   try {
     const client = new ApiServer(connection);
-    const { ID } = await callOn(connection, Lease.method.leaseGrant, { TTL: 10n });
+    const { ID } = await callOnce(connection, Lease.method.leaseGrant, { TTL: 10n });
     const key = Buffer.from(`/visitors/${number}/name`);
     const revision = await client.write(key, key, 0, ID);
-    const { kvs } = await callOn(connection, KV.method.range, { ...rangeOf("pods"), limit: 50n });
+    const { kvs } = await callOnce(connection, KV.method.range, { ...rangeOf("pods"), limit: 50n });
     expectEqual("pods in a page", kvs.length, 50);
     await Promise.race([client.watch("leases", revision, () => {}), Bun.sleep(visitMs)]);
   } finally {

@@ -1,14 +1,7 @@
 /** Calls to servers whose connections are closed when a phase is aborted. */
-import {
-  create,
-  type DescMessage,
-  type DescMethodUnary,
-  type MessageInitShape,
-  type MessageShape,
-} from "@bufbuild/protobuf";
+import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { Connection } from "../../../src/client/grpc-connection";
 import { callOnce, openConnections } from "../../../src/command/bench/client";
-import { methodPath } from "../../tools/grpc-client";
 import type { Server } from "../../tools/server";
 import { targetOf } from "../load";
 
@@ -33,14 +26,6 @@ export async function withClients<Result>(
   }
 }
 
-export function callOn<Input extends DescMessage, Output extends DescMessage>(
-  connection: Connection,
-  method: DescMethodUnary<Input, Output>,
-  request: MessageInitShape<Input>,
-): Promise<MessageShape<Output>> {
-  return callOnce(connection, methodPath(method), method.input, create(method.input, request), method.output);
-}
-
 /** Makes one call on a new connection. */
 export async function call<Input extends DescMessage, Output extends DescMessage>(
   server: Server,
@@ -48,7 +33,7 @@ export async function call<Input extends DescMessage, Output extends DescMessage
   method: DescMethodUnary<Input, Output>,
   request: MessageInitShape<Input>,
 ): Promise<MessageShape<Output>> {
-  return (await withClients([server], 1, signal, (connection) => callOn(connection, method, request)))[0]!;
+  return (await withClients([server], 1, signal, (connection) => callOnce(connection, method, request)))[0]!;
 }
 
 /** Makes a call with an encoded request. The bytes that `read` gets are valid only until it returns. */

@@ -1,4 +1,5 @@
 /** Three members hold a million leases with one key each through a restart and a leader change. */
+import { callOnce } from "../../../src/command/bench/client";
 import { KV, Lease } from "../../../src/proto/gen/etcd/rpc_pb";
 import { benchValue } from "../../../src/command/bench/requests";
 import { eachField } from "../../../src/command/bench/watch-response";
@@ -7,7 +8,7 @@ import { measureFailover } from "../../faults/failover";
 import { methodPath } from "../../tools/grpc-client";
 import type { Server } from "../../tools/server";
 import { type Bench, higher, lower, type Outcome, type Scenario, serversOf } from "../scenario";
-import { callOn, callRaw, expectEqual, withClients } from "./calls";
+import { callRaw, expectEqual, withClients } from "./calls";
 import { largeQuota } from "./large-objects";
 import { LongRun } from "./long-run";
 
@@ -48,7 +49,7 @@ async function grant(leader: Server, count: number, signal: AbortSignal, run: Lo
 /** Checks the numbers of leases and keys, and that the leases of a sample have their key and most of their TTL. */
 async function verify(server: Server, count: number, signal: AbortSignal): Promise<void> {
   await withClients([server], 1, signal, async (connection) => {
-    const keys = await callOn(connection, KV.method.range, { ...allKeys, countOnly: true });
+    const keys = await callOnce(connection, KV.method.range, { ...allKeys, countOnly: true });
     expectEqual("keys", Number(keys.count), count);
     let leases = 0;
     await callRaw(connection, methodPath(Lease.method.leaseLeases), new Uint8Array(0), (bytes) =>
@@ -56,7 +57,7 @@ async function verify(server: Server, count: number, signal: AbortSignal): Promi
     );
     expectEqual("leases", leases, count);
     for (let id = 1; id <= count; id += Math.ceil(count / 50)) {
-      const lease = await callOn(connection, Lease.method.leaseTimeToLive, { ID: BigInt(id), keys: true });
+      const lease = await callOnce(connection, Lease.method.leaseTimeToLive, { ID: BigInt(id), keys: true });
       const isIntact =
         lease.keys.length === 1 && keyOf(id).equals(lease.keys[0]!) && lease.TTL > ttlSeconds / 2n;
       if (!isIntact) throw new Error(`lease ${id} has ${lease.keys.length} keys and a TTL of ${lease.TTL} s`);

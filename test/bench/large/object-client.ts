@@ -2,6 +2,7 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { messageOf } from "../../../src/base/errors";
 import type { Connection } from "../../../src/client/grpc-connection";
+import { callOnce } from "../../../src/command/bench/client";
 import { methodPaths } from "../../../src/command/bench/requests";
 import { eachField } from "../../../src/command/bench/watch-response";
 import {
@@ -16,7 +17,7 @@ import { varintSize, writeVarint } from "../../../src/proto/wire";
 import { methodPath } from "../../tools/grpc-client";
 import type { Server } from "../../tools/server";
 import type { KubernetesObjects } from "../objects/objects";
-import { call, callOn, callRaw, expectEqual, withClients } from "./calls";
+import { call, callRaw, expectEqual, withClients } from "./calls";
 
 const writers = 8;
 const putsPerTxn = 32;
@@ -177,12 +178,12 @@ export class ObjectClient {
   /** Checks the number of objects, and the values of a sample. */
   async verify(server: Server, signal: AbortSignal): Promise<void> {
     await withClients([server], 1, signal, async (connection) => {
-      const { count } = await callOn(connection, KV.method.range, { ...everything, countOnly: true });
+      const { count } = await callOnce(connection, KV.method.range, { ...everything, countOnly: true });
       expectEqual("objects", Number(count), this.count);
       const reads = Array.from({ length: sampleObjects }, async (_, at) => {
         const index = (at * 1_000_003) % this.count;
         const key = this.objects.key(index);
-        const [found] = (await callOn(connection, KV.method.range, { key })).kvs;
+        const [found] = (await callOnce(connection, KV.method.range, { key })).kvs;
         if (found === undefined) throw new Error(`${key.toString()} is missing`);
         expectEqual(`checksum of ${key.toString()}`, checksumOf(key, found.value), this.#checksums[index]!);
       });

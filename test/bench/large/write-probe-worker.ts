@@ -5,12 +5,8 @@ import { messageOf } from "../../../src/base/errors";
 import type { Target } from "../../../src/client/connect";
 import { Connection } from "../../../src/client/grpc-connection";
 import { callOnce } from "../../../src/command/bench/client";
-import { benchValue, methodPaths } from "../../../src/command/bench/requests";
-import {
-  Compare_CompareTarget,
-  TxnRequestSchema,
-  TxnResponseSchema,
-} from "../../../src/proto/gen/etcd/rpc_pb";
+import { benchValue } from "../../../src/command/bench/requests";
+import { Compare_CompareTarget, KV, TxnRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 
 declare const self: Worker;
 
@@ -38,13 +34,7 @@ async function write(connection: Connection, dueAtMs: number, report: ProbeRepor
     success: [{ request: { case: "requestPut", value: { key, value } } }],
   });
   try {
-    const response = await callOnce(
-      connection,
-      methodPaths.txn,
-      TxnRequestSchema,
-      request,
-      TxnResponseSchema,
-    );
+    const response = await callOnce(connection, KV.method.txn, request);
     if (!response.succeeded) throw new Error("the comparison failed without a concurrent write");
     idle.push({ key, revision: response.header!.revision });
     report.writes.push({ dueAtMs, latencyMs: nowMs() - dueAtMs });
