@@ -6,7 +6,7 @@ import { complain } from "../framework/output";
 import { describePoint, revisionPath } from "../history-point";
 import { safe } from "../inspect/screen";
 import { badArguments, exit } from "./failure";
-import { getJson, restClientOf, type RestSession } from "./rest";
+import { requestJson, restClientOf, type RestSession } from "./rest";
 
 export interface Point {
   readonly revision: bigint;
@@ -25,9 +25,9 @@ export async function pointAt(session: RestSession, text: string, source: string
     throw badArguments(`${source}: ${JSON.stringify(text)} is not ${pointHint}`);
   if (point.kind === "revision") return { revision: BigInt(point.revision) };
   const unsupported = "times and moment names require Keelson 0.3.0 or later; specify a revision number";
-  const body = await getJson<RevisionJson>(
+  const body = await requestJson<RevisionJson>(
     await restClientOf(session),
-    revisionPath(text),
+    { method: "GET", path: revisionPath(text) },
     source,
     unsupported,
   );

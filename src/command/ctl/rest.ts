@@ -39,17 +39,8 @@ function restClientAt({ line }: RestSession, { options }: GrpcClient, endpoint: 
   });
 }
 
-/**
- * Sends a GET request. Error messages start with `source`, the flag or argument that caused the request. `unsupported`
- * is the message to use if the server has no such operation.
- */
-export function getJson<Body>(
-  rest: RestClient,
-  path: string,
-  source: string,
-  unsupported?: string,
-): Promise<Body> {
-  return requestJson(rest, { method: "GET", path }, source, unsupported);
+export function getJson<Body>(rest: RestClient, path: string, source: string): Promise<Body> {
+  return requestJson(rest, { method: "GET", path }, source);
 }
 
 export interface JsonRequest {
@@ -58,6 +49,10 @@ export interface JsonRequest {
   readonly body?: object | undefined;
 }
 
+/**
+ * Error messages start with `source`, the flag or argument that caused the request. `unsupported` is the message to use
+ * if the server has no such operation.
+ */
 export async function requestJson<Body>(
   rest: RestClient,
   request: JsonRequest,

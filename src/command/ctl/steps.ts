@@ -1,6 +1,7 @@
 /** Previews, confirms and applies the writes of the commands that change many keys. */
 import { refusals, StoreError } from "../../base/errors";
 import { countOf, plural } from "../../base/text/format";
+import { unchanged } from "../../bulk/store";
 import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { protectedAmong, type Tally, withinRate, type Write, writeAll } from "../../service/kv/batches";
 import { confirmationOf, confirmedBy } from "../../state/safeguards/protected-prefixes";
@@ -13,7 +14,7 @@ import type { Pair } from "./comparison";
 import { errorText } from "./failure";
 import { confirmation } from "./keys";
 import type { Session } from "./session";
-import { deleteOperation, unchanged } from "./txn";
+import { deleteOperation } from "./txn";
 
 const previewedKeysMax = 20;
 

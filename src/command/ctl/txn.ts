@@ -22,7 +22,7 @@ import { fieldLines } from "./printer";
 import type { Session } from "./session";
 import { nextLine, wordsOf } from "./typed-lines";
 
-export type Comparison = MessageInitShape<typeof CompareSchema>;
+type Comparison = MessageInitShape<typeof CompareSchema>;
 export type Operation = MessageInitShape<typeof RequestOpSchema>;
 
 /** `operators` and `targets` are in the order of etcd's enums `CompareResult` and `CompareTarget`. */
@@ -41,15 +41,6 @@ export function putOperation(value: ReturnType<typeof putRequest>): Operation {
 
 export function deleteOperation(value: Awaited<ReturnType<typeof deleteRequest>>): Operation {
   return { request: { case: "requestDeleteRange", value } };
-}
-
-/** A compare that succeeds if the key has this mod revision. 0 means that the key must not exist. */
-export function unchanged(key: Uint8Array, modRevision: bigint): Comparison {
-  return {
-    key,
-    target: targets.findIndex(({ field }) => field === "modRevision"),
-    targetUnion: { case: "modRevision", value: modRevision },
-  };
 }
 
 function comparisonOf(line: string): Comparison {
