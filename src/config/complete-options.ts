@@ -199,7 +199,7 @@ export function buildOptions(
     listenPeerEndpoints: listenPeer,
     advertiseClientUrls,
     ...tls,
-    peerLocalAddress: featureGates.memberLocalAddress
+    peerLocalAddress: featureGates.SetMemberLocalAddr
       ? memberAddress(beginning.initialAdvertisePeerUrls, warnings)
       : undefined,
     managed,
@@ -256,10 +256,10 @@ export function buildOptions(
       ? values["rest-requests-per-second"]
       : undefined,
     watchProgressNotifyIntervalMs: values["watch-progress-notify-interval"],
-    leaseCheckpoint: featureGates.leaseCheckpoint,
-    initialCorruptCheck: featureGates.initialCorruptCheck,
+    leaseCheckpoint: featureGates.LeaseCheckpoint,
+    initialCorruptCheck: featureGates.InitialCorruptCheck,
     corruptCheckIntervalMs: values["corrupt-check-time"],
-    compactHashCheckIntervalMs: featureGates.compactHashCheck ? values["compact-hash-check-time"] : 0,
+    compactHashCheckIntervalMs: featureGates.CompactHashCheck ? values["compact-hash-check-time"] : 0,
     warningApplyMs: values["warning-apply-duration"],
     warningUnaryRequestMs: values["warning-unary-request-duration"],
     logLevel: values["log-level"],

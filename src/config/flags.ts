@@ -206,21 +206,17 @@ const featureGateEffects: ReadonlyMap<string, string | undefined> = new Map([
   ["PriorityRequest", "Keelson does not support request priorities"],
 ]);
 
-interface FeatureGates {
-  readonly leaseCheckpoint: boolean;
-  readonly memberLocalAddress: boolean;
-  readonly initialCorruptCheck: boolean;
-  readonly compactHashCheck: boolean;
-  readonly warnings: readonly string[];
-}
+const gateDefaults = {
+  LeaseCheckpoint: true,
+  InitialCorruptCheck: true,
+  CompactHashCheck: true,
+  SetMemberLocalAddr: false,
+};
+
+type FeatureGates = Readonly<typeof gateDefaults> & { readonly warnings: readonly string[] };
 
 const featureGates = custom<FeatureGates>("Gate=true,...", (value) => {
-  const switched = {
-    LeaseCheckpoint: true,
-    InitialCorruptCheck: true,
-    CompactHashCheck: true,
-    SetMemberLocalAddr: false,
-  };
+  const switched = { ...gateDefaults };
   const warnings: string[] = [];
   for (const part of list.parse(value)) {
     const [name = "", state, ...more] = part.split("=").map((word) => word.trim());
@@ -234,13 +230,7 @@ const featureGates = custom<FeatureGates>("Gate=true,...", (value) => {
     if (Object.hasOwn(switched, name)) switched[name as keyof typeof switched] = on;
     else warnings.push(`feature gate ${name} has no effect: ${noEffect}`);
   }
-  return {
-    leaseCheckpoint: switched.LeaseCheckpoint,
-    memberLocalAddress: switched.SetMemberLocalAddr,
-    initialCorruptCheck: switched.InitialCorruptCheck,
-    compactHashCheck: switched.CompactHashCheck,
-    warnings,
-  };
+  return { ...switched, warnings };
 });
 
 /** As in etcd, a cost outside bcrypt's range is replaced by the default. */

@@ -4,33 +4,24 @@ import { type Endpoint, hasTls, type TlsSettings, type TlsVersion } from "./serv
 import { usualCiphers } from "./cipher-suites";
 import type { FlagName, FlagValues, Refuse } from "./flags";
 
-/** The name of each TLS flag, for the client listeners and for the peer listener. */
-const flagsOf = {
-  client: {
-    certFile: "cert-file",
-    keyFile: "key-file",
-    clientCertFile: "client-cert-file",
-    clientKeyFile: "client-key-file",
-    certAuth: "client-cert-auth",
-    trustedCaFile: "trusted-ca-file",
-    crlFile: "client-crl-file",
-    allowedCommonNames: "client-cert-allowed-cn",
-    allowedHosts: "client-cert-allowed-hostname",
-    auto: "auto-tls",
-  },
-  peer: {
-    certFile: "peer-cert-file",
-    keyFile: "peer-key-file",
-    clientCertFile: "peer-client-cert-file",
-    clientKeyFile: "peer-client-key-file",
-    certAuth: "peer-client-cert-auth",
-    trustedCaFile: "peer-trusted-ca-file",
-    crlFile: "peer-crl-file",
-    allowedCommonNames: "peer-cert-allowed-cn",
-    allowedHosts: "peer-cert-allowed-hostname",
-    auto: "peer-auto-tls",
-  },
-} as const satisfies Record<string, Record<string, FlagName>>;
+type Kind = "client" | "peer";
+
+/** The name of each TLS flag, for the client listeners or for the peer listener. */
+function flagsOf(kind: Kind) {
+  const prefix = kind === "peer" ? "peer-" : "";
+  return {
+    certFile: `${prefix}cert-file`,
+    keyFile: `${prefix}key-file`,
+    clientCertFile: `${prefix}client-cert-file`,
+    clientKeyFile: `${prefix}client-key-file`,
+    certAuth: `${prefix}client-cert-auth`,
+    trustedCaFile: `${prefix}trusted-ca-file`,
+    crlFile: `${kind}-crl-file`,
+    allowedCommonNames: `${kind}-cert-allowed-cn`,
+    allowedHosts: `${kind}-cert-allowed-hostname`,
+    auto: `${prefix}auto-tls`,
+  } as const satisfies Record<string, FlagName>;
+}
 
 const versions = { "TLS1.2": "TLSv1.2", "TLS1.3": "TLSv1.3" } as const;
 
@@ -69,13 +60,13 @@ export function readTls(
 }
 
 function listenerTls(
-  kind: keyof typeof flagsOf,
+  kind: Kind,
   endpoints: readonly Endpoint[],
   protocol: Protocol,
   input: TlsInput,
 ): TlsSettings | undefined {
   const { values, refuse, warnings, dataDirectory } = input;
-  const flags = flagsOf[kind];
+  const flags = flagsOf(kind);
   refuseHalfPair(flags.certFile, flags.keyFile, input);
   refuseHalfPair(flags.clientCertFile, flags.clientKeyFile, input);
   const certFile = values[flags.certFile];
@@ -135,8 +126,7 @@ function listenerTls(
   };
 }
 
-type FileFlag = (typeof flagsOf)["client" | "peer"][
-  "certFile" | "keyFile" | "clientCertFile" | "clientKeyFile"];
+type FileFlag = ReturnType<typeof flagsOf>["certFile" | "keyFile" | "clientCertFile" | "clientKeyFile"];
 
 function refuseHalfPair(certFile: FileFlag, keyFile: FileFlag, { values, refuse }: TlsInput): void {
   if (values[certFile] !== "" && values[keyFile] === "") refuse(certFile, `requires --${keyFile}`);
@@ -144,12 +134,8 @@ function refuseHalfPair(certFile: FileFlag, keyFile: FileFlag, { values, refuse 
 }
 
 /** Warns, with etcd's text, about each URL that is served without TLS although TLS flags are set. */
-function warnPlain(
-  kind: keyof typeof flagsOf,
-  endpoints: readonly Endpoint[],
-  { values, warnings }: TlsInput,
-): void {
-  const flags = flagsOf[kind];
+function warnPlain(kind: Kind, endpoints: readonly Endpoint[], { values, warnings }: TlsInput): void {
+  const flags = flagsOf(kind);
   const cause = kind === "client" ? "scheme is http or unix while" : "scheme is HTTP while";
   for (const endpoint of endpoints) {
     if (hasTls(endpoint)) continue;
