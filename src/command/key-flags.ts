@@ -5,53 +5,40 @@ import { type DataKeys, noKeys } from "../base/crypto/data-keys";
 import type { MasterKeySources } from "../base/crypto/master-key-source";
 import { BadUsage } from "../config/bad-usage";
 import { type KeyFlagName, readMasterKeySources } from "../config/encryption-settings";
-import { type FlagType, text } from "../config/flag-types";
+import { text } from "../config/flag-types";
 import { secret } from "../config/secret-settings";
 import { systemDisk } from "../storage/disk";
 import { openKeyRingWith } from "../storage/encryption/open-ring";
 import { keyRingFileName } from "../storage/encryption/ring-file";
 import { keyOfPath } from "../storage/encryption/sealed-file";
-import { file, flag, textAs, type ValuesOf } from "./framework/flag";
+import { file, type Flag, flag, textAs, type ValuesOf } from "./framework/flag";
 
-function keyFlag(name: KeyFlagName, type: FlagType<string>, help: string) {
-  return flag(type, help, {
-    variable: `KEELSON_${name.toUpperCase().replaceAll("-", "_")}`,
-    group: "Master key",
-  });
+/** Adds the heading for help, and the variable that the server also reads. */
+function asKeyFlags(flags: Record<KeyFlagName, Flag<string>>): typeof flags {
+  const entries = Object.entries(flags).map(([name, one]) => [
+    name,
+    { ...one, variable: `KEELSON_${name.toUpperCase().replaceAll("-", "_")}`, group: "Master key" },
+  ]);
+  return Object.fromEntries(entries) as typeof flags;
 }
 
-export const keyFlags = {
-  "encryption-key-file": keyFlag(
-    "encryption-key-file",
+export const keyFlags = asKeyFlags({
+  "encryption-key-file": flag(
     secret("key-file", file),
     "file with the master key of an encrypted data directory",
   ),
-  "encryption-key-command": keyFlag(
-    "encryption-key-command",
-    secret("command", text),
-    "shell command that prints the master key",
-  ),
-  "encryption-kms-endpoint": keyFlag(
-    "encryption-kms-endpoint",
-    textAs("url"),
-    "socket of the KMS plugin that provides the master key",
-  ),
-  "encryption-old-key-file": keyFlag(
-    "encryption-old-key-file",
+  "encryption-key-command": flag(secret("command", text), "shell command that prints the master key"),
+  "encryption-kms-endpoint": flag(textAs("url"), "socket of the KMS plugin that provides the master key"),
+  "encryption-old-key-file": flag(
     secret("key-file", file),
     "file with the previous master key, if the data directory still requires it",
   ),
-  "encryption-old-key-command": keyFlag(
-    "encryption-old-key-command",
+  "encryption-old-key-command": flag(
     secret("command", text),
     "shell command that prints the previous master key",
   ),
-  "encryption-old-kms-endpoint": keyFlag(
-    "encryption-old-kms-endpoint",
-    textAs("url"),
-    "socket of the previous KMS plugin",
-  ),
-};
+  "encryption-old-kms-endpoint": flag(textAs("url"), "socket of the previous KMS plugin"),
+});
 
 export function masterKeysOf(flags: ValuesOf<typeof keyFlags>): MasterKeySources {
   const values = {
