@@ -9,7 +9,7 @@ import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
 import { readMasterKeyFile } from "../storage/encryption/master-key";
 import { silentLogger } from "../base/log";
-import type { Environment } from "../config/parse";
+import type { Environment, ParsedCommand } from "../config/parse";
 import type { ServerOptions } from "../config/server-options";
 import { Jwt, readJwtOptions } from "../service/auth/jwt";
 import { applyFileWarnings } from "../service/setup/setup";
@@ -21,11 +21,7 @@ import { TlsFiles } from "../transport/tls/tls-files";
 import { type FlagName, logStreams } from "../config/flags";
 import { readTokenFile } from "./token-file";
 
-export interface Check {
-  readonly options: ServerOptions;
-  readonly warnings: readonly string[];
-  readonly json: boolean;
-}
+type Check = Extract<ParsedCommand, { kind: "check" }>;
 
 /** Where the command writes its output. Tests replace it. */
 export interface CheckOutput {

@@ -2,6 +2,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { attempt } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
 
 export const keyMode = 0o600;
@@ -22,20 +23,16 @@ export class BadFolder extends Error {
 /** Reads a certificate. `fix` is the advice for the error message if the file is missing. */
 export function readCertificate(path: string, fix: string): X509Certificate {
   if (!existsSync(path)) throw new BadFolder(`${path} is missing; ${fix}`);
-  try {
-    return new X509Certificate(readFileSync(path));
-  } catch {
-    throw new BadFolder(`${path} is not a valid certificate`);
-  }
+  const certificate = attempt(() => new X509Certificate(readFileSync(path)));
+  if (certificate === undefined) throw new BadFolder(`${path} is not a valid certificate`);
+  return certificate;
 }
 
 /** Reads the private key of the certificate at `path`. */
 export function readKeyOf(certificate: X509Certificate, path: string, keyPath: string): KeyObject {
   const text = readFileSync(keyPath, "utf8");
-  let key: KeyObject;
-  try {
-    key = createPrivateKey(text);
-  } catch {
+  const key = attempt(() => createPrivateKey(text));
+  if (key === undefined) {
     throw new BadFolder(
       `${keyPath} is not a valid private key; it must be in PEM format, without a passphrase`,
     );

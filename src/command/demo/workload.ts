@@ -71,20 +71,13 @@ export class Workload {
       await this.#write(client, options, step);
       step = rollouts.next().value;
     });
-    const writing = (writeOf: (round: number) => Write): Task => {
-      return (client, options, round) => this.#write(client, options, [writeOf(round)]);
-    };
-    this.#repeat(
-      "kubelet",
-      10_000 / nodeCount,
-      writing((round) => nodeLease(round % nodeCount)),
-    );
-    this.#repeat(
-      "kubelet",
-      60_000 / nodeCount,
-      writing((round) => node(round % nodeCount)),
-    );
-    this.#repeat("kube-scheduler", 1_000, writing(controllerLease));
+    const repeatWrite = (program: string, pauseMs: number, writeOf: (round: number) => Write): void =>
+      this.#repeat(program, pauseMs, (client, options, round) =>
+        this.#write(client, options, [writeOf(round)]),
+      );
+    repeatWrite("kubelet", 10_000 / nodeCount, (round) => nodeLease(round % nodeCount));
+    repeatWrite("kubelet", 60_000 / nodeCount, (round) => node(round % nodeCount));
+    repeatWrite("kube-scheduler", 1_000, controllerLease);
     this.#repeat("kube-scheduler", 2_000, (client, options, round) =>
       client.call("range", prefixRange(`/registry/pods/${namespaces[round % namespaces.length]}/`), options),
     );

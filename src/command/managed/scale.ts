@@ -49,7 +49,9 @@ export const scaleCommand = command({
         safe(resultText(plan, state, isReached)),
       );
     try {
-      const plan = await setSize(session, size, dryRun);
+      const path = `/managed/size${dryRun ? "?dryRun=true" : ""}`;
+      const send = () => session.client.change<ScaleJson>("PUT", path, { size });
+      const plan = await session.submit(send, "the new size", dryRun);
       for (const warning of plan.warnings) say(safe(`warning: ${warning}`));
       const start = flags.writeOut === "json" ? [] : startLines(plan);
       // The wait ends only after these commands were run.
@@ -68,15 +70,6 @@ export const scaleCommand = command({
     return exitCodes.ok;
   },
 });
-
-async function setSize(session: Session, size: number, isDryRun: boolean): Promise<ScaleJson> {
-  const path = `/managed/size${isDryRun ? "?dryRun=true" : ""}`;
-  return session.submit(
-    () => session.client.change<ScaleJson>("PUT", path, { size }),
-    "the new size",
-    isDryRun,
-  );
-}
 
 function startLines({ start }: ScaleJson): string[] {
   return start === undefined

@@ -1,5 +1,5 @@
 /** The commands of etcdutl that read snapshot files. */
-import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { mkdtempDisposableSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { messageOf } from "../../base/errors";
@@ -93,21 +93,17 @@ export async function hashKv(printer: Printer): Promise<void> {
   if (words.length !== 1) throw new Error(`accepts 1 arg(s), received ${words.length}`);
   printer.format();
   const options = readOptionsOf(words[0]!);
-  const folder = mkdtempSync(join(tmpdir(), "keelson-hashkv-"));
-  try {
-    const copy = join(folder, "state.db");
-    await withProgress((report) => snapshotToDatabase(words[0]!, copy, report, options));
-    const { hash, hashRevision, compactRevision } = hashOf(copy, Number(printer.line.number("rev")));
-    printer.show({
-      json: { hash, hashRevision, compactRevision },
-      table: {
-        titles: ["hash", "hash revision", "compact revision"],
-        rows: [[hash, hashRevision, compactRevision].map(String)],
-      },
-      fields: () =>
-        fieldLines({ Hash: hash, "Hash revision": hashRevision, "Compact revision": compactRevision }),
-    });
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  using folder = mkdtempDisposableSync(join(tmpdir(), "keelson-hashkv-"));
+  const copy = join(folder.path, "state.db");
+  await withProgress((report) => snapshotToDatabase(words[0]!, copy, report, options));
+  const { hash, hashRevision, compactRevision } = hashOf(copy, Number(printer.line.number("rev")));
+  printer.show({
+    json: { hash, hashRevision, compactRevision },
+    table: {
+      titles: ["hash", "hash revision", "compact revision"],
+      rows: [[hash, hashRevision, compactRevision].map(String)],
+    },
+    fields: () =>
+      fieldLines({ Hash: hash, "Hash revision": hashRevision, "Compact revision": compactRevision }),
+  });
 }
