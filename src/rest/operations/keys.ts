@@ -1,6 +1,6 @@
 /** Operations on many keys: lists, which are read at one revision and streamed, and range deletes. */
 import { rulesOf } from "../../api/methods";
-import { create } from "@bufbuild/protobuf";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import { countOf } from "../../base/text/format";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
@@ -12,6 +12,7 @@ import {
   RangeRequest_SortTarget as Target,
   type RangeRequest,
   RangeRequestSchema,
+  type RangeResponse,
   RangeResponseSchema,
   type RangeStreamResponse,
   RangeStreamResponseSchema,
@@ -47,6 +48,16 @@ const sortedKeysMax = 10_000;
 const searchedKeysMax = 100_000;
 /** JSON is sent in pieces of about this many characters. */
 const pieceCharacters = 32 * 1024;
+
+/** Runs a Range as one step of a REST request. */
+export async function readRange(
+  request: Pick<ListRequest, "call">,
+  { kv }: ApiServices,
+  range: MessageInitShape<typeof RangeRequestSchema>,
+): Promise<RangeResponse> {
+  const answer = await kv.range(create(RangeRequestSchema, range), request.call(KV.method.range));
+  return decodeAnswer(RangeResponseSchema, answer);
+}
 
 const query = {
   ...rangeParameters,
@@ -154,15 +165,9 @@ interface Pinned {
  * For the first page, counts the keys in the range. The whole list then uses the revision of that read.
  * Later pages take the count and the revision from the cursor.
  */
-async function pin(request: ListRequest, plan: ListPlan, { kv }: ApiServices): Promise<Pinned> {
+async function pin(request: ListRequest, plan: ListPlan, services: ApiServices): Promise<Pinned> {
   if (plan.cursor !== undefined) return { revision: plan.base.revision, count: plan.cursor.count };
-  const answer = decodeAnswer(
-    RangeResponseSchema,
-    await kv.range(
-      create(RangeRequestSchema, { ...plan.base, countOnly: true, keysOnly: false }),
-      request.call(KV.method.range),
-    ),
-  );
+  const answer = await readRange(request, services, { ...plan.base, countOnly: true, keysOnly: false });
   return { revision: plan.base.revision || answer.header!.revision, count: Number(answer.count) };
 }
 
@@ -242,9 +247,7 @@ class ListWriter {
     const { revision, count } = this.pinned;
     const more = {
       more: place !== undefined,
-      ...(place === undefined
-        ? {}
-        : { cursor: encodeCursor({ revision: Number(revision), count, ...place }, this.plan.hash) }),
+      cursor: place && encodeCursor({ revision: Number(revision), count, ...place }, this.plan.hash),
     };
     this.#text += this.plan.lines
       ? `${jsonText({ end: true, ...this.#head(), ...more })}\n`
@@ -319,22 +322,16 @@ async function listSorted(
       { fix: "Narrow the range." },
     );
   }
-  const found = decodeAnswer(
-    RangeResponseSchema,
-    await services.kv.range(
-      create(RangeRequestSchema, {
-        ...plan.base,
-        revision: pinned.revision,
-        serializable: plan.base.serializable || plan.cursor === undefined,
-        limit: BigInt(skipped + limit),
-        // All values together could take a gigabyte. So `withValue` reads each one just before it is sent.
-        keysOnly: true,
-        sortTarget,
-        sortOrder: descending ? Order.DESCEND : Order.ASCEND,
-      }),
-      request.call(KV.method.range),
-    ),
-  );
+  const found = await readRange(request, services, {
+    ...plan.base,
+    revision: pinned.revision,
+    serializable: plan.base.serializable || plan.cursor === undefined,
+    limit: BigInt(skipped + limit),
+    // All values together could take a gigabyte. So `withValue` reads each one just before it is sent.
+    keysOnly: true,
+    sortTarget,
+    sortOrder: descending ? Order.DESCEND : Order.ASCEND,
+  });
   const page = found.kvs.slice(skipped);
   const call = request.call();
   return {

@@ -16,8 +16,6 @@ import {
   LeaseKeepAliveResponseSchema,
   LeaseRevokeRequestSchema,
   RangeRequest_SortTarget as Target,
-  RangeRequestSchema,
-  RangeResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
 import { json, jsonHeaders, jsonText } from "../../api/http/answer";
@@ -28,6 +26,7 @@ import { queuePrefix } from "../../service/locks/queue";
 import { jsonAnswer, operation, type Operation, type RestRequest } from "../operation";
 import { leaseSorts } from "../../service/browse/lease-browser";
 import { searchOf } from "./browse";
+import { readRange } from "./keys";
 import { choice, flag, integer, leaseParameter, textParameter } from "../parameters";
 import { basePath } from "../../api/paths";
 import { Problem } from "../../api/http/problem";
@@ -339,22 +338,16 @@ export const lockOperations: readonly Operation[] = [
       ),
     },
     examples: [{ summary: "Get the state of a lock", target: "/locks/nightly-job" }],
-    async handle(request, { kv }) {
+    async handle(request, services) {
       const prefix = queuePrefix(request.tail);
-      const answer = decodeAnswer(
-        RangeResponseSchema,
-        await kv.range(
-          create(RangeRequestSchema, {
-            key: prefix,
-            rangeEnd: prefixRangeEnd(prefix),
-            limit: 1_000n,
-            keysOnly: true,
-            sortTarget: Target.CREATE,
-            sortOrder: 1,
-          }),
-          request.call(KV.method.range),
-        ),
-      );
+      const answer = await readRange(request, services, {
+        key: prefix,
+        rangeEnd: prefixRangeEnd(prefix),
+        limit: 1_000n,
+        keysOnly: true,
+        sortTarget: Target.CREATE,
+        sortOrder: 1,
+      });
       const [holder = null, ...waiting] = answer.kvs
         .filter(
           ({ key, lease }) =>
@@ -446,13 +439,7 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
       queued,
     );
     acquired = true;
-    const place = decodeAnswer(
-      RangeResponseSchema,
-      await services.kv.range(
-        create(RangeRequestSchema, { key: answer.key, keysOnly: true }),
-        request.call(KV.method.range),
-      ),
-    );
+    const place = await readRange(request, services, { key: answer.key, keysOnly: true });
     const found = place.kvs[0];
     if (found === undefined) throw refuse("leaseNotFound");
     return json(200, {
