@@ -1,5 +1,4 @@
 /** Operations on members, their status and alarms. */
-import type { Call } from "../../api/call";
 import { rulesOf } from "../../api/methods";
 import { create } from "@bufbuild/protobuf";
 import { type Static, Type } from "@sinclair/typebox";
@@ -7,6 +6,7 @@ import { afterEffect, refuse } from "../../base/errors";
 import {
   Maintenance,
   Cluster,
+  type AlarmMember,
   AlarmRequest_AlarmAction as Action,
   AlarmRequestSchema,
   AlarmType,
@@ -70,6 +70,7 @@ const AlarmList = named("AlarmList", {
 });
 const alarmNames = { nospace: AlarmType.NOSPACE, corrupt: AlarmType.CORRUPT } as const;
 
+const allAlarms = create(AlarmRequestSchema, { action: Action.GET });
 const id = memberParameter();
 const dryRun = flag("Preview the effect on the quorum and any expected problems, without making changes.");
 const PeerUrls = Type.Array(Type.String({ minLength: 1, maxLength: 2_048 }), { minItems: 1, maxItems: 16 });
@@ -334,7 +335,8 @@ export const clusterOperations: readonly Operation[] = [
     rules: rulesOf(Maintenance.method.alarm),
     answers: { 200: jsonAnswer("The active alarms.", AlarmList) },
     examples: [{ summary: "List all alarms", target: "/alarms" }],
-    handle: (request, services) => alarms(services, Action.GET, AlarmType.NONE, 0n, request.call()),
+    handle: async (request, { maintenance }) =>
+      alarmsAnswer((await maintenance.alarm(allAlarms, request.call())).alarms),
   }),
   operation({
     id: "disarmAlarm",
@@ -354,43 +356,29 @@ export const clusterOperations: readonly Operation[] = [
     answers: { 200: jsonAnswer("The alarms that were disarmed.", AlarmList) },
     problems: ["bad-parameter", "member-not-found"],
     examples: [{ summary: "Disarm NOSPACE after freeing up space", target: "/alarms/nospace" }],
-    handle: (request, services) =>
-      alarms(
-        services,
-        Action.DEACTIVATE,
-        alarmNames[request.path.type],
-        request.query.member === undefined ? 0n : memberIdOf(services, request.query.member),
-        request.call(),
-      ),
+    async handle(request, services) {
+      const { member } = request.query;
+      const only = member === undefined ? undefined : memberIdOf(services, member);
+      const call = request.call();
+      const chosen = (await services.maintenance.alarm(allAlarms, call)).alarms.filter(
+        ({ alarm, memberID }) => alarm === alarmNames[request.path.type] && memberID === (only ?? memberID),
+      );
+      for (const [at, { alarm, memberID }] of chosen.entries()) {
+        const disarm = create(AlarmRequestSchema, { action: Action.DEACTIVATE, alarm, memberID });
+        try {
+          await services.maintenance.alarm(disarm, call);
+        } catch (error) {
+          throw at > 0 ? afterEffect(error) : error;
+        }
+      }
+      return alarmsAnswer(chosen);
+    },
   }),
 ];
 
-async function alarms(
-  { maintenance }: ApiServices,
-  action: Action,
-  alarm: AlarmType,
-  memberID: bigint,
-  call: Call,
-): Promise<Answer> {
-  const raised = await maintenance.alarm(create(AlarmRequestSchema, { action: Action.GET }), call);
-  const chosen = raised.alarms.filter(
-    (one) =>
-      (alarm === AlarmType.NONE || one.alarm === alarm) && (memberID === 0n || one.memberID === memberID),
-  );
-  if (action === Action.DEACTIVATE) {
-    for (const [at, one] of chosen.entries()) {
-      try {
-        await maintenance.alarm(
-          create(AlarmRequestSchema, { action, alarm: one.alarm, memberID: one.memberID }),
-          call,
-        );
-      } catch (error) {
-        throw at > 0 ? afterEffect(error) : error;
-      }
-    }
-  }
+function alarmsAnswer(alarms: readonly AlarmMember[]): Answer {
   return json(200, {
-    alarms: chosen.map((one) => ({
+    alarms: alarms.map((one) => ({
       type: (AlarmType[one.alarm] ?? String(one.alarm)).toLowerCase(),
       member: hex16(one.memberID),
     })),
