@@ -124,7 +124,7 @@ function parametersOf(place: "path" | "query", parameters: Parameters, schemas: 
     required: place === "path" || required === true,
     ...(place === "query" && mayBeEmpty === true ? { allowEmptyValue: true } : {}),
     schema: shapeOf(schema, schemas),
-    ...(example === undefined ? {} : { example }),
+    example,
   }));
 }
 
@@ -145,7 +145,7 @@ function headerParametersOf(operation: Operation): Json[] {
     description,
     required: false,
     schema: { type: "string", ...(pattern === undefined ? {} : { pattern }) },
-    ...(example === undefined ? {} : { example }),
+    example,
   }));
 }
 
@@ -171,7 +171,7 @@ function headersOf(headers: Readonly<Record<string, HeaderDescription>> = {}): J
     ...Object.fromEntries(
       Object.entries(headers).map(([name, { description, example }]) => [
         name,
-        { description, schema: { type: "string" }, ...(example === undefined ? {} : { example }) },
+        { description, schema: { type: "string" }, example },
       ]),
     ),
     "X-Request-Id": {
@@ -244,12 +244,7 @@ function requestBodyOf(operation: Operation, schemas: Schemas): Json {
   const example = operation.examples.find((one) => one.body !== undefined)?.body;
   return {
     required: body.optional !== true,
-    content: {
-      "application/json": {
-        schema: shapeOf(body.schema, schemas),
-        ...(example === undefined ? {} : { example }),
-      },
-    },
+    content: { "application/json": { schema: shapeOf(body.schema, schemas), example } },
   };
 }
 

@@ -7,6 +7,7 @@ import {
   type TSchema,
   type TString,
 } from "@sinclair/typebox";
+import { optionalText, text } from "./fields";
 
 export const orNull = <Schema extends TSchema>(schema: Schema, description?: string) =>
   Type.Union([schema, Type.Null()], description === undefined ? {} : { description });
@@ -76,11 +77,9 @@ export function named<Properties extends TProperties>(
 /** Schemas for a byte string: `<name>` holds it as text, `<name>64` as base64url. An object has only one of the two. */
 export const bytesProperties = <Name extends string>(name: Name, what: string) =>
   ({
-    [name]: Type.Optional(Type.String({ description: `${what}, as a UTF-8 string.` })),
-    [`${name}64`]: Type.Optional(
-      Type.String({
-        description: `${what}, in base64url. Responses use this field instead of \`${name}\` for binary data.`,
-      }),
+    [name]: optionalText(`${what}, as a UTF-8 string.`),
+    [`${name}64`]: optionalText(
+      `${what}, in base64url. Responses use this field instead of \`${name}\` for binary data.`,
     ),
   }) as { [Key in Name | `${Name}64`]: TOptional<TString> };
 
@@ -126,11 +125,7 @@ export const ProblemShape = Type.Object(
           "For writes only. `not-applied`: the write had no effect. `unknown`: it may have been applied.",
       }),
     ),
-    current: Type.Optional(
-      Type.Union([Key, Type.Null()], {
-        description: "The current state of the key, or null if it does not exist.",
-      }),
-    ),
+    current: Type.Optional(orNull(Key, "The current state of the key, or null if it does not exist.")),
     oldestRevision: Type.Optional(Decimal),
     quota: Type.Optional(
       Type.Object(
@@ -138,9 +133,7 @@ export const ProblemShape = Type.Object(
           prefix: Type.Optional(Type.String()),
           prefix64: Type.Optional(Type.String()),
           user: Type.Optional(Type.String()),
-          limit: Type.String({
-            description: "The limit that was exceeded, such as bytes or requestsPerSecond.",
-          }),
+          limit: text("The limit that was exceeded, such as bytes or requestsPerSecond."),
           max: Type.Optional(Type.Number()),
           usage: Type.Optional(Type.Number()),
           requested: Type.Optional(Type.Number()),

@@ -2,12 +2,12 @@
 import { Type } from "@sinclair/typebox";
 import { parseSeconds, secondsHint } from "../base/text/duration";
 import { Problem } from "../api/http/problem";
-import type { Parameter } from "./parameters";
+import { bad, type Parameter } from "./parameters";
 
-function secondsOf(text: string, min: number, max: number, invalid: (hint: string) => Problem): number {
+function secondsOf(text: string, min: number, max: number, reject: (hint: string) => never): number {
   const seconds = parseSeconds(text);
-  if (seconds === undefined) throw invalid(secondsHint);
-  if (seconds < min || seconds > max) throw invalid(`between ${min} and ${max} seconds`);
+  if (seconds === undefined) reject(secondsHint);
+  if (seconds < min || seconds > max) reject(`between ${min} and ${max} seconds`);
   return seconds;
 }
 
@@ -17,10 +17,12 @@ const forms = 'Specify seconds, or a duration such as "5m".';
 
 /** A field of a JSON body. `read` converts its value to seconds. */
 export function secondsField(name: string, description: string, min: number, max: number) {
-  const invalid = (hint: string) => new Problem("bad-body", `The field "${name}" must be ${hint}.`);
+  const reject = (hint: string): never => {
+    throw new Problem("bad-body", `The field "${name}" must be ${hint}.`);
+  };
   return {
     schema: schemaOf(min, max, { description: `${description} ${forms}` }),
-    read: (value: number | string): number => secondsOf(String(value), min, max, invalid),
+    read: (value: number | string): number => secondsOf(String(value), min, max, reject),
   };
 }
 
@@ -29,12 +31,6 @@ export function secondsParameter(description: string, min: number, max: number):
     schema: schemaOf(min, max),
     description: `${description} ${forms}`,
     example: Math.max(min, Math.min(10, max)),
-    read: (bytes, name) =>
-      secondsOf(
-        Buffer.from(bytes).toString(),
-        min,
-        max,
-        (hint) => new Problem("bad-parameter", `The parameter "${name}" must be ${hint}.`),
-      ),
+    read: (bytes, name) => secondsOf(Buffer.from(bytes).toString(), min, max, (hint) => bad(name, hint)),
   };
 }

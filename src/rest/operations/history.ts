@@ -48,11 +48,9 @@ const KeyHistory = named("KeyHistory", {
   before: Type.Optional(Decimal),
 });
 
-function versionJson(kv: KeyValue, keysOnly: boolean, time: string | undefined): Record<string, unknown> {
-  const when = time === undefined ? {} : { time };
-  if (kv.version === 0n)
-    return { type: "delete", ...byteField("key", kv.key), modRevision: kv.modRevision, ...when };
-  return { type: "put", ...(keysOnly ? metadataJson(kv) : keyValueJson(kv)), ...when };
+function versionJson(kv: KeyValue, keysOnly: boolean): Record<string, unknown> {
+  if (kv.version === 0n) return { type: "delete", ...byteField("key", kv.key), modRevision: kv.modRevision };
+  return { type: "put", ...(keysOnly ? metadataJson(kv) : keyValueJson(kv)) };
 }
 
 async function history(
@@ -69,7 +67,8 @@ async function history(
     {
       revision: String(found.revision),
       versions: found.versions.map((kv) => ({
-        ...versionJson(kv, keysOnly, timeText(kv.modRevision, services)),
+        ...versionJson(kv, keysOnly),
+        time: timeText(kv.modRevision, services),
         writer: services.history.writerOf(kv.modRevision),
       })),
       more: found.more,

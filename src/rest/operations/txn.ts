@@ -55,12 +55,10 @@ const CompareShape = named(
   {
     ...bytesProperties("key", "The key"),
     target: oneOf(["exists", "value", "version", "createRevision", "modRevision", "lease"]),
-    is: Type.Optional(
-      Type.Union(
-        ["=", "!=", "<", ">"].map((sign) => Type.Literal(sign)),
-        { description: "The comparison operator. Defaults to =." },
-      ),
-    ),
+    is: Type.Optional({
+      description: "The comparison operator. Defaults to =.",
+      ...oneOf(["=", "!=", "<", ">"]),
+    }),
     exists: field.optionalBoolean("For the `exists` target: whether the key must exist."),
     ...bytesProperties("value", "For the `value` target: the value to compare with"),
     number: field.optionalText(

@@ -8,7 +8,7 @@ import { accessNames, scopeOf } from "../../../service/auth/permission-scope";
 import type { Grant } from "../../../service/auth/rights";
 import { byteField } from "../../../api/http/byte-fields";
 import { Problem, type ProblemKind } from "../../../api/http/problem";
-import type { Parameter } from "../../parameters";
+import { bad, type Parameter } from "../../parameters";
 import { keysProperties } from "../../ranges";
 import { named, oneOf } from "../../schemas";
 
@@ -17,14 +17,7 @@ export function nameParameter(description: string, example: string): Parameter<s
     schema: Type.String({ minLength: 1 }),
     description,
     example,
-    read(bytes, name) {
-      const text = utf8Text(bytes);
-      if (text) return text;
-      throw new Problem(
-        "bad-parameter",
-        `The parameter ${JSON.stringify(name)} must be a non-empty UTF-8 string.`,
-      );
-    },
+    read: (bytes, name) => utf8Text(bytes) || bad(name, "a non-empty UTF-8 string"),
   };
 }
 
