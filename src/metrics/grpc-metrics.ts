@@ -5,7 +5,7 @@ import { GrpcCode, grpcCodeNames } from "../base/errors";
 import type { GrpcObserver, HandledCall } from "../api/observer";
 import type { Method } from "../api/methods";
 import type { Catalogue } from "./catalogue";
-import { Counter, Histogram, histogramSamples, type Labelled, sortedLabels } from "./instruments";
+import { Counter, type Histogram, type Labelled, sortedLabels } from "./instruments";
 import { RequestDurations } from "./request-durations";
 
 /** The default buckets of the Go middleware (prometheus.DefBuckets), in seconds. */
@@ -76,20 +76,13 @@ export class GrpcMetrics implements Required<GrpcObserver> {
     );
     perMethod("grpc_server_msg_sent_total", "Total number of messages sent to clients.", this.#sent);
     if (extensive) {
-      const handling = methods.map(() => new Histogram(handlingBounds));
-      this.#handling = handling;
-      catalogue.series(
-        {
-          name: "grpc_server_handling_seconds",
-          type: "histogram",
-          help: "Latency of RPCs, from the start of the call to its status.",
-          labelNames,
-        },
-        () =>
-          labels.flatMap((ofMethod, index) =>
-            histogramSamples("grpc_server_handling_seconds", ofMethod, handling[index]!),
-          ),
+      const handling = catalogue.histograms(
+        "grpc_server_handling_seconds",
+        "Latency of RPCs, from the start of the call to its status.",
+        handlingBounds,
+        ...labelNames,
       );
+      this.#handling = labels.map((ofMethod) => handling.of(...Object.values(ofMethod)));
     }
     this.receivedBytes = catalogue.counter(
       "etcd_network_client_grpc_received_bytes_total",
