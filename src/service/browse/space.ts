@@ -1,5 +1,6 @@
 /** Analyzes the space usage of this member's database, and what a compaction would free. */
 import type { Call } from "../../api/call";
+import { Queue } from "../../backup/queue";
 import { refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { AutoCompaction } from "../../member/housekeeping/auto-compaction";
@@ -43,8 +44,7 @@ interface Remembered {
 
 export class SpaceService {
   readonly #remembered = new Map<string, Remembered>();
-  #queue: Promise<unknown> = Promise.resolve();
-  #waiting = 0;
+  readonly #queue = new Queue();
 
   constructor(
     private readonly member: MemberWith<"state">,
@@ -117,17 +117,12 @@ export class SpaceService {
     const overdueMs = done === undefined ? Infinity : member.monotonicMs() - done.freshUntilMs;
     if (running !== undefined || (overdueMs < 0 && done?.stamp === this.#stamp())) return remembered;
     if (overdueMs > shownMsMax) delete remembered.done;
-    if (this.#waiting >= waitingMax) throw refuse("overloaded");
+    if (this.#queue.waiting >= waitingMax) throw refuse("overloaded");
     const { growthBytesPerDay, growthSpanMs = recentMsDefault } = this.own(call);
     const recentMs = growthBytesPerDay === undefined ? recentMsDefault : growthSpanMs;
-    this.#waiting++;
     remembered.running = this.#queue
-      .then(() => this.#run(remembered, prefix, compactAt, recentMs))
-      .finally(() => {
-        this.#waiting--;
-        remembered.running = undefined;
-      });
-    this.#queue = remembered.running.catch(() => {});
+      .run(() => this.#run(remembered, prefix, compactAt, recentMs))
+      .finally(() => (remembered.running = undefined));
     return remembered;
   }
 

@@ -5,7 +5,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { emptyBytes, prefixRangeEnd } from "../../base/bytes";
-import { GrpcCode, QuotaError, type RefusalName, refuse, StoreError } from "../../base/errors";
+import { GrpcCode, QuotaError, type RefusalName, refuse, StoreError, succeeds } from "../../base/errors";
 import { hexId, type LeaseId } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import {
@@ -195,13 +195,7 @@ export async function leave(kv: KvBackend, place: QueueEntry, call: Call): Promi
  */
 export async function leaveQuietly(kv: KvBackend, place: QueueEntry, call: Call): Promise<boolean> {
   const detached = new PlainCall(call.cleanupCaller ?? call.caller, undefined, call);
-  try {
-    await leave(kv, place, detached);
-    return true;
-  } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
-    return false;
-  }
+  return succeeds(leave(kv, place, detached));
 }
 
 /**

@@ -1,6 +1,6 @@
 /** What operators do in managed mode: read its state, change members, scale, pause and resume. */
 import { Problem } from "../../api/http/problem";
-import { refuse, StoreError } from "../../base/errors";
+import { refuse, succeeds } from "../../base/errors";
 import { namedMembersLevel } from "../../base/feature-level";
 import { hex16, noMember } from "../../base/ids";
 import { shellQuoted } from "../../base/text/shell-words";
@@ -180,14 +180,6 @@ export class ManagedService {
   async #confirm(): Promise<boolean> {
     const member = this.member;
     if (member.view.leader === noMember) return false;
-    try {
-      return await Promise.race([
-        member.linearizable().then(() => true),
-        member.pause(confirmMs).then(() => false),
-      ]);
-    } catch (error) {
-      if (error instanceof StoreError) return false;
-      throw error;
-    }
+    return Promise.race([succeeds(member.linearizable()), member.pause(confirmMs).then(() => false)]);
   }
 }

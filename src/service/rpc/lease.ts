@@ -2,7 +2,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { assert } from "../../base/assert";
 import { fromBinaryString } from "../../base/bytes";
-import { refuse, StoreError } from "../../base/errors";
+import { refuse, succeeds } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { leaseTtlSecondsMax, waitingRangesMax } from "../../base/limits";
 import type { MemberWith } from "../../member/member";
@@ -108,11 +108,7 @@ export class LeaseService {
 
   /** Revokes a lease that was granted for a request which then failed. If that is not possible, the lease expires. */
   async discard(id: bigint): Promise<void> {
-    try {
-      if (this.member.state.featureLevel >= hardeningLevel) await this.revokeIfUnused(id);
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-    }
+    if (this.member.state.featureLevel >= hardeningLevel) await succeeds(this.revokeIfUnused(id));
   }
 
   /** Sends one response per request, in order. A response's header has the revision from before the renewal. */

@@ -3,7 +3,8 @@
  * the services and their messages.
  */
 import { create, createFileRegistry, fromJsonString, toBinary, toJsonString } from "@bufbuild/protobuf";
-import type { DescFile, DescMessage, MessageInitShape } from "@bufbuild/protobuf";
+import { nestedTypes } from "@bufbuild/protobuf/reflect";
+import type { DescFile, MessageInitShape } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { GrpcCode } from "../../base/errors";
 import {
@@ -82,18 +83,11 @@ export class ReflectionService {
     if (this.#files.has(file.proto.name)) return;
     this.#files.set(file.proto.name, file);
     for (const dependency of file.dependencies) this.#addFile(dependency);
-    for (const message of file.messages) this.#addMessage(message, file);
-    for (const declared of file.enums) this.#symbols.set(declared.typeName, file);
+    for (const { kind, typeName } of nestedTypes(file))
+      if (kind !== "extension") this.#symbols.set(typeName, file);
     for (const service of file.services) {
-      this.#symbols.set(service.typeName, file);
       for (const method of service.methods) this.#symbols.set(`${service.typeName}.${method.name}`, file);
     }
-  }
-
-  #addMessage(message: DescMessage, file: DescFile): void {
-    this.#symbols.set(message.typeName, file);
-    for (const declared of message.nestedEnums) this.#symbols.set(declared.typeName, file);
-    for (const nested of message.nestedMessages) this.#addMessage(nested, file);
   }
 }
 

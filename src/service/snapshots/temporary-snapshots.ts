@@ -43,19 +43,18 @@ export class TemporarySnapshots {
       );
     }
     this.#taking++;
+    let snapshot: PinnedSnapshot | undefined;
     try {
-      const snapshot = await pin();
-      try {
-        const digest = await snapshot.digest((done, total) => context.progress(done, total));
-        const info = describe(snapshot, digest);
-        const open = { info, snapshot, readAtMs: this.member.monotonicMs() };
-        this.#open.set(info.name, open);
-        void this.#forgetWhenUnread(open);
-        return info;
-      } catch (error) {
-        snapshot.close();
-        throw error;
-      }
+      snapshot = await pin();
+      const digest = await snapshot.digest((done, total) => context.progress(done, total));
+      const info = describe(snapshot, digest);
+      const open = { info, snapshot, readAtMs: this.member.monotonicMs() };
+      this.#open.set(info.name, open);
+      void this.#forgetWhenUnread(open);
+      return info;
+    } catch (error) {
+      snapshot?.close();
+      throw error;
     } finally {
       this.#taking--;
     }
