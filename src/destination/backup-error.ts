@@ -19,6 +19,10 @@ export class BackupError extends Error {
   }
 }
 
+export function invalid(message: string): BackupError {
+  return new BackupError("invalid", message);
+}
+
 /**
  * A file is encrypted, and none of the identities decrypts it. The file is not damaged, so a restore does not fall back
  * to an earlier backup.

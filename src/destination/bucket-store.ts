@@ -30,18 +30,8 @@ export class BucketStore implements Store {
     const prefix = this.place.prefix + (folder === "" ? "" : `${folder}/`);
     const names: string[] = [];
     for (let token = ""; ;) {
-      const query = {
-        "list-type": "2",
-        prefix,
-        delimiter: "/",
-        ...(token && { "continuation-token": token }),
-      };
-      const { content } = await this.#client.call({
-        method: "GET",
-        key: "",
-        query,
-        root: "ListBucketResult",
-      });
+      const continuation = token === "" ? {} : { "continuation-token": token };
+      const content = await this.#listPage({ prefix, delimiter: "/", ...continuation });
       for (const entry of [memberAt(content, "Contents") ?? []].flat())
         names.push(textAt(entry, "Key").slice(prefix.length));
       if (textAt(content, "IsTruncated") !== "true") return names;
@@ -56,8 +46,7 @@ export class BucketStore implements Store {
   /** Uses a listing, because the response to HEAD has no body that explains an error. */
   async size(path: string): Promise<number | undefined> {
     const key = this.place.prefix + path;
-    const query = { "list-type": "2", prefix: key };
-    const { content } = await this.#client.call({ method: "GET", key: "", query, root: "ListBucketResult" });
+    const content = await this.#listPage({ prefix: key });
     const entry = [memberAt(content, "Contents")].flat().find((one) => textAt(one, "Key") === key);
     const size = textAt(entry, "Size");
     return /^\d+$/.test(size) ? Number(size) : undefined;
@@ -127,14 +116,15 @@ export class BucketStore implements Store {
     }
   }
 
+  async #listPage(filter: Readonly<Record<string, string>>): Promise<unknown> {
+    const query = { "list-type": "2", ...filter };
+    return (await this.#client.call({ method: "GET", key: "", query, root: "ListBucketResult" })).content;
+  }
+
   async #startUpload(key: string): Promise<string> {
-    const request = {
-      method: "POST",
-      key,
-      query: { uploads: "" },
-      root: "InitiateMultipartUploadResult",
-    } as const;
-    const uploadId = textAt((await this.#client.call(request)).content, "UploadId");
+    const root = "InitiateMultipartUploadResult";
+    const { content } = await this.#client.call({ method: "POST", key, query: { uploads: "" }, root });
+    const uploadId = textAt(content, "UploadId");
     if (uploadId === "") throw this.#incompatible("no upload ID for a multipart upload");
     return uploadId;
   }

@@ -1,6 +1,6 @@
 /** Where backups go: a folder, or a bucket with a prefix. */
 import { isAbsolute, resolve } from "node:path";
-import { BackupError } from "./backup-error";
+import { invalid } from "./backup-error";
 
 export type Destination =
   | { readonly kind: "folder"; readonly text: string }
@@ -21,27 +21,19 @@ export function fromWorkingDirectory(text: string): string {
 /** Parses a destination. The result's `text` is normalized, so equal destinations have equal texts. */
 export function parseDestination(text: string): Destination {
   if (Buffer.byteLength(text) > lengthMax || /\p{Cc}/u.test(text))
-    throw new BackupError(
-      "invalid",
-      `a destination must not exceed ${lengthMax} bytes or contain control characters`,
-    );
+    throw invalid(`a destination must not exceed ${lengthMax} bytes or contain control characters`);
   if (isAbsolute(text)) return { kind: "folder", text: resolve(text) };
   // The error does not quote the URL, which may contain a secret.
   if (/[@?]/.test(text)) {
-    throw new BackupError(
-      "invalid",
+    throw invalid(
       "s3://bucket/prefix must not contain credentials or parameters; use the --s3-* flags instead",
     );
   }
   const [, bucket, path = ""] = /^s3:\/\/([a-z\d][\w.-]{2,254})(\/.*)?$/i.exec(text) ?? [];
-  if (bucket === undefined)
-    throw new BackupError("invalid", `"${text}" is neither an absolute path nor s3://bucket/prefix`);
+  if (bucket === undefined) throw invalid(`"${text}" is neither an absolute path nor s3://bucket/prefix`);
   const parts = path.split("/").filter((part) => part !== "");
   if (parts.some((part) => !/^[\w.=-]+$/.test(part) || /^\.+$/.test(part)))
-    throw new BackupError(
-      "invalid",
-      `the prefix of "${text}" may contain only letters, digits and . _ = - /`,
-    );
+    throw invalid(`the prefix of "${text}" may contain only letters, digits and . _ = - /`);
   const prefix = parts.map((part) => `${part}/`).join("");
   return { kind: "bucket", text: `s3://${[bucket, ...parts].join("/")}`, bucket, prefix };
 }

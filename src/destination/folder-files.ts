@@ -112,12 +112,8 @@ export class FolderFiles implements FolderOperations {
 
   async read(file: number): Promise<Uint8Array> {
     const opened = this.#open.get(file)!;
-    const { buffer, bytesRead } = await opened.handle.read(
-      Buffer.allocUnsafe(chunkBytes),
-      0,
-      chunkBytes,
-      opened.offset,
-    );
+    const buffer = Buffer.allocUnsafe(chunkBytes);
+    const { bytesRead } = await opened.handle.read(buffer, 0, chunkBytes, opened.offset);
     opened.offset += bytesRead;
     // A copy, because a view would be sent with its whole buffer.
     return new Uint8Array(buffer.subarray(0, bytesRead));

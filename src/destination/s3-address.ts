@@ -1,7 +1,7 @@
 /** Finds the URL of a bucket. The endpoint is local to this process, and is never replicated. */
 import { isIP } from "node:net";
 import type { S3Settings } from "./options";
-import { BackupError } from "./backup-error";
+import { invalid } from "./backup-error";
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -34,10 +34,7 @@ export function serviceEndpoint(service: "s3" | "sts", region: string, environme
   );
   if (variable !== undefined) return parseEndpoint(environment[variable]!, variable);
   if (!/^[a-z\d-]+$/i.test(region))
-    throw new BackupError(
-      "invalid",
-      `invalid S3 region ${JSON.stringify(region)}: use a name such as eu-west-1`,
-    );
+    throw invalid(`invalid S3 region ${JSON.stringify(region)}: use a name such as eu-west-1`);
   const domain = partitionDomains.find(([prefix]) => region.startsWith(prefix))?.[1] ?? "amazonaws.com";
   return `https://${service}.${region}.${domain}`;
 }
@@ -59,10 +56,7 @@ export function parseEndpoint(text: string, name = "the S3 endpoint"): string {
   const url = URL.parse(text);
   if (url !== null && /^https?:$/.test(url.protocol) && url.href === url.origin + url.pathname)
     return url.href.replace(/\/+$/, "");
-  throw new BackupError(
-    "invalid",
-    `${name} must have the form https://host[:port][/path], without credentials or parameters`,
-  );
+  throw invalid(`${name} must have the form https://host[:port][/path], without credentials or parameters`);
 }
 
 /** The URL of a bucket, without a trailing slash. A virtual-hosted URL has the bucket in its host name. */
@@ -70,8 +64,7 @@ export function bucketUrl(endpoint: string, bucket: string, isVirtualHosted: boo
   if (!isVirtualHosted) return `${endpoint}/${bucket}`;
   const { hostname } = new URL(endpoint);
   if (isIP(hostname) !== 0 || hostname.startsWith("[") || /[A-Z]/.test(bucket)) {
-    throw new BackupError(
-      "invalid",
+    throw invalid(
       `virtual-hosted addressing requires a host name in --s3-endpoint and a lowercase bucket name: ${endpoint}, ${bucket}`,
     );
   }

@@ -6,7 +6,7 @@ import { fetchServer } from "../client/direct-fetch";
 import { progressBytesMin, StallTimer } from "../client/stalls";
 import { formatDurationMs } from "../base/text/duration";
 import { messageOf } from "../base/errors";
-import { BackupError } from "./backup-error";
+import { BackupError, invalid } from "./backup-error";
 import { tlsFor } from "./credentials/files";
 import type { Destination } from "./destination";
 import type { S3Access, S3AccessProvider } from "./s3-access";
@@ -169,8 +169,7 @@ export class S3Client {
     const url = `${bucketUrl(access.endpoint, this.place.bucket, isVirtualHosted)}${path}${search && `?${search}`}`;
     // The runtime's error for an invalid header would quote the header.
     if (/[^ -~]/.test(accessKeyId + sessionToken + region))
-      throw new BackupError(
-        "invalid",
+      throw invalid(
         "the S3 access key, session token or region contains a line break or a non-ASCII character",
       );
     const signing = { accessKeyId, secretAccessKey, sessionToken, region, service: "s3" };
@@ -221,7 +220,7 @@ export class S3Client {
     if (code === "NoSuchKey" && request.key !== "")
       return new BackupError("missing", `${text}: an expected object no longer exists (${request.key})`);
     if (caFile !== undefined && messageOf(error).includes(caFile))
-      return new BackupError("invalid", `AWS_CA_BUNDLE: ${messageOf(error)}`);
+      return invalid(`AWS_CA_BUNDLE: ${messageOf(error)}`);
     const problem =
       code === "Timeout"
         ? `did not respond within ${formatDurationMs(this.#timeoutMs(request))}; check the network (${code})`

@@ -9,7 +9,7 @@ import type { ClientTls } from "../../client/tls";
 import { messageOf } from "../../base/errors";
 import { BadText, readSavedText } from "../../base/files/saved-text";
 import { OnDemandThread } from "../../base/worker-thread";
-import { BackupError } from "../backup-error";
+import { BackupError, invalid } from "../backup-error";
 
 const readTimeoutMs = 20_000;
 const idleMs = 10_000;
@@ -21,7 +21,7 @@ export function readCredentialFileSync(path: string): string {
     // The credentials themselves may have been given in place of the path.
     const shown = pathOrHidden(path);
     const cause = error instanceof BadText ? "not a text file" : openProblemOf(shown, error);
-    throw new BackupError("invalid", `cannot read the S3 credentials in ${shown} (${cause})`);
+    throw invalid(`cannot read the S3 credentials in ${shown} (${cause})`);
   }
 }
 
@@ -33,7 +33,7 @@ export interface FileRead {
 const thread = new OnDemandThread<FileRead>(
   () => new Worker(new URL("./credential-file-worker.ts", import.meta.url)),
   idleMs,
-  (message) => new BackupError("invalid", message),
+  invalid,
 );
 /** The reads in progress. Callers join them, so nothing piles up behind a read that hangs. */
 const reads = new Map<string, Promise<string>>();

@@ -1,7 +1,7 @@
 /** Decides where the S3 credentials come from. Flags take precedence over variables. */
 import { wrongFileOf } from "../../base/files/paste-mistakes";
 import type { S3Settings } from "../options";
-import { BackupError } from "../backup-error";
+import { invalid } from "../backup-error";
 import { parseEndpoint, regionOf, serviceEndpoint, type Variables } from "../s3-address";
 import { isLoopbackHost } from "../../base/net/loopback";
 
@@ -83,10 +83,6 @@ export function chooseSource(
 function foreignFormatOf(text: string): string | undefined {
   if (/^\s*\{/.test(text)) return "is JSON";
   return /Access key ID,/i.test(text) ? "is CSV" : undefined;
-}
-
-function invalid(message: string): BackupError {
-  return new BackupError("invalid", message);
 }
 
 function keysOf(values: Variables): Source | undefined {
