@@ -7,10 +7,7 @@ import { remedyOfCode } from "../server/process/exit-reason";
 /** The alternatives of a pattern such as `^(?:EIO|SQLITE_(?:BUSY|LOCKED).*)$`. */
 function codesOf({ source }: RegExp): string[] {
   const flat = source.replaceAll(/(\w+)\(\?:([\w|]+)\)/g, (_, start: string, ends: string) =>
-    ends
-      .split("|")
-      .map((end) => start + end)
-      .join("|"),
+    ends.replaceAll(/\w+/g, (end) => start + end),
   );
   return flat.match(/\w+/g)!.map((name) => name.replace(/_$/, "_*"));
 }

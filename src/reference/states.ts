@@ -4,22 +4,6 @@ import { code, generatedMark, prose, table } from "../base/text/reference-page";
 import { type MemberState, stateLabels } from "../service/status/member-state";
 import { documentedMembers } from "./source";
 
-function tableOf(
-  titles: readonly string[],
-  path: string,
-  list: string,
-  label?: (name: string) => string,
-): string {
-  return table(
-    titles,
-    documentedMembers(path, list).map(([name, comment]) => [
-      code(name),
-      ...(label ? [label(name)] : []),
-      comment,
-    ]),
-  );
-}
-
 export function statesPage(): string[] {
   return [
     "# States",
@@ -27,18 +11,13 @@ export function statesPage(): string[] {
     "This page lists the states that the console, `keelson status` and `keelson doctor` report, by their names in JSON output.",
     "## Verdicts",
     "The verdict summarizes the health of the cluster. `verdict.kind` is its severity, and `verdict.cause` is set if clients are affected.",
-    tableOf(["Kind", "Meaning"], "service/status/verdict.ts", "verdictKinds"),
-    tableOf(["Cause", "Meaning"], "service/status/verdict-types.ts", "verdictCauses"),
+    table(["Kind", "Meaning"], rowsOf("service/status/verdict.ts", "verdictKinds")),
+    table(["Cause", "Meaning"], rowsOf("service/status/verdict-types.ts", "verdictCauses")),
     "## Member states",
-    tableOf(
-      ["State", "Label", "Meaning"],
-      "service/status/member-state.ts",
-      "stateLabels",
-      (name) => stateLabels[name as MemberState],
-    ),
+    table(["State", "Label", "Meaning"], memberStateRows()),
     "## Wait reasons",
     "A member in managed mode that cannot continue logs a message with the cause, the fix and one of these reasons. The reason `master-key` means that the [KMS or key command](encryption.md#use-a-kms) is unavailable.",
-    tableOf(["Reason", "Cause"], "member/managed/protocol.ts", "waitReasons"),
+    table(["Reason", "Cause"], rowsOf("member/managed/protocol.ts", "waitReasons")),
     "## Conditions",
     "A [condition](monitoring.md#conditions) is the result of one check. Doctor reports it under the same name. The problems marked as warnings do not change the verdict.",
     table(
@@ -53,6 +32,15 @@ export function statesPage(): string[] {
     "A condition reports a problem from the warning level on. Its own alert fires at the critical level.",
     table(["Condition", "Measure", "Warning level", "Critical level"], thresholdRows()),
   ];
+}
+
+function rowsOf(path: string, list: string): string[][] {
+  return documentedMembers(path, list).map(([name, comment]) => [code(name), comment]);
+}
+
+function memberStateRows(): string[][] {
+  const states = documentedMembers("service/status/member-state.ts", "stateLabels");
+  return states.map(([name, comment]) => [code(name), stateLabels[name as MemberState], comment]);
 }
 
 function thresholdRows(): string[][] {
