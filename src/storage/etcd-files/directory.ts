@@ -2,6 +2,7 @@
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
+import { attempt } from "../../base/attempt";
 import { crc32c } from "../../base/checksum";
 import { isMajority } from "../../base/domain/majority";
 import { hex16, hexId, type LogIndex, type MemberId } from "../../base/ids";
@@ -74,15 +75,12 @@ export class EtcdDirectory {
           `loss: keelson snapshot restore --skip-hash-check ${file}`,
       );
     }
-    const readFrom = ({ index }: Membership): EtcdLog => {
-      const first = segments.findLastIndex(({ firstIndex }) => firstIndex <= index + 1);
-      // `index` is the snapshot's index. If the entry at `index` is the last one before `segments[first]`, etcd may
-      // have written its snapshot record into the preceding segment. Reading then starts one segment earlier.
-      const start = first > 0 && segments[first]!.firstIndex > index ? first - 1 : Math.max(0, first);
-      return readLog(segments.slice(start), this.database.appliedIndex);
-    };
     let base = membershipUpTo(snap, this.database.appliedIndex);
-    this.log = readFrom(base);
+    const first = segments.findLastIndex(({ firstIndex }) => firstIndex <= base.index + 1);
+    // `base.index` is the snapshot's index. If that entry is the last one before `segments[first]`, etcd may
+    // have written its snapshot record into the preceding segment. Reading then starts one segment earlier.
+    const start = first > 0 && segments[first]!.firstIndex > base.index ? first - 1 : Math.max(0, first);
+    this.log = readLog(segments.slice(start), this.database.appliedIndex);
     const { snapshotIndex, last, commit } = this.log;
     if (snapshotIndex > this.database.appliedIndex) {
       // The log refers to a snapshot that is newer than the database. So etcd received a snapshot from the leader, but
@@ -196,17 +194,11 @@ function membershipUpTo(directory: string, appliedIndex: LogIndex): Membership {
 
 /** Parses the membership in a .snap file. Undefined for a damaged file, which etcd skips too. */
 function membershipIn(file: Uint8Array): Membership | undefined {
-  try {
+  return attempt(() => {
     const { crc, data } = fromBinary(SnapFileSchema, file);
     const { metadata } = fromBinary(RaftSnapshotSchema, data);
-    return crc === crc32c(data) && metadata?.members
-      ? {
-          ...metadata.members,
-          index: Number(metadata.index),
-          hasV2Keys: Buffer.from(data).includes('"Path":"/1/'),
-        }
-      : undefined;
-  } catch {
-    return undefined;
-  }
+    if (crc !== crc32c(data) || metadata?.members === undefined) return undefined;
+    const hasV2Keys = Buffer.from(data).includes('"Path":"/1/');
+    return { ...metadata.members, index: Number(metadata.index), hasV2Keys };
+  });
 }

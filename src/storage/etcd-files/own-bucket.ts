@@ -150,6 +150,14 @@ export function restoreOwnBucket(
   // and etcd finished it, the file has fewer key versions than `facts.versions`.
   const lacksRows = position.nextSequence - 1 < (facts.versions ?? 0);
   const wasCompacted = position.compactedRevision !== facts.compactedRevision || lacksRows;
+  const importSetting = (name: string, text: string): void => {
+    const kind = storedKinds.kindOf(name);
+    if (kind?.export === "drop" || (wasCompacted && kind?.export === "keep-unless-compacted")) return;
+    asSnapshotDamage(reader, () => {
+      if (kind?.layout === "record") validateRecordRow(kind, name, text);
+      settings.import(name, text);
+    });
+  };
   let [revision, timeMs] = [0, 0];
   for (const { key, value } of reader.entries(bucketName)) {
     const [kind] = key.toString().split("/");
@@ -157,7 +165,7 @@ export function restoreOwnBucket(
       for (const step of rowsOf(reader, value, 0, 0)) times.add((revision += step[0]), (timeMs += step[1]));
     } else if (kind === "settings") {
       for (const [name, text] of rowsOf(reader, value, "", "")) {
-        importSetting(reader, settings, name, text, wasCompacted);
+        importSetting(name, text);
       }
     } else if (kind === "results") {
       for (const [name, atMs, hash, result, checksum] of rowsOf(reader, value, "", 0, "", "", 0)) {
@@ -167,21 +175,6 @@ export function restoreOwnBucket(
       }
     }
   }
-}
-
-function importSetting(
-  reader: BucketReader,
-  settings: SettingsTable,
-  name: string,
-  text: string,
-  wasCompacted: boolean,
-): void {
-  const kind = storedKinds.kindOf(name);
-  if (kind?.export === "drop" || (wasCompacted && kind?.export === "keep-unless-compacted")) return;
-  asSnapshotDamage(reader, () => {
-    if (kind?.layout === "record") validateRecordRow(kind, name, text);
-    settings.import(name, text);
-  });
 }
 
 function asSnapshotDamage<Result>(reader: BucketReader, work: () => Result): Result {
