@@ -64,12 +64,7 @@ export function parseInformalTimeMs(text: string, nowMs: number, zone = "UTC"): 
 
 /** Parses a relative time, such as "5 min ago" or "10m". Undefined for any other time. */
 export function parseAgeMs(text: string): number | undefined {
-  return spanMsOf(
-    text
-      .trim()
-      .toLowerCase()
-      .replace(/^-|\s?ago$/g, ""),
-  );
+  return spanMsOf(text, /^-|\s?ago$/g);
 }
 
 /**
@@ -78,12 +73,7 @@ export function parseAgeMs(text: string): number | undefined {
  */
 export function parseExpiryMs(text: string, nowMs: number, zone = "UTC"): number | undefined {
   if (text.length > textLengthMax || monthsPattern.test(text)) return undefined;
-  const spanMs = spanMsOf(
-    text
-      .trim()
-      .toLowerCase()
-      .replace(/^(?:in |\+)/, ""),
-  );
+  const spanMs = spanMsOf(text, /^(?:in |\+)/);
   return spanMs === undefined
     ? occurrencesOf(text, nowMs, zone, (timeMs) => timeMs > nowMs)[0]
     : nowMs + spanMs;
@@ -99,8 +89,9 @@ export function isTimeZone(zone: string): boolean {
   return offsetsOf(zone) !== undefined;
 }
 
-/** A duration without a sign. A plain "0" is excluded, because plain numbers are revisions. */
-function spanMsOf(words: string): number | undefined {
+/** The unsigned duration that is left without `direction`. A plain "0" is excluded, because plain numbers are revisions. */
+function spanMsOf(text: string, direction: RegExp): number | undefined {
+  const words = text.trim().toLowerCase().replace(direction, "");
   const durationMs = /^[\d.].*\D$/s.test(words)
     ? parseDurationMs(words.trim().replace(/\s+/g, " "))
     : undefined;
