@@ -88,13 +88,10 @@ export interface Method extends Rules {
   };
 }
 
-interface Facts {
+interface Facts extends Omit<Rules, "learner"> {
   readonly gateway?: readonly string[];
-  readonly permission: Permission;
   /** The default is `refuse`, because a learner refuses most calls. */
   readonly learner?: LearnerRule;
-  readonly withoutData?: true;
-  readonly whenFenced?: true;
   readonly worksWithoutQuorum?: true;
 }
 
@@ -254,16 +251,14 @@ type HandlerOf<M extends Shape> = M["methodKind"] extends "unary"
   : StreamHandler<M["input"], M["output"]>;
 
 /** The handlers of one service. Each is optional and is named after its RPC's `localName`, such as `deleteRange`. */
-type ServiceHandlers<Key extends ServiceKey> = {
-  [
-    Name in keyof (typeof serviceDescriptors)[Key]["method"]
-  ]?: (typeof serviceDescriptors)[Key]["method"][Name] extends Shape
-    ? HandlerOf<(typeof serviceDescriptors)[Key]["method"][Name]>
-    : never;
+type ServiceHandlers<Rpcs> = {
+  [Name in keyof Rpcs]?: Rpcs[Name] extends Shape ? HandlerOf<Rpcs[Name]> : never;
 };
 
 /** The handlers of all services. RPCs without a handler fail with the code Unimplemented. */
-export type Services = { readonly [Key in ServiceKey]?: ServiceHandlers<Key> };
+export type Services = {
+  readonly [Key in ServiceKey]?: ServiceHandlers<(typeof serviceDescriptors)[Key]["method"]>;
+};
 
 /** An RPC and its handler. `handle` is already bound to its service. */
 export type BoundMethod =
