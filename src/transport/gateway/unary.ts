@@ -54,34 +54,27 @@ export class UnaryGatewayCall extends GatewayCall {
   protected override read(): void {
     const scanner = new JsonScanner();
     let found = false;
-    const guarded = (step: () => void) => (): void => {
+    // The body is ignored after its first JSON value, as in etcd.
+    const serveFirst = (scan: () => Uint8Array | undefined): void => {
       if (found || this.over) return;
       try {
-        step();
+        const value = scan();
+        if (value === undefined) return;
+        found = true;
+        this.#serve(value);
       } catch (error) {
         this.fail(error);
       }
     };
-    // The body is ignored after its first JSON value, as in etcd.
-    const take = (value: Uint8Array | undefined): void => {
-      if (value === undefined) return;
-      found = true;
-      this.#serve(value);
-    };
     this.request.on("data", (chunk: Buffer) =>
-      guarded(() => {
+      serveFirst(() => {
         scanner.push(chunk);
         const value = scanner.next();
         this.hold(value?.length ?? scanner.heldBytes);
-        take(value);
-      })(),
-    );
-    this.request.on(
-      "end",
-      guarded(() => {
-        take(scanner.end() ?? new Uint8Array(0));
+        return value;
       }),
     );
+    this.request.on("end", () => serveFirst(() => scanner.end() ?? new Uint8Array(0)));
   }
 
   #serve(value: Uint8Array): void {
