@@ -1,6 +1,4 @@
 /** Assembles the HTTP/1.1 server of a client port: the fast path for keys, Node's server and the dispatcher. */
-import type { Logger } from "../../base/log";
-import type { Metrics } from "../../metrics/metrics";
 import type { Gateway } from "../gateway/gateway";
 import { webSockets } from "../gateway/web-socket";
 import { KeyLane, type LaneHandler } from "../http1/key-lane";
@@ -12,19 +10,15 @@ import {
   timeoutsDefault,
 } from "./connection/connection-deadlines";
 import { Dispatcher } from "./dispatcher";
-import type { HealthSource } from "./monitoring/health-source";
 import { createHttpServer } from "./connection/http-server";
-import { createPages } from "./monitoring/pages";
+import { createPages, type PageParts } from "./monitoring/pages";
 import type { PathHandler } from "./path-handler";
 import { splitTarget } from "./target";
 import { WaitingAnswers } from "./connection/waiting-answers";
 
-export interface ClientHttpServerOptions {
+export interface ClientHttpServerOptions extends PageParts {
   /** Called when a request is refused because its bearer token exceeds the limit for headers. */
   readonly oversizedToken?: () => void;
-  readonly health: HealthSource;
-  readonly metrics: Metrics;
-  readonly log: Logger;
   /** Serves /v3/*. Absent if the gateway is disabled or `metricsOnly` is set. */
   readonly gateway?: Gateway;
   /** Serves the REST API and its explorer. Absent if `metricsOnly` is set. */
@@ -33,12 +27,6 @@ export interface ClientHttpServerOptions {
   readonly keys?: LaneHandler;
   /** Serves the pages below /ui. Absent if `metricsOnly` is set. */
   readonly console?: PathHandler;
-  /** True for --listen-metrics-urls: health and metrics only. Default false. */
-  readonly metricsOnly?: boolean;
-  /** Removes /debug/vars, which needs no login. */
-  readonly hidesCommandLine?: boolean;
-  /** Unless this returns true, /debug/vars omits the arguments. */
-  readonly isOpenToAll?: () => boolean;
   /**
    * etcd's --cors: origins whose pages may call this server; "*"
    * allows all. Default: only this server's own pages.
@@ -51,8 +39,6 @@ export interface ClientHttpServerOptions {
   readonly hostWhitelist?: readonly string[] | undefined;
   /** The names of this server. They are accepted as Host names unless `hostWhitelist` is given. */
   readonly ownNames?: readonly string[];
-  /** How long a health check waits for a read. Default 7000, the timeout of other requests. */
-  readonly healthTimeoutMs?: number;
   /** Default: 10 s for the first headers, 2 min for a body, 5 min between requests. */
   readonly timeouts?: Partial<ConnectionTimeouts>;
   /** Counts response bytes that clients have not read yet. Pass the same counter to `rest`. Default: a new counter. */
@@ -63,9 +49,9 @@ const headerBytesMax = 64 * 1024;
 
 /** Creates the HTTP/1.1 server. It does not listen itself: a listener passes connections to it. */
 export function createClientHttpServer(options: ClientHttpServerOptions): Required<HttpServerLike> {
-  const { gateway, metrics, log, metricsOnly = false, healthTimeoutMs = 7_000 } = options;
+  const { gateway, metrics, log, metricsOnly = false } = options;
   const { waiting = new WaitingAnswers() } = options;
-  const pages = createPages({ ...options, healthTimeoutMs, metricsOnly });
+  const pages = createPages(options);
   const access = new BrowserAccess({
     cors: options.cors ?? (metricsOnly ? ["*"] : undefined),
     hostWhitelist: options.hostWhitelist ?? (metricsOnly ? ["*"] : undefined),

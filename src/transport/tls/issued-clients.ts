@@ -12,8 +12,6 @@ const lingerMs = 3_600_000;
 const certificatesMax = 1_000;
 
 interface Use {
-  readonly user: string;
-  readonly untilMs: number;
   readonly certificate: Certificate;
   connections: number;
   closedMs: number;
@@ -53,7 +51,7 @@ export class IssuedClients {
       });
     const known = this.#uses.get(x509.serialNumber);
     if (known === undefined && this.#inUse().size >= certificatesMax) return;
-    const use = known ?? { user, untilMs, certificate, connections: 0, closedMs: 0 };
+    const use = known ?? { certificate, connections: 0, closedMs: 0 };
     this.#uses.set(x509.serialNumber, use);
     use.connections++;
     socket.once("close", () => {
@@ -67,15 +65,15 @@ export class IssuedClients {
    * the metrics do not list all users.
    */
   expiries(): { readonly file: string; readonly atMs: number; readonly ofClient: true }[] {
-    const nameOf = ({ user, untilMs }: Use): string =>
-      untilMs - Date.now() < warningMs ? `client certificate of ${user}` : "a client certificate in use";
+    const nameOf = ({ certificate: { commonName: user, notAfterMs } }: Use): string =>
+      notAfterMs - Date.now() < warningMs ? `client certificate of ${user}` : "a client certificate in use";
     const valid = this.#inUse()
       .values()
       .filter(({ certificate }) => !this.isRevoked(certificate));
     return Array.from(Map.groupBy(valid, nameOf), ([file, uses]) => ({
       file,
       ofClient: true,
-      atMs: Math.min(...uses.map(({ untilMs }) => untilMs)),
+      atMs: Math.min(...uses.map(({ certificate }) => certificate.notAfterMs)),
     }));
   }
 

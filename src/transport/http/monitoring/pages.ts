@@ -12,15 +12,17 @@ import { acceptedEncodings } from "../accept-encoding";
 import { checksOf, type CheckType, HealthChecks, type Reply } from "./health-checks";
 import type { HealthSource } from "./health-source";
 
-interface PageParts {
+export interface PageParts {
   readonly health: HealthSource;
   readonly metrics: Metrics;
   readonly log: Logger;
-  /** How long a health check waits for its read. */
-  readonly healthTimeoutMs: number;
-  /** True for --listen-metrics-urls, where /version and /debug/vars are not served. */
-  readonly metricsOnly: boolean;
+  /** How long a health check waits for a read. Default 7000, the timeout of other requests. */
+  readonly healthTimeoutMs?: number;
+  /** True for --listen-metrics-urls: health and metrics only, without /version and /debug/vars. Default false. */
+  readonly metricsOnly?: boolean;
+  /** Removes /debug/vars, which needs no login. */
   readonly hidesCommandLine?: boolean;
+  /** Unless this returns true, /debug/vars omits the arguments. */
   readonly isOpenToAll?: () => boolean;
 }
 
@@ -35,7 +37,7 @@ export interface Page {
 
 /** All pages by path. They allow only GET, except /metrics, which allows every method as in etcd. */
 export function createPages(parts: PageParts): ReadonlyMap<string, Page> {
-  const { health, metrics, log, healthTimeoutMs, metricsOnly } = parts;
+  const { health, metrics, log, healthTimeoutMs = 7_000, metricsOnly = false } = parts;
   const checks = new HealthChecks(health, metrics, log, healthTimeoutMs);
   const exposition = new MetricsPage(metrics);
   const pages = new Map<string, Page>();
