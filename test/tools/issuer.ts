@@ -58,6 +58,19 @@ export class TestIssuer {
     return `${content}.${signature.toString("base64url")}`;
   }
 
+  /** Signs in every browser with these claims, without a prompt. The code is the nonce, so sign-ins may overlap. */
+  acceptSignIns(claims: object): void {
+    this.other = async (request) => {
+      const { pathname, searchParams: query } = new URL(request.url);
+      if (pathname === "/token") {
+        const nonce = new URLSearchParams(await request.text()).get("code");
+        return Response.json({ id_token: this.token({ nonce, ...claims }) });
+      }
+      const answer = new URLSearchParams({ code: query.get("nonce")!, state: query.get("state")! });
+      return Response.redirect(`${query.get("redirect_uri")}?${answer}`);
+    };
+  }
+
   /** Also answers the requests that are hanging. */
   resume(): void {
     this.state = "up";

@@ -11,6 +11,7 @@ import { shuffled } from "../draw";
 import { clearScratch, newName, newPrefix } from "../scratch";
 import { newSecret } from "../secrets";
 import type { Action, World } from "../world";
+import { narrowGroupRules } from "./group-rules";
 
 interface User {
   readonly name: string;
@@ -166,6 +167,7 @@ export const withdrawAccess: Action = {
     }
     await deleteUser(world, user);
     await checkNoLogin(world, user);
+    await narrowGroupRules(world);
     await clearScratch(world);
   },
 };
