@@ -6,6 +6,7 @@ import { differenceAt } from "../checks/states";
 import { markedValue, pick, shuffled } from "../draw";
 import { operatorPrefix } from "../epoch";
 import type { Action, World } from "../world";
+import { restoreThroughLink } from "./linked-backups";
 
 export const forceFlag = ({ name }: ClusterMember): string[] => [`--force-new-cluster-on=${name}`];
 const namesOf = (members: readonly ClusterMember[]): string[] => members.map(({ name }) => name);
@@ -285,7 +286,8 @@ export const restoreKeys: Action = {
       "state after a recovery",
       latest === "newest" ? [] : [`the latest state has a stale ${key}`],
     );
-    await operator.send("PUT", `/kv/${key}`, value);
     await schedule.set(schedule.keys!);
+    await restoreThroughLink(world, key);
+    await operator.send("PUT", `/kv/${key}`, value);
   },
 };

@@ -24,6 +24,8 @@ export interface Severity {
   readonly percent?: number;
   /** The speed of each request on a slow link. */
   readonly bytesPerSecond?: number;
+  /** Only the requests that match are cut off or fail. */
+  readonly only?: RegExp;
 }
 
 /** How long a change stays invisible while a dependency is out of date. */
@@ -46,7 +48,7 @@ export class Trouble {
   hits: string[] = [];
   /** Called when a fault starts or ends. */
   onChange = (): void => {};
-  #severity = { percent: 0, bytesPerSecond: 0 };
+  #severity = { percent: 0, bytesPerSecond: 0, only: /^/ };
   #sinceMs = 0;
 
   constructor(
@@ -56,10 +58,10 @@ export class Trouble {
   ) {}
 
   /** Replaces the current fault. */
-  start(kind: TroubleKind, { percent = 50, bytesPerSecond = 100_000 }: Severity = {}): void {
+  start(kind: TroubleKind, { percent = 50, bytesPerSecond = 100_000, only = /^/ }: Severity = {}): void {
     this.journal.note(`outside: ${this.dependency}, ${kind}`);
     [this.kind, this.hits, this.#sinceMs] = [kind, [], Date.now()];
-    this.#severity = { percent, bytesPerSecond };
+    this.#severity = { percent, bytesPerSecond, only };
     this.onChange();
   }
 
@@ -101,7 +103,11 @@ export class Trouble {
           else owedBytes -= (this.#severity.bytesPerSecond * stepMs) / 1_000;
         }
       },
-      is: (kind) => this.kind === kind && this.rng.below(100) < this.#severity.percent && hit(),
+      is: (kind) =>
+        this.kind === kind &&
+        this.#severity.only.test(request) &&
+        this.rng.below(100) < this.#severity.percent &&
+        hit(),
       misses: (changedAtMs) =>
         this.kind === "out of date" && changedAtMs >= Math.max(this.#sinceMs, Date.now() - lagMs) && hit(),
     };
