@@ -4,6 +4,7 @@ import { ensureEtcd } from "../../tools/etcd";
 import { kmsPluginTool } from "../../tools/kms";
 import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
+import { ensureEarlierRelease } from "./actions/upgrades";
 import { periodicJobs } from "./checks/periodic-jobs";
 import { checkNames } from "./journal";
 import { dependencies, hitName, troubleKinds } from "./outside/trouble";
@@ -20,6 +21,7 @@ export async function runSeeds(
 ): Promise<boolean> {
   kmsPluginTool.ensure();
   await ensureEtcd();
+  ensureEarlierRelease();
   const names = [
     ...actionNames.map((name) => `action: ${name}`),
     ...faultNames.map((name) => `fault: ${name}`),

@@ -29,6 +29,7 @@ import * as snapshots from "./snapshots";
 import { reclaimSpace } from "./space";
 import * as stalls from "./stalls";
 import * as staticMode from "./static-mode";
+import { upgradeWithOutdatedFile } from "./upgrades";
 import * as volumes from "./volumes";
 
 /** `../plan.ts` deals these out to the seeds in order. Add new ones at the end, so that each seed keeps its first. */
@@ -124,6 +125,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "copy-into-source": bulk.copyIntoSource,
   "renew-revoked-certificate": renewRevokedCertificate,
   "roll-back-to-single": volumes.rollBackToSingle,
+  "upgrade-with-outdated-file": upgradeWithOutdatedFile,
 };
 
 export const actionNames = Object.keys(actions);
