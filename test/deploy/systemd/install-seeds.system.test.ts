@@ -17,6 +17,8 @@ const [firstSeed, lastSeed = firstSeed] = (process.env["KEELSON_INSTALL_SEEDS"] 
   .split("..")
   .map(Number);
 
+const stateDirectory = "/var/lib/keelson";
+
 /** Resolves with what happened in each run. */
 async function play(machine: SystemdMachine, seed: number): Promise<string[]> {
   const { first, beginning, start, runs, credentials } = scenarioOf(seed);
@@ -98,6 +100,15 @@ async function play(machine: SystemdMachine, seed: number): Promise<string[]> {
     expect(await settings()).not.toContain("KEELSON_AUTH_TOKEN=");
     events.push("repeated its configuration file");
   }
+  if (seed % 3 === 2) {
+    // systemd creates a missing state directory, which must not pass for a wiped one when the data is moved away below.
+    await run(`systemctl stop keelson; (. /etc/keelson/keelson.env; data=$(realpath "$KEELSON_DATA_DIR")
+      wal=\${KEELSON_WAL_DIR:+$(realpath "$KEELSON_WAL_DIR")}
+      find "$data" -mindepth 1 -maxdepth 1 ! -name foreign -exec mv -t ${stateDirectory} {} +
+      ${install} -y --force -- --data-dir ${stateDirectory} --wal-dir="\${wal/#"$data/"/${stateDirectory}/}")`);
+    await expectServing();
+    events.push("moved into the state directory");
+  }
   if (seed % 4 === 1) {
     await run(`printf 'KEELSON_SNAPSHOT_COUNT=999\\nWEB=secret\\n' > /srv/own.env
       echo 'users: [{name: web, passwordEnv: WEB}]' > /srv/own.yaml
@@ -117,7 +128,8 @@ async function play(machine: SystemdMachine, seed: number): Promise<string[]> {
     await run(`systemctl stop keelson; mount --bind '${disk}' '${disk}'; ${install} -y --force
       systemctl stop keelson; umount '${disk}'`);
     await expectNoStart(machine, "is not mounted");
-    expect((await machine.attempt(`${install} -y --force`)).error).toContain("is not mounted");
+    for (const flags of ["", "--restore-from /var/backups --restore-from-file= --prevent-empty-start="])
+      expect((await machine.attempt(`${install} -y --force -- ${flags}`)).error).toContain("is not mounted");
     await run(
       "systemctl stop keelson; sed -i /findmnt/d /etc/systemd/system/keelson.service.d/*; systemctl daemon-reload",
     );
