@@ -1,5 +1,5 @@
 /** A state from the past has the recipients of its time. The last backup of its cluster shows how they changed later. */
-import type { StoredSchedule } from "../state/backup-records";
+import { changedSchedule, type StoredSchedule } from "../state/backup-records";
 import type { Ancestor, LastRecipients } from "../state/lineage";
 import type { Catalog } from "./catalog";
 import type { Backup } from "./manifest";
@@ -27,4 +27,10 @@ export function hasMissed(stored: StoredSchedule, last: LastRecipients): boolean
   const isOlder = stored.recipients === undefined || recipientsAtMs < last.takenAtMs;
   const isLater = last.recipientChanges > recipientChanges && isOlder;
   return isLater && last.recipients.join() !== recipients.join();
+}
+
+/** With their count, the recipients are inherited only once, whatever the clocks say. */
+export function inheriting(stored: StoredSchedule, last: LastRecipients, nowMs: number): StoredSchedule {
+  const { recipients, recipientChanges } = last;
+  return { ...changedSchedule(stored, { recipients }, nowMs), recipientChanges };
 }

@@ -7,6 +7,8 @@ import { type Ancestor, AncestorShape } from "./lineage";
 
 export type Records = Pick<RecordReader, "get" | "list">;
 
+const replacedRecipientsMax = 256;
+
 const ScheduleShape = Type.Object({
   when: Type.String(),
   to: Type.Array(Type.String()),
@@ -46,6 +48,10 @@ const StoredScheduleShape = Type.Object({
   recipientFlags: optional(Type.String()),
   /** Checksums of the lists of recipients that `--apply-file` has had, the latest first. */
   fileRecipients: optional(Type.Array(Type.Number())),
+  /** Checksums of the recipients that have been removed, the latest first. */
+  replacedRecipients: optional(Type.Array(Type.Number())),
+  /** How many of the `recipientChanges` that list covers. Releases up to 0.5.0 do not maintain it. */
+  trackedChanges: optional(Type.Number()),
 });
 export type StoredSchedule = JsonOf<typeof StoredScheduleShape>;
 
@@ -200,7 +206,21 @@ export function changedSchedule(
   const after = { ...before, ...change, setAtMs: nowMs, recipientsAtMs };
   if (after.schedule !== undefined) delete after.isOffInDoubt;
   if ((after.recipients ?? []).join() === (before?.recipients ?? []).join()) return after;
-  return { ...after, recipientChanges: (before?.recipientChanges ?? 0) + 1 };
+  return {
+    ...after,
+    replacedRecipients: replacedWith(after, before?.recipients ?? []),
+    recipientChanges: (before?.recipientChanges ?? 0) + 1,
+    trackedChanges: (before?.trackedChanges ?? 0) + 1,
+  };
+}
+
+export const recipientsChecksum = (...recipients: readonly string[]): number =>
+  Bun.hash.crc32(recipients.join());
+
+/** Returns `replacedRecipients`, extended by those of `former` that are no longer in use. */
+export function replacedWith(stored: StoredSchedule, former: readonly string[]): number[] {
+  const added = former.flatMap((one) => (stored.recipients?.includes(one) ? [] : recipientsChecksum(one)));
+  return [...new Set([...added, ...(stored.replacedRecipients ?? [])])].slice(0, replacedRecipientsMax);
 }
 
 export function storedProgress(records: Records, destination: string): Progress | undefined {

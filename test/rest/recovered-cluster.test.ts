@@ -76,7 +76,12 @@ test.each([
       expect(JSON.stringify(member.conditions.list())).toContain("setup file are not in effect");
       if (release === "0.5.0") {
         const { value, version } = member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
-        const older = { ...value, fileRecipients: undefined };
+        const older = {
+          ...value,
+          fileRecipients: undefined,
+          replacedRecipients: undefined,
+          trackedChanges: undefined,
+        };
         await new RecordService(member).put(
           backupScheduleKind,
           scheduleName,

@@ -13,6 +13,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/sim/batch",
 
   // Upgrades from older releases
+  "test/compat/file-recipients",
   "test/compat/managed-upgrade",
   "test/compat/migration/weak-freeze",
   "test/compat/mixed-guard",

@@ -7,12 +7,11 @@ import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
 import { BackupError } from "../../destination/backup-error";
 import type { DestinationHealth } from "../../backup/health";
-import { hasMissed } from "../../backup/last-recipients";
+import { hasMissed, inheriting } from "../../backup/last-recipients";
 import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
 import {
   backupProgressKind,
   backupScheduleKind,
-  changedSchedule,
   scheduleName,
   storedProgress,
   storedRecipientChanges,
@@ -175,9 +174,8 @@ export class Scheduler {
     const { value, version } = member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
     if (!hasMissed(value, last)) return;
     if (!isTrusted) throw new BackupError("invalid", outdatedRecipients);
-    const { recipients, recipientChanges } = last;
-    // With their count, they are inherited only once, whatever the clocks say.
-    const stored = { ...changedSchedule(value, { recipients }, member.logTimeMs()), recipientChanges };
+    const { recipients } = last;
+    const stored = inheriting(value, last, member.logTimeMs());
     const record = { kind: backupScheduleKind, name: scheduleName, value: stored };
     await changeRecord(member, record, thisMember, version);
     log.warn("using the backup recipients that were set after the restored point", { recipients });

@@ -9,7 +9,7 @@ import type { Logger } from "../../base/log";
 import { shortened } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
 import { rootName } from "../../state/auth/auth-table";
-import { storedRecipients, storedSchedule } from "../../state/backup-records";
+import { storedRecipients } from "../../state/backup-records";
 import { appliedFilesKind, appliedFilesName, baselineKind } from "../../state/setup";
 import { changeText, objectText } from "./diff";
 import { BadSetup } from "./field";
@@ -322,14 +322,7 @@ async function planAtStart(
     if (known === undefined && (await matches(hash))) known = hash;
   const isNew = known === undefined || (setup.authentication === true && !auth.enabled);
   const mayRollBack = isComparison || (latest !== undefined && applied[id] === latest);
-  // Release 0.5.0 did not record a file's recipients, so an edited file for the same destination may list replaced ones.
-  const { schedule, recipients, fileRecipients } = storedSchedule(namedRecords) ?? {};
-  const earlier = record ? Object.values(record.value) : (member.state.lineage?.appliedFiles ?? []);
-  const mayBeEdit = recipients !== undefined && setup.backup?.to?.some((to) => schedule?.to.includes(to));
-  let wasApplied = false;
-  if (isNew && (latest ?? fileRecipients) === undefined)
-    for (const hash of earlier) wasApplied ||= mayBeEdit || (await matches(hash));
-  const warnings = isNew ? await planFile(setup, plan, mayRollBack, wasApplied) : undefined;
+  const warnings = isNew ? await planFile(setup, plan, mayRollBack) : undefined;
   if (!isNew && setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
   const hash = shared ?? known ?? (await plan.passwords.hash(id, digest));
   if (isNew || applied[id] !== hash) {
@@ -340,19 +333,13 @@ async function planAtStart(
 }
 
 /** Plans the file without the access that was removed since it was last applied. Returns warnings. */
-async function planFile(
-  setup: Setup,
-  plan: Plan,
-  mayRollBack: boolean,
-  wasApplied: boolean,
-): Promise<string[]> {
+async function planFile(setup: Setup, plan: Plan, mayRollBack: boolean): Promise<string[]> {
   const { auth, namedRecords } = plan.member.state;
   const baseline = new FileBaseline(plan.member, setup, mayRollBack);
   plan.renamesIssuers = true;
   const { backup, ...others } = await baseline.plan(plan);
   await planSetup(others, plan);
-  if (backup && planFileBackup(backup, plan, mayRollBack, wasApplied))
-    baseline.removed.push("the backup recipients");
+  if (backup && planFileBackup(backup, plan, mayRollBack)) baseline.removed.push("the backup recipients");
   planGranted(setup, plan);
   const isUntracked =
     namedRecords.count(baselineKind) === 0 &&

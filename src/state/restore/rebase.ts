@@ -2,11 +2,10 @@
 import type { Database } from "bun:sqlite";
 import type { ConfigurationChange } from "../../consensus/types";
 import type { LogIndex, Revision, Term } from "../../base/ids";
-import { backupProgressKind, lineOf, storedSchedule } from "../backup-records";
+import { backupProgressKind, lineOf } from "../backup-records";
 import { Generation } from "../database/generation";
 import { rowsOfKinds } from "../database/kinds";
 import { ancestorsMax, type Lineage, mergeAncestors } from "../lineage";
-import { appliedFilesKind, appliedFilesName } from "../setup";
 import { storedKinds } from "../stored-kinds";
 import { removeRows } from "./rows";
 
@@ -75,10 +74,5 @@ function recordLineage({ namedRecords, lineage, journal, times }: Generation, op
   const starts = lineage.get()?.starts?.slice(-ancestorsMax) ?? [];
   if (atMs !== undefined && times.revisionAt(atMs) !== undefined)
     starts.push({ revision: journal.position.revision + bumpRevision, atMs });
-  const { recipients, fileRecipients } = storedSchedule(namedRecords) ?? {};
-  const files = namedRecords.get(appliedFilesKind, appliedFilesName)?.value;
-  const hashes = files ? [...new Set(Object.values(files))] : lineage.get()?.appliedFiles;
-  const appliedFiles = (recipients ?? lastRecipients) && !fileRecipients ? hashes : undefined;
-  if (ancestors.length + starts.length > 0)
-    lineage.set({ ...given, ancestors, lastRecipients, appliedFiles, starts });
+  if (ancestors.length + starts.length > 0) lineage.set({ ...given, ancestors, lastRecipients, starts });
 }

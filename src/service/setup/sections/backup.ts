@@ -1,12 +1,16 @@
 /** The section `backup`: the backup schedule, with the values of the `--backup-*` flags. */
 import { type Static, Type } from "@sinclair/typebox";
+import { hasMissed, inheriting } from "../../../backup/last-recipients";
 import type { BackupSchedule } from "../../../destination/options";
 import { BadSchedule, checkRecipients, checkSchedule } from "../../../config/backups/schedule";
 import {
   backupProgressKind,
   backupScheduleKind,
+  recipientsChecksum,
+  replacedWith,
   scheduleName,
   storedRecipients,
+  type StoredSchedule,
   storedSchedule,
 } from "../../../state/backup-records";
 import { scheduleWrites } from "../../backups/schedule-writes";
@@ -69,7 +73,7 @@ export const backup = section({
   plan: planBackup,
 });
 
-function planBackup(wanted: Wanted, plan: Plan, noted?: { fileRecipients: number[] }): void {
+function planBackup(wanted: Wanted, plan: Plan, noted?: Partial<StoredSchedule>): void {
   const records = plan.member.state.namedRecords;
   const { recipients } = wanted;
   const present: Wanted = {
@@ -94,37 +98,50 @@ function planBackup(wanted: Wanted, plan: Plan, noted?: { fileRecipients: number
   plan.record(backupScheduleKind, scheduleName, stored);
 }
 
-const checksumOf = (recipients: readonly string[]): number => Bun.hash.crc32(recipients.join());
-
 /**
- * Plans the section for `--apply-file`, which sets each list of recipients only once: a replaced identity may have leaked.
- * With `mayRollBack`, the file may return to an earlier list. `wasApplied` is set if an earlier release may have applied
- * the same list. Returns true if other recipients than the file's are kept.
+ * Plans the section for `--apply-file`, which never brings back a removed recipient, because its identity may have leaked.
+ * It also sets each list only once, except that with `mayRollBack` it may return to an earlier one that is not empty.
+ * Returns true if other recipients than the file's are kept.
  */
-export function planFileBackup(
-  { recipients, ...rest }: Wanted,
-  plan: Plan,
-  mayRollBack: boolean,
-  wasApplied: boolean,
-): boolean {
-  const inherited = wasApplied && recipients ? { fileRecipients: [checksumOf(recipients)] } : undefined;
-  const { recipients: current = [], fileRecipients = inherited?.fileRecipients ?? [] } =
-    storedSchedule(plan.member.state.namedRecords) ?? {};
-  const known = mayRollBack ? fileRecipients.slice(0, 1) : fileRecipients;
-  // Enabling encryption again discloses nothing.
-  const enables = current.length === 0 && recipients?.[0] !== undefined;
-  if (recipients === undefined || (known.includes(checksumOf(recipients)) && !enables)) {
-    planBackup(rest, plan, inherited);
-    return (recipients ?? current).join() !== current.join();
+export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayRollBack: boolean): boolean {
+  if (recipients === undefined) {
+    planBackup(rest, plan);
+    return false;
   }
-  const lists = [checksumOf(recipients), ...fileRecipients].slice(0, fileRecipientsMax);
-  planBackup({ ...rest, recipients }, plan, { fileRecipients: lists });
-  return false;
+  const stored = historyFor(recipients, plan);
+  const { recipients: current = [], fileRecipients: lists = [], replacedRecipients = [] } = stored;
+  const checksum = recipientsChecksum(...recipients);
+  const isKnown = mayRollBack && recipients.length > 0 ? lists[0] === checksum : lists.includes(checksum);
+  const added = recipients.filter((one) => !current.includes(one));
+  const hasReplaced = added.some((one) => replacedRecipients.includes(recipientsChecksum(one)));
+  const differs = recipients.join() !== current.join();
+  // Enabling encryption again discloses nothing.
+  const isKept = differs && current.length > 0 && (isKnown || hasReplaced);
+  const fileRecipients = isKnown ? lists : [checksum, ...lists].slice(0, fileRecipientsMax);
+  const isNoted = isKnown && storedSchedule(plan.member.state.namedRecords)?.fileRecipients !== undefined;
+  const wanted = differs && !isKept ? { ...rest, recipients } : rest;
+  planBackup(wanted, plan, isNoted ? undefined : { fileRecipients, replacedRecipients });
+  return isKept;
+}
+
+/** The schedule's record, including what a recovered or upgraded cluster has not stored yet. */
+function historyFor(listed: readonly string[], { member: { state } }: Plan): StoredSchedule {
+  const [own, last] = [storedSchedule(state.namedRecords) ?? { setAtMs: 0 }, state.lineage?.lastRecipients];
+  const stored = last && hasMissed(own, last) ? inheriting(own, last, own.setAtMs) : own;
+  // After untracked changes, the first file may list what they replaced. The first change replaces only the empty list.
+  const untracked = (stored.recipientChanges ?? 0) - (own.trackedChanges ?? 0);
+  return untracked > Math.min(1, listed.length) ? withEarlierFile(stored, listed) : stored;
+}
+
+function withEarlierFile(stored: StoredSchedule, listed: readonly string[]): StoredSchedule {
+  if (stored.fileRecipients !== undefined) return stored;
+  const fileRecipients = [recipientsChecksum(...listed)];
+  return { ...stored, fileRecipients, replacedRecipients: replacedWith(stored, listed) };
 }
 
 /** Records the recipients of a file that release 0.5.0 or earlier has applied. */
 export function noteFileRecipients(recipients: readonly string[], plan: Plan): void {
   const stored = storedSchedule(plan.member.state.namedRecords);
-  if (stored === undefined || stored.fileRecipients !== undefined) return;
-  plan.record(backupScheduleKind, scheduleName, { ...stored, fileRecipients: [checksumOf(recipients)] });
+  if (stored !== undefined && stored.fileRecipients === undefined)
+    plan.record(backupScheduleKind, scheduleName, withEarlierFile(stored, recipients));
 }

@@ -6,6 +6,7 @@ import { RestoreClient } from "../../../tools/restores";
 import { startKeelson } from "../../../tools/server";
 import { choose } from "../change";
 import { newName } from "../scratch";
+import type { AgeKey } from "../secrets";
 import type { Action, World } from "../world";
 
 /** The last release that did not record which recipients a setup file listed. */
@@ -41,7 +42,14 @@ export const upgradeWithOutdatedFile: Action = {
     const [to, dataDir] = [`${base}-backups`, `${base}-data`];
     const [leaked, current] = [secrets.newAgeKey(), secrets.newAgeKey()];
     const setup = { backup: { schedule: "@yearly", to: [to], recipients: [leaked.recipient] } };
-    const edited = () => ({ ...setup, protectedPrefixes: [newName("edit")] });
+    const edited = (...recipients: AgeKey[]) => ({
+      backup: { ...setup.backup, to: [newName(to)], recipients: recipients.map((one) => one.recipient) },
+    });
+    const laterFiles = choose(world, "later files", [
+      () => [edited(leaked)],
+      () => [edited(current), edited(leaked)],
+      () => [edited(leaked, secrets.newAgeKey())],
+    ]);
     await withSetupFile(world, setup, { dataDir, executable: ensureEarlierRelease() }, async (api) => {
       await api.ok("PUT", "/backups/schedule", {
         when: "@yearly",
@@ -56,7 +64,7 @@ export const upgradeWithOutdatedFile: Action = {
     const starts = { "a recovery": { dataDir: `${base}-recovered`, flags }, "an upgrade": { dataDir } };
     const editedAt = choose(world, "edit the file", Object.keys(starts));
     for (const [name, options] of Object.entries(starts))
-      for (const file of [name === editedAt ? edited() : setup, edited()])
+      for (const file of [name === editedAt ? edited(leaked) : setup, ...laterFiles()])
         await withSetupFile(world, file, options, async (api) => {
           const found = (await statusOf(api)).recipients?.join();
           const problem = `after ${name} with the ${file === setup ? "same" : "edited"} file, backups are encrypted to ${found}`;
