@@ -1,9 +1,11 @@
 /** What happens before and after `--force-new-cluster` takes effect, and to a copy that starts without it. */
+import { recordsLevel } from "../base/feature-level";
 import { hexId } from "../base/ids";
 import type { Rng } from "../base/rng";
 import { isUnspecified, type ServerOptions } from "../config/server-options";
 import type { MemberWith } from "../member/member";
 import type { ForcedData } from "../member/options";
+import { ancestorsMax, startsKind, startsName } from "../state/lineage";
 import { managedKind, managedName } from "../state/managed-record";
 import type { BootstrapIo } from "./choose-bootstrap";
 import { addressesOf } from "./discovery";
@@ -24,18 +26,15 @@ const originalTimeoutMs = 5_000;
 /** The peers would take a copy for the original at a new address, and disconnect the original. */
 export async function refuseCopy(
   { identity, members }: Pick<ForcedData, "identity" | "members">,
-  { dataDirectory, listenPeerEndpoints, initialAdvertisePeerUrls: advertised }: Options,
+  { dataDirectory, listenPeerEndpoints }: Options,
   io: Io,
 ): Promise<void> {
   if (members.length < 2) return;
   const own = members.find(({ ID }) => ID === identity.memberId)?.peerURLs ?? [];
   const elsewhere = own.filter((one) => !listenPeerEndpoints.some(({ url }) => url === one));
-  // Releases up to 0.5.0 omit their id. Another member answers at that URL only after an exchange of addresses.
-  const others = members.filter(({ ID }) => ID !== identity.memberId).flatMap(({ peerURLs }) => peerURLs);
-  const isExchanged = advertised.some((url) => others.includes(url));
-  const original = (await io.askPeers(elsewhere, originalTimeoutMs))
-    .filter(({ clusterId, isEtcd }) => clusterId === identity.clusterId && !isEtcd)
-    .find(({ from }) => (from === undefined ? !isExchanged : from === hexId(identity.memberId)));
+  const original = (await io.askPeers(elsewhere, originalTimeoutMs, true)).find(
+    ({ clusterId, from }) => clusterId === identity.clusterId && from === hexId(identity.memberId),
+  );
   if (original === undefined) return;
   throw new Error(
     `the member in ${dataDirectory} is already running at ${original.peerUrl}; to move it, stop it before you ` +
@@ -89,6 +88,19 @@ export async function recordFork(
     const value = namedRecords.changeOf(managedKind, managedName, { ...record, fork }, { byMember: true });
     // The record shows whether this has succeeded. On a full disk it takes further attempts.
     await Promise.allSettled([member.propose({ case: "record", value }), member.pause(retryMs)]);
+  }
+}
+
+/** Replicates the time of a forced recovery in a form that older releases also store. Never rejects. */
+export async function recordStart(member: MemberWith<"propose" | "state">): Promise<void> {
+  while (!member.stopping) {
+    const { namedRecords, lineage, featureLevel } = member.state;
+    const [start, known = []] = [lineage?.starts?.at(-1), namedRecords.get(startsKind, startsName)?.value];
+    if (start === undefined || known.some((one) => Bun.deepEquals(one, start))) return;
+    const starts = [...known.slice(-ancestorsMax), start];
+    const value = namedRecords.changeOf(startsKind, startsName, starts, { byMember: true });
+    if (featureLevel >= recordsLevel) await Promise.allSettled([member.propose({ case: "record", value })]);
+    await member.pause(retryMs);
   }
 }
 

@@ -25,14 +25,19 @@ export interface PeerAnswer {
   readonly isEtcd?: boolean;
   /** Absent up to release 0.5.0. */
   readonly logEnd?: LogEnd;
-  /** The hexadecimal id of the answering member. Absent up to release 0.5.0. */
+  /** The hexadecimal id of the answering member. Up to release 0.5.0, it is known only with `needsId`. */
   readonly from?: string | undefined;
 }
 
 const answerBytesMax = 4 * 1024 ** 2;
 
 /** Requests `/members` from one peer URL. Returns undefined unless a cluster member answers there. */
-async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Promise<PeerAnswer | undefined> {
+async function askPeer(
+  peerUrl: string,
+  timeoutMs: number,
+  tls: ClientTls,
+  needsId: boolean,
+): Promise<PeerAnswer | undefined> {
   const isSocket = socketPathOf(peerUrl) !== undefined;
   if (!isSocket && !URL.canParse(peerUrl)) return undefined;
   const signal = AbortSignal.timeout(timeoutMs);
@@ -54,13 +59,20 @@ async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Prom
       const isEtcd = await hasLeasePage(url, init, named);
       const end = /^(\d+)-(\d+)$/.exec(answer.headers.get("keelson-log-end") ?? "");
       const log = end && { logEnd: { term: Number(end[1]), index: Number(end[2]) } };
-      const from = answer.headers.get("keelson-member") ?? undefined;
+      let from = answer.headers.get("keelson-member") ?? undefined;
+      if (needsId) from ??= await idInRefusal(url, init, named);
       return { peerUrl, from, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log };
     } catch {
       // Nothing answers at this address, or the server there is not a cluster member.
     }
   }
   return undefined;
+}
+
+/** An older member states its id only in a handshake. It refuses this empty one, and logs a warning. */
+async function idInRefusal(url: string, init: RequestInit, tls: ClientTls): Promise<string | undefined> {
+  const { headers } = await fetchMember(url, "/keelson/peer/offer", init, tls);
+  return headers.get("keelson-from") ?? undefined;
 }
 
 /** Detects etcd: its peer port answers `GET /leases` with 405, while Keelson has no such path. */
@@ -90,8 +102,9 @@ export async function askPeers(
   peerUrls: readonly string[],
   timeoutMs: number,
   tls: ClientTls = {},
+  needsId = false,
 ): Promise<PeerAnswer[]> {
-  const answers = await Promise.all(peerUrls.map((url) => askPeer(url, timeoutMs, tls)));
+  const answers = await Promise.all(peerUrls.map((url) => askPeer(url, timeoutMs, tls, needsId)));
   return answers.filter((answer) => answer !== undefined);
 }
 

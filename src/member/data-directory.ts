@@ -405,9 +405,10 @@ async function forceNewCluster(
   });
   if (rewritten === "removed") throw removedMemberError(self, options);
   if (rewritten.wasAlone) {
+    options.report("--force-new-cluster has no effect because this is the only member; remove the flag", {});
+    if (done) return recovered;
     // The directory may be an old copy, so lookups by time need the entry even now.
     await log.append(rewritten);
-    options.report("--force-new-cluster has no effect because this is the only member; remove the flag", {});
   } else if (done) {
     // The flag is left over from an earlier start, and other members have joined since. Removing them without a
     // quorum would split the cluster.

@@ -65,6 +65,14 @@ test.each([1, 3])("a lookup by time is refused before the recovery of a cluster 
   await expect(history.revisionAt(member.logTimeMs() - 3_000, true)).rejects.toThrow("recovered after");
   wait();
   expect(await history.revisionAt(member.logTimeMs(), true)).toBe(11);
+
+  // A flag that stays on the command line is not another recovery.
+  const laterMs = member.logTimeMs();
+  survivor.world.crash();
+  wait();
+  const restarted = force(survivor);
+  clock.settle(restarted.ready());
+  expect(await new HistoryService(restarted).revisionAt(laterMs, true)).toBe(11);
 });
 
 for (const seed of [1, 2, 3, 4, 5, 6]) {

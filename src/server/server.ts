@@ -15,7 +15,7 @@ import { createMetrics, type Metrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
 import { keepAddress } from "../bootstrap/address";
 import { BootstrapError, chooseBootstrap, warnOfOtherCluster } from "../bootstrap/choose-bootstrap";
-import { prepareForce, recordFork, refuseCopy } from "../bootstrap/force-check";
+import { prepareForce, recordFork, recordStart, refuseCopy } from "../bootstrap/force-check";
 import { LostHistoryGuard } from "../bootstrap/lost-history";
 import { downgradeProblem } from "../bootstrap/managed/secure-mode";
 import { becomeVoter } from "../bootstrap/promotion";
@@ -237,6 +237,7 @@ export async function serveMember(
       replayed(member, committed),
       compared,
     ]);
+    if (options.forceNewCluster) void recordStart(member);
     if (beforeServing !== undefined) await inTime(beforeServing(), options.clusterReadyTimeoutMs);
     if (!known)
       log.warn(

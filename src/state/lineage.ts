@@ -3,7 +3,7 @@ import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
 import { jsonCodec, type JsonOf, optional } from "./database/codecs";
-import { clusterFates, declareValue } from "./database/kinds";
+import { clusterFates, declareRecords, declareValue } from "./database/kinds";
 
 /** Older ancestors are forgotten. They are still found through the manifests of the newer ones. */
 export const ancestorsMax = 64;
@@ -37,16 +37,16 @@ export const LastRecipientsShape = Type.Object({
 });
 export type LastRecipients = JsonOf<typeof LastRecipientsShape>;
 
+const StartsShape = Type.Array(Type.Object({ revision: Type.Integer(), atMs: Type.Number() }));
+
 const LineageShape = Type.Object({
   /** Nearest first. Each destination has its own series, so a cluster can have several parents. */
   ancestors: Type.Array(AncestorShape),
   /** Present if the cluster was created by `--restore-from`. */
   restored: optional(RestoredShape),
   lastRecipients: optional(LastRecipientsShape),
-  /** The old cluster's hashes of `--apply-file`, unless it has recorded which backup recipients the file listed. */
-  appliedFiles: optional(Type.Array(Type.String())),
   /** The first revision and the time of each restore. The history lacks what was written between a backup and that time. */
-  starts: optional(Type.Array(Type.Object({ revision: Type.Integer(), atMs: Type.Number() }))),
+  starts: optional(StartsShape),
 });
 export type Lineage = JsonOf<typeof LineageShape>;
 
@@ -58,6 +58,12 @@ export const lineageKind = declareValue({
   scope: "local",
   ...clusterFates,
 });
+
+/** The name of the only record of `startsKind`. */
+export const startsName = "all";
+
+/** A copy of `starts`, for the members that applied a forced recovery while they ran release 0.5.0. */
+export const startsKind = declareRecords({ id: "starts", codec: jsonCodec(StartsShape), ...clusterFates });
 
 /** Encodes the time of a forced recovery as the member name in a removal entry, which older releases ignore. */
 export function forcedContext(atMs: number): Uint8Array {

@@ -16,7 +16,7 @@ import { fenceKind } from "./fence-record";
 import { clockJumpsKind } from "./history/clock-jumps";
 import { comparedFromKind, writerBlockKind } from "./history/writers";
 import { labelKind } from "./label-record";
-import { lineageKind } from "./lineage";
+import { lineageKind, startsKind } from "./lineage";
 import { managedKind } from "./managed-record";
 import {
   lastMigrationKind,
@@ -79,6 +79,7 @@ export const storedKinds = new Catalog([
   rowFormKind,
   sessionKeyKind,
   signOutsKind,
+  startsKind,
   tokenKind,
   tokenSummaryKind,
   userKind,

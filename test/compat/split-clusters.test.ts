@@ -69,18 +69,36 @@ test.each(["this release", "0.5.0"])(
   },
 );
 
-test("members that have exchanged their addresses can be upgraded one at a time", async () => {
+test("a member can move after a member of 0.5.0 has taken its address", async () => {
   // The two cannot reach each other yet, so the others must keep the leadership.
   cluster = await startCluster({ size: 5, kind: "keelson" });
   const [m1, m2] = cluster.members as [ClusterMember, ClusterMember];
+  const moved = await cluster.newMember();
   await m1.stop();
   await m2.stop();
-  renameSync(m1.dataDir, `${m1.dataDir}-old`);
+  renameSync(m1.dataDir, moved.dataDir);
   renameSync(m2.dataDir, m1.dataDir);
-  renameSync(`${m1.dataDir}-old`, m2.dataDir);
   await m1.start({ begin: ["--name", m2.name], executable: ensureReleased("0.5.0") });
-  await m2.start({ begin: ["--name", m1.name] });
-  expect(await listed(m2)).toHaveLength(5);
+  await moved.start({ begin: ["--name", m1.name] });
+  expect(await listed(moved)).toHaveLength(5);
+});
+
+test("a member that joins a forced one on 0.5.0 refuses the lost times after its upgrade", async () => {
+  cluster = await startCluster({ size: 1, kind: "keelson" });
+  const [forced, joiner] = [cluster.members[0]!, await cluster.newMember()];
+  await fetch(`${forced.clientUrl}/api/v1/kv/key`, { method: "PUT", body: "old" });
+  await forced.stop();
+  // Times are exact to a second.
+  await Bun.sleep(1_000);
+  const lost = new Date().toISOString();
+  await forced.start({ begin: ["--force-new-cluster"] });
+  const begin = ["--name", joiner.name, "--join", forced.clientUrl];
+  await joiner.start({ begin, executable: ensureReleased("0.5.0") }, 30_000);
+  await untilAnswered("it votes", async () => (await listed(joiner)).every(({ learner }) => !learner));
+  await joiner.stop();
+  await joiner.start({ begin }, 30_000);
+  const response = await fetch(`${joiner.clientUrl}/api/v1/kv/key?time=${lost}`);
+  expect(await response.text()).toContain("recovered after that time");
 });
 
 test("a repair keeps the writes that were left behind by a force and a join outside managed mode", async () => {

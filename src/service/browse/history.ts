@@ -7,6 +7,7 @@ import type { Revision } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { storedClockJumps, uncertainRevisions, uncertaintyText } from "../../state/history/clock-jumps";
+import { startsKind, startsName } from "../../state/lineage";
 import type { Writer } from "../../state/history/writers";
 import { checkRead } from "../auth/permissions";
 
@@ -98,7 +99,8 @@ export class HistoryService {
     const oldest = Math.max(1, state.compactedRevision);
     const jumps = storedClockJumps(state.namedRecords);
     const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);
-    const isLost = state.lineage?.starts?.some((one) => one.revision === revision && timeMs < one.atMs);
+    const starts = [state.lineage?.starts ?? [], state.namedRecords.get(startsKind, startsName)?.value ?? []];
+    const isLost = starts.flat().some((one) => one.revision === revision && timeMs < one.atMs);
     const problem = isLost
       ? `the cluster was restored or recovered after that time, and its first revision, ${revision}, may be an older state`
       : uncertain && uncertaintyText(uncertain);
