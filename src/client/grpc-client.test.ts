@@ -58,20 +58,23 @@ test("after a lost connection, a read is retried and a write is not", async () =
   expect((await client.call("range", { key })).count).toBe(7n);
 });
 
-test("a token that has expired is replaced", async () => {
-  let logins = 0;
-  const client = await clientOf(
-    (stream, headers) => {
-      if (headers[":path"]!.endsWith("Authenticate"))
-        finish(stream, response("Authenticate", { token: `t${++logins}` }));
-      else if (headers["token"] === "t2") finish(stream, response("Put", {}));
-      else finish(stream, Buffer.alloc(0), refusals.invalidAuthToken);
-    },
-    { login: { name: "a", password: "b" } },
-  );
-  await client.call("put", { key });
-  expect(logins).toBe(2);
-});
+test.each([refusals.invalidAuthToken, { code: 2, text: "auth: revision in header is old" }])(
+  "a token is replaced after $text",
+  async (refusal) => {
+    let logins = 0;
+    const client = await clientOf(
+      (stream, headers) => {
+        if (headers[":path"]!.endsWith("Authenticate"))
+          finish(stream, response("Authenticate", { token: `t${++logins}` }));
+        else if (headers["token"] === "t2") finish(stream, response("Put", {}));
+        else finish(stream, Buffer.alloc(0), refusal);
+      },
+      { login: { name: "a", password: "b" } },
+    );
+    await client.call("put", { key });
+    expect(logins).toBe(2);
+  },
+);
 
 test("keys are streamed before the response completes, and a truncated response is an error", async () => {
   const opened = Promise.withResolvers<ServerHttp2Stream>();

@@ -98,6 +98,15 @@ export function wasRefused(error: unknown, ...names: readonly RefusalName[]): bo
   return error instanceof StoreError && names.some((name) => refusals[name].text === error.message);
 }
 
+/** The token is too old, or authentication was enabled after the client had found it off. */
+export const staleLoginTexts: readonly string[] = [
+  refusals.invalidAuthToken.text,
+  refusals.userEmpty.text,
+  refusals.authOldRevision.text,
+  // etcd 3.4's text for `authOldRevision`.
+  "auth: revision in header is old",
+];
+
 /** Some providers put white space after the "{" of the header, so their tokens do not begin with "eyJ". */
 export function isJwt(token: string): boolean {
   return /^e[wy][\w-]*\.[\w-]+\.[\w-]*$/.test(token);
@@ -312,7 +321,8 @@ export class GrpcClient {
         if (attempts.isOver || this.#closed) throw error;
         if (
           login !== undefined &&
-          wasRefused(error, "invalidAuthToken", "authOldRevision", "userEmpty") &&
+          error instanceof StoreError &&
+          staleLoginTexts.includes(error.message) &&
           logins++ < 3
         ) {
           this.#token = undefined;

@@ -1,7 +1,13 @@
 /** A watch that resumes after a reconnect, without missing or repeating an event. */
 import { GrpcCode, refusals, StoreError } from "../base/errors";
 import type { WatchCreateRequest, WatchResponse } from "../proto/gen/etcd/rpc_pb";
-import { type CallOptions, type ClientStream, type GrpcClient, wasRefused } from "./grpc-client";
+import {
+  type CallOptions,
+  type ClientStream,
+  type GrpcClient,
+  staleLoginTexts,
+  wasRefused,
+} from "./grpc-client";
 
 export type WatchWish = Partial<Omit<WatchCreateRequest, "$typeName" | "$unknown">>;
 
@@ -39,7 +45,7 @@ export class Watcher implements AsyncIterable<WatchResponse> {
       );
       try {
         for await (const response of this.#stream) {
-          if (needsLogin(response) && logins++ < loginsMax) {
+          if (staleLoginTexts.some((text) => response.cancelReason.endsWith(text)) && logins++ < loginsMax) {
             await this.client.logIn(this.options);
             break;
           }
@@ -62,13 +68,6 @@ export class Watcher implements AsyncIterable<WatchResponse> {
     const seen = events.at(-1)?.kv?.modRevision ?? header?.revision ?? 0n;
     if (seen >= this.#startRevision) this.#startRevision = seen + 1n;
   }
-}
-
-/** Whether the token is too old, or authentication was enabled after the client had found it off. */
-function needsLogin({ cancelReason }: WatchResponse): boolean {
-  return [refusals.invalidAuthToken, refusals.authOldRevision, refusals.userEmpty].some(({ text }) =>
-    cancelReason.endsWith(text),
-  );
 }
 
 /** Why a server canceled a watch. */
