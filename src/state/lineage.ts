@@ -63,7 +63,12 @@ export const lineageKind = declareValue({
 export const startsName = "all";
 
 /** A copy of `starts`, for the members that applied a forced recovery while they ran release 0.5.0. */
-export const startsKind = declareRecords({ id: "starts", codec: jsonCodec(StartsShape), ...clusterFates });
+export const startsKind = declareRecords({
+  id: "starts",
+  isHashedAsUnknown: true,
+  codec: jsonCodec(StartsShape),
+  ...clusterFates,
+});
 
 /** Encodes the time of a forced recovery as the member name in a removal entry, which older releases ignore. */
 export function forcedContext(atMs: number): Uint8Array {

@@ -1,6 +1,7 @@
 /** Mistakes that would leave two clusters with the same ids, or none. */
 import { afterEach, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { untilMembersAgree } from "../tools/agreement";
 import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { newManagedCluster, startManagedCluster, waitsWith } from "../tools/managed-cluster";
 import { ensureReleased } from "../tools/released";
@@ -95,6 +96,10 @@ test("a member that joins a forced one on 0.5.0 refuses the lost times after its
   const begin = ["--name", joiner.name, "--join", forced.clientUrl];
   await joiner.start({ begin, executable: ensureReleased("0.5.0") }, 30_000);
   await untilAnswered("it votes", async () => (await listed(joiner)).every(({ learner }) => !learner));
+  await untilMembersAgree(
+    () => fetch(`${joiner.clientUrl}/api/v1/overview`),
+    () => cluster.members.map(({ server }) => server!.log()),
+  );
   await joiner.stop();
   await joiner.start({ begin }, 30_000);
   const response = await fetch(`${joiner.clientUrl}/api/v1/kv/key?time=${lost}`);
