@@ -221,6 +221,9 @@ test("a copied data directory and --force-new-cluster each start a series, and a
       count,
       expect.stringContaining("--force-new"),
     ]);
+    // The flag takes effect again only after a start without it.
+    for (const left of [["--force-new-cluster"], []])
+      expect((await backUpFrom(original.dataDir, ...left)).series).toBe(forced.series!);
   }
 });
 
