@@ -104,16 +104,20 @@ test("the member with the identity runs the daily trial, under any leader", asyn
   try {
     const first = await cluster.leader();
     const url = first.clientUrl;
+    // A member takes on trials only once its backup flags are applied. It reports its recovery space from then on.
+    const untilAllTakeTrials = () =>
+      untilAnswered(
+        "all members can run a trial",
+        async () => (await conditionsAt(url)).filter(({ name }) => name === "recovery-space").length === 3,
+      );
     await untilBackedUp(url);
+    await untilAllTakeTrials();
     await untilCondition(url, "trial-restore", /^not-checked: .* not due yet/);
     calendar.leap(2 * hourMs);
     await untilCondition(url, "trial-restore", /^not-checked: .* no member has their identity/);
     await first.stop();
     await first.start({ flags: [`--restore-identity-file=${keyFile}`] });
-    // A member takes on trials only once its backup flags are applied. It reports its recovery space from then on.
-    await untilAnswered("the restarted member can run a trial", async () =>
-      (await conditionsAt(url)).some((one) => one.name === "recovery-space" && one.memberName === first.name),
-    );
+    await untilAllTakeTrials();
     for (const hours of isFullLevel ? [2, 25, 365 * 24] : [2]) {
       calendar.leap(hours * hourMs);
       await untilCondition(url, "trial-restore", /^verified/, calendar.nowMs() - hourMs);
