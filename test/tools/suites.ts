@@ -95,6 +95,7 @@ export function testFiles(suite: Suite, filters: readonly string[] = []): string
 
 /** These need a minimum of requests per second, check deadlines under load or use every core, so nothing runs beside them. */
 export const exclusiveFiles: readonly string[] = [
+  "test/bench/profiles.system.test.ts",
   "test/conformance/integration/api-server.test.ts",
   "test/conformance/integration/transformation.test.ts",
   "test/conformance/kubernetes/storage.test.ts",
