@@ -13,7 +13,7 @@ import { keyRingFileName } from "../storage/encryption/ring-file";
 import { keyOfPath } from "../storage/encryption/sealed-file";
 import { file, type Flag, flag, textAs, type ValuesOf } from "./framework/flag";
 
-/** Adds the heading for help, and the variable that the server also reads. */
+/** Gives each flag its help group, and the same environment variable as the server's flag. */
 function asKeyFlags(flags: Record<KeyFlagName, Flag<string>>): typeof flags {
   const entries = Object.entries(flags).map(([name, one]) => [
     name,

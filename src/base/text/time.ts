@@ -89,7 +89,7 @@ export function isTimeZone(zone: string): boolean {
   return offsetsOf(zone) !== undefined;
 }
 
-/** The unsigned duration that is left without `direction`. A plain "0" is excluded, because plain numbers are revisions. */
+/** Parses a duration after removing `direction`, such as "ago". Rejects "0", because plain numbers are revisions. */
 function spanMsOf(text: string, direction: RegExp): number | undefined {
   const words = text.trim().toLowerCase().replace(direction, "");
   const durationMs = /^[\d.].*\D$/s.test(words)

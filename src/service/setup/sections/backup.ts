@@ -100,7 +100,7 @@ function planBackup(wanted: Wanted, plan: Plan, noted?: Partial<StoredSchedule>)
 
 /**
  * Plans the section for `--apply-file`, which never brings back a removed recipient, because its identity may have leaked.
- * It also sets each list only once, except that with `mayRollBack` it may return to an earlier one that is not empty.
+ * A list that the file has had before is not applied again. `mayRollBack` permits that, unless it would disable encryption.
  * Returns true if other recipients than the file's are kept.
  */
 export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayRollBack: boolean): boolean {
@@ -128,7 +128,8 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayR
 function historyFor(listed: readonly string[], { member: { state } }: Plan): StoredSchedule {
   const [own, last] = [storedSchedule(state.namedRecords) ?? { setAtMs: 0 }, state.lineage?.lastRecipients];
   const stored = last && hasMissed(own, last) ? inheriting(own, last, own.setAtMs) : own;
-  // After untracked changes, the first file may list what they replaced. The first change replaces only the empty list.
+  // Release 0.5.0 did not record what a change replaced, so assume that the file lists it. The first change only enabled
+  // encryption, so it matters only if the file's list is empty.
   const untracked = (stored.recipientChanges ?? 0) - (own.trackedChanges ?? 0);
   return untracked > Math.min(1, listed.length) ? withEarlierFile(stored, listed) : stored;
 }

@@ -9,7 +9,7 @@ import type { World } from "../world";
 /** While the directory can be read but not written, it lacks the latest state. Overwrites `key`. */
 export async function restoreThroughLink(world: World, key: string): Promise<void> {
   const { destinations, schedule, operator, outside, journal } = world;
-  // The weather would replace the directory's fault.
+  // Stop the random faults, which would override the one that is injected below.
   await world.weather.calm();
   await world.settle();
   const { series } = (await schedule.archived()).find((one) => one.destination === destinations.folder)!;
