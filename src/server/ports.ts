@@ -94,7 +94,7 @@ export async function bindServerPorts(
   const startFiles = new StartFiles(options, (found) => {
     if (found.adminToken === null) {
       if (adminToken?.replace(withdrawn))
-        log.warn("disabled the admin token: its file is missing or invalid");
+        log.warn("disabled the admin token: its file is missing, unreadable or invalid");
     } else if (adminToken?.replace(found.adminToken)) log.info("reloaded the admin token");
     if (jwt?.replace(found.jwt)) log.info("reloaded the token signing key");
   });

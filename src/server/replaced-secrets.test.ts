@@ -1,6 +1,6 @@
 /** Replacing the file of the admin token or of the signing key takes effect without a restart. */
 import { expect, onTestFinished, test } from "bun:test";
-import { rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { RestHarness } from "../../test/rest/harness";
 import { scratchDir } from "../../test/tools/server";
@@ -59,10 +59,27 @@ test("the old secret stops working, also on open connections and watches", async
     true,
     true,
   ]);
-  replace("token", `# ${third}`);
-  await until("a file without a token withdraws the last one", async () => !(await works(third)));
-  replace("token", third);
-  await until("the restored token is accepted", () => works(third));
-  rmSync(join(folder, "token"));
-  await until("a deleted file withdraws its token", async () => !(await works(third)));
+});
+
+test.each<[string, (path: string) => void]>([
+  ["a comment", (path) => writeFileSync(path, "# no token")],
+  ["nothing", () => {}],
+  ["a directory", (path) => mkdirSync(path)],
+  ["a link to itself", (path) => symlinkSync(path, path)],
+  ["an oversized file", (path) => writeFileSync(path, "a".repeat(100_000))],
+])("the admin token is disabled while its file is replaced by %s", async (_name, create) => {
+  const path = join(scratchDir("replaced-secrets"), "token");
+  const token = crypto.randomUUID();
+  writeFileSync(path, token);
+  const member = await RestHarness.start([`--admin-token-file=${path}`]);
+  onTestFinished(() => member.stop());
+  const headers = { authorization: `Bearer ${token}` };
+  const works = async () => (await fetch(`${member.url}/api/v1/kv/none`, { headers })).status === 404;
+  expect(await works()).toBe(true);
+  rmSync(path);
+  create(path);
+  await until("the token is rejected", async () => !(await works()));
+  rmSync(path, { force: true, recursive: true });
+  writeFileSync(path, token);
+  await until("the restored token is accepted", works);
 });

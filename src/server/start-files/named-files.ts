@@ -59,7 +59,7 @@ export interface Findings {
   /** Identifies the cluster secrets within this process. The member uses the first, and accepts all. */
   secretIds?: readonly string[];
   setup?: Setup | undefined;
-  /** These two are from the paths that the running member uses, if they are valid. Null: the file is missing or has no token. */
+  /** These two are from the paths that the running member uses, if they are valid. Null: the file is missing, unreadable or invalid. */
   adminToken?: string | null;
   jwt?: JwtOptions;
 }

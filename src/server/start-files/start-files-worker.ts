@@ -1,6 +1,5 @@
 /** Reads the files that the settings name, as the next start would. A Worker does this, because they may hang. */
-import { readFileSync, statSync } from "node:fs";
-import { attempt } from "../../base/attempt";
+import { readFileSync } from "node:fs";
 import { readRecipientsFile } from "../../base/crypto/age/keys";
 import { messageOf } from "../../base/errors";
 import { fingerprintOf, isBesideData } from "../../base/files/outside-files";
@@ -19,6 +18,8 @@ import { type FileKind, filesOf, type Findings, isPipe, type ReadJob } from "./n
 
 /** Files that belong together, such as a certificate and its key, are not replaced at the same instant. */
 const settleMs = 300;
+/** These say nothing about the file, and an emergency is the wrong time to lose the admin token. */
+const temporaryErrors: ReadonlySet<unknown> = new Set(["EMFILE", "ENFILE", "ENOMEM", "EIO", "ESTALE"]);
 
 class PipeError extends Error {}
 
@@ -40,8 +41,11 @@ function readAll({ options: running, environment, pipes }: ReadJob): Findings {
     }
   };
   read("admin token file", (path) => {
-    const content = statSync(path, { throwIfNoEntry: false }) ? readSmallFile(path) : Buffer.alloc(0);
-    found.adminToken = attempt(() => tokenOf(content)) ?? null;
+    try {
+      found.adminToken = tokenOf(readSmallFile(path));
+    } catch (error) {
+      if (!temporaryErrors.has((error as NodeJS.ErrnoException).code)) found.adminToken = null;
+    }
   });
   read("token signing key", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
   // The configuration file may name other paths for the next start.
