@@ -14,7 +14,7 @@ import type { Leader } from "./leader";
 import type { Backup } from "./manifest";
 import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
 import { Queue } from "./queue";
-import type { Progress } from "../state/backup-records";
+import { type Progress, replacedWith } from "../state/backup-records";
 import { mergeAncestors } from "../state/lineage";
 import { planRestore } from "./restore-plan";
 import type { Segment } from "./segment";
@@ -240,6 +240,10 @@ export class Runner {
     const after = await this.#series.survey(name);
     const segments = after.series === series ? await this.#series.segments(series) : undefined;
     if (segments === undefined) return inNextSeries();
+    const replacedRecipients = replacedWith(
+      { recipients, replacedRecipients: leader.progress()?.replacedRecipients },
+      after.backups.flatMap(({ encryption }) => encryption?.recipients ?? []),
+    );
     // Recorded before retention runs. Otherwise the record could name a backup that was removed.
     await this.#series.update(series, {
       newest: {
@@ -255,6 +259,7 @@ export class Runner {
       },
       ...(dueMs !== undefined && { doneUntilMs: Math.max(dueMs, takenAtMs) }),
       mountPoint,
+      ...(replacedRecipients.length > 0 && { replacedRecipients }),
       oldIdentityBackups: undefined,
       lost: undefined,
       backupProblem: undefined,

@@ -112,6 +112,8 @@ const ProgressShape = Type.Object({
   unencryptedBackups: optional(Type.Number()),
   /** How many older backups of the series have a recipient that the newest one lacks. */
   oldIdentityBackups: optional(Type.Number()),
+  /** Checksums of the removed recipients that backups here have had. Release 0.5.0 left no other trace of them. */
+  replacedRecipients: optional(Type.Array(Type.Number())),
   /** Why the last backup, or the last attempt to archive the log, has failed. */
   backupProblem: optional(Type.String()),
   archiveProblem: optional(Type.String()),
@@ -218,7 +220,7 @@ export const recipientsChecksum = (...recipients: readonly string[]): number =>
   Bun.hash.crc32(recipients.join());
 
 /** Returns `replacedRecipients`, extended by those of `former` that are no longer in use. */
-export function replacedWith(stored: StoredSchedule, former: readonly string[]): number[] {
+export function replacedWith(stored: Partial<StoredSchedule>, former: readonly string[]): number[] {
   const added = former.flatMap((one) => (stored.recipients?.includes(one) ? [] : recipientsChecksum(one)));
   return [...new Set([...added, ...(stored.replacedRecipients ?? [])])].slice(0, replacedRecipientsMax);
 }

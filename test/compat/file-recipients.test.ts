@@ -52,3 +52,36 @@ test.each([
     expect(found.recipients?.toSorted() ?? [], step).toEqual(recipientsOf(expected).toSorted());
   }
 });
+
+test("a file from before the upgrade cannot set a replaced recipient that a backup has named", async () => {
+  const folder = scratchDir("file-recipients");
+  const file = join(folder, "setup.yaml");
+  const write = (names: string, keep: string) => {
+    const backup = {
+      schedule: "@yearly",
+      to: join(folder, "backups"),
+      keep,
+      recipients: recipientsOf(names),
+    };
+    writeFileSync(file, JSON.stringify({ backup }));
+  };
+  write("A", "10");
+  const released = { executable: ensureReleased("0.5.0") };
+  const flags = [`--apply-file=${file}`, "--bcrypt-cost=4"];
+  cluster = await startCluster({ firstStart: () => released, size: 1, kind: "keelson", flags });
+  const member = cluster.members[0]!;
+  const api = new RestoreClient(member.clientUrl);
+  const restartWith = async (names: string, keep: string, options = {}) => {
+    await api.run("/backups");
+    await member.stop();
+    write(names, keep);
+    await member.start(options);
+    return (await api.ok("GET", "/backups/schedule"))["recipients"];
+  };
+  expect(await restartWith("B", "10", released)).toEqual(recipientsOf("B"));
+  expect(await restartWith("B", "1")).toEqual(recipientsOf("B"));
+  // Retention removes the backups for A.
+  await api.run("/backups");
+  expect(await restartWith("A", "1")).toEqual(recipientsOf("B"));
+  expect(await restartWith("C", "1")).toEqual(recipientsOf("C"));
+});

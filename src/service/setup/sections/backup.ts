@@ -113,7 +113,10 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayR
   const checksum = recipientsChecksum(...recipients);
   const isKnown = mayRollBack && recipients.length > 0 ? lists[0] === checksum : lists.includes(checksum);
   const added = recipients.filter((one) => !current.includes(one));
-  const hasReplaced = added.some((one) => replacedRecipients.includes(recipientsChecksum(one)));
+  const progress = plan.member.state.namedRecords.list(backupProgressKind);
+  const inBackups = progress.flatMap(({ value }) => value.replacedRecipients ?? []);
+  const replaced = new Set([...replacedRecipients, ...inBackups]);
+  const hasReplaced = added.some((one) => replaced.has(recipientsChecksum(one)));
   const differs = recipients.join() !== current.join();
   // Enabling encryption again discloses nothing.
   const isKept = differs && current.length > 0 && (isKnown || hasReplaced);
