@@ -196,7 +196,7 @@ test("a watch that its client cancels does not count as a stream failure", async
 test("a member trains no dictionary during its first 512 writes", async () => {
   const server = await start(`--data-dir=${join(directory, "data")}`);
   const client = new GrpcClient(server.clientUrls[0]!);
-  // Rows from before compression begins are converted in the background, and that does train.
+  // Rows written before compression is enabled are converted in the background, which would train a dictionary.
   await until("new rows are compressed", () => server.member.state.store.rows.codec.compresses);
   const dictionariesAfter = async (writes: number) => {
     const puts = Array.from({ length: writes }, (_, i) => ({

@@ -112,7 +112,7 @@ const ProgressShape = Type.Object({
   unencryptedBackups: optional(Type.Number()),
   /** How many older backups of the series have a recipient that the newest one lacks. */
   oldIdentityBackups: optional(Type.Number()),
-  /** Checksums of the removed recipients that backups here have had. Release 0.5.0 left no other trace of them. */
+  /** Checksums of former recipients, collected from this destination's manifests because 0.5.0 did not record them. */
   replacedRecipients: optional(Type.Array(Type.Number())),
   /** Why the last backup, or the last attempt to archive the log, has failed. */
   backupProblem: optional(Type.String()),

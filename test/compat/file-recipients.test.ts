@@ -80,7 +80,7 @@ test("a file from before the upgrade cannot set a replaced recipient that a back
   };
   expect(await restartWith("B", "10", released)).toEqual(recipientsOf("B"));
   expect(await restartWith("B", "1")).toEqual(recipientsOf("B"));
-  // Retention removes the backups for A.
+  // After this backup, retention deletes those that were encrypted to recipient A.
   await api.run("/backups");
   expect(await restartWith("A", "1")).toEqual(recipientsOf("B"));
   expect(await restartWith("C", "1")).toEqual(recipientsOf("C"));

@@ -59,7 +59,8 @@ export interface Findings {
   /** Identifies the cluster secrets within this process. The member uses the first, and accepts all. */
   secretIds?: readonly string[];
   setup?: Setup | undefined;
-  /** These two are from the paths that the running member uses, if they are valid. Null: the file is missing, unreadable or invalid. */
+  /** From the running member's token file. Null if that file is missing, unreadable or invalid. */
   adminToken?: string | null;
+  /** From the running member's signing key file, if it is valid. */
   jwt?: JwtOptions;
 }

@@ -18,7 +18,7 @@ import { type FileKind, filesOf, type Findings, isPipe, type ReadJob } from "./n
 
 /** Files that belong together, such as a certificate and its key, are not replaced at the same instant. */
 const settleMs = 300;
-/** These say nothing about the file, and an emergency is the wrong time to lose the admin token. */
+/** Read errors that do not mean that the file has changed. They leave the admin token valid. */
 const temporaryErrors: ReadonlySet<unknown> = new Set(["EMFILE", "ENFILE", "ENOMEM", "EIO", "ESTALE"]);
 
 class PipeError extends Error {}

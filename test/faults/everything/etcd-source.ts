@@ -48,7 +48,7 @@ export class EtcdSource {
 
   /** Writes a key with a lease. The returned function ends the lease, as its expiry would. */
   async hold(): Promise<() => Promise<unknown>> {
-    // The key must be kept in the target, where the action "age" lets more than a year pass.
+    // The migrated lease must outlast the action "age", which advances the clock by more than a year.
     const { ID } = await this.#client.call(Lease.method.leaseGrant, { TTL: 10n * 365n * 86_400n });
     const key = `${keptPrefix}${crypto.randomUUID()}`;
     await this.#client.call(KV.method.put, { key: utf8(key), value: utf8(markedValue(key)), lease: ID });
