@@ -29,7 +29,7 @@ import * as snapshots from "./snapshots";
 import { reclaimSpace } from "./space";
 import * as stalls from "./stalls";
 import * as staticMode from "./static-mode";
-import { upgradeWithOutdatedFile } from "./upgrades";
+import * as upgrades from "./upgrades";
 import * as volumes from "./volumes";
 
 /** `../plan.ts` deals these out to the seeds in order. Add new ones at the end, so that each seed keeps its first. */
@@ -125,7 +125,9 @@ export const actions: Readonly<Record<string, Action>> = {
   "copy-into-source": bulk.copyIntoSource,
   "renew-revoked-certificate": renewRevokedCertificate,
   "roll-back-to-single": volumes.rollBackToSingle,
-  "upgrade-with-outdated-file": upgradeWithOutdatedFile,
+  "upgrade-with-outdated-file": upgrades.upgradeWithOutdatedFile,
+  "roll-back-file-after-upgrade": upgrades.rollBackFileAfterUpgrade,
+  "upgrade-after-force": upgrades.upgradeAfterForce,
 };
 
 export const actionNames = Object.keys(actions);

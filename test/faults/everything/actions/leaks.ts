@@ -1,5 +1,5 @@
 /** Leaked secrets that are replaced in files, and setup files that still list them. */
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmdirSync, rmSync } from "node:fs";
 import { Auth } from "../../../../src/proto/gen/etcd/rpc_pb";
 import type { Setup } from "../../../../src/service/setup/setup";
 import { revocationList } from "../../../../src/transport/tls/test-support";
@@ -153,15 +153,24 @@ export const replaceAdminToken: Action = {
     const [at, leaked, fresh] = [operator.anyMember(), newSecret(), newSecret()];
     const use = (token: string) =>
       operator.call("GET", "/users", { at, headers: { authorization: `Bearer ${token}` } });
+    const outcomeOf = (token: string) => use(token).then(() => "accepted", String);
     await restart(world, at, [`--admin-token-file=${secrets.write("admin-token", leaked)}`]);
     await journal.until("the admin token is accepted", () => use(leaked));
-    secrets.write("admin-token", fresh);
+    const file = secrets.write("admin-token", fresh);
     await journal.until("the new admin token is accepted", () => use(fresh));
-    const outcome = await use(leaked).then(() => "accepted", String);
+    const outcome = await outcomeOf(leaked);
     journal.check(
       "removed access stays removed",
       outcome.includes(": 401 ") ? [] : [`the replaced admin token: ${outcome}`],
     );
+    // Root can read a file of any mode, but not a directory.
+    rmSync(file);
+    mkdirSync(file);
+    await journal.until("an unreadable file disables the admin token", async () =>
+      (await outcomeOf(fresh)).includes(": 401 "),
+    );
+    rmdirSync(file);
+    secrets.write("admin-token", fresh);
     await revokeCertificate(world, at);
     await restart(world, at);
   },

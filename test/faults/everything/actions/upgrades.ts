@@ -1,6 +1,7 @@
-/** Data and backups that an earlier release has written. The seed's cluster has none, so a single member runs beside it. */
+/** Data and backups that an earlier release has written. The seed's cluster has none, so another one runs beside it. */
 import { join } from "node:path";
 import type { BackupStatusJson } from "../../../../src/rest/operations/backups";
+import { listed, startCluster } from "../../../tools/cluster";
 import { ensureReleased } from "../../../tools/released";
 import { RestoreClient } from "../../../tools/restores";
 import { startKeelson } from "../../../tools/server";
@@ -12,6 +13,8 @@ import type { Action, World } from "../world";
 /** The last release that did not record which recipients a setup file listed. */
 export const ensureEarlierRelease = (): string => ensureReleased("0.5.0");
 
+const startTimeoutMs = 60_000;
+
 async function withSetupFile(
   { secrets, journal }: World,
   setup: object,
@@ -21,7 +24,7 @@ async function withSetupFile(
   const file = secrets.write("upgraded.yaml", JSON.stringify(setup));
   const flags = [`--apply-file=${file}`, "--bcrypt-cost=4", ...(options.flags ?? [])];
   const logFile = `${options.dataDir}-${newName("start")}.log`;
-  const server = await startKeelson({ ...options, flags, logFile, readyTimeoutMs: 60_000 });
+  const server = await startKeelson({ ...options, flags, logFile, readyTimeoutMs: startTimeoutMs });
   try {
     await journal.until("the setup file is applied", () =>
       /(applied|skipping) the setup file/.test(server.log()),
@@ -70,5 +73,57 @@ export const upgradeWithOutdatedFile: Action = {
           const problem = `after ${name} with the ${file === setup ? "same" : "edited"} file, backups are encrypted to ${found}`;
           journal.check("removed access stays removed", found === current.recipient ? [] : [problem]);
         });
+  },
+};
+
+/** The file itself replaces the recipients under 0.5.0, so only the backups name the old ones when it is rolled back. */
+export const rollBackFileAfterUpgrade: Action = {
+  async run(world) {
+    const { secrets, journal } = world;
+    const dataDir = join(world.directory, newName("single"));
+    const [leaked, current] = [secrets.newAgeKey(), secrets.newAgeKey()];
+    const fileWith = ({ recipient }: AgeKey) => ({
+      backup: { schedule: "@yearly", to: [`${dataDir}-backups`], recipients: [recipient] },
+    });
+    const backUp = async (api: RestoreClient) => void (await api.run("/backups"));
+    for (const key of [leaked, current])
+      await withSetupFile(world, fileWith(key), { dataDir, executable: ensureEarlierRelease() }, backUp);
+    await withSetupFile(world, fileWith(current), { dataDir }, backUp);
+    await withSetupFile(world, fileWith(leaked), { dataDir }, async (api) => {
+      const found = (await statusOf(api)).recipients?.join();
+      const problem = `after a rollback of the file, backups are encrypted to ${found}`;
+      journal.check("removed access stays removed", found === current.recipient ? [] : [problem]);
+    });
+  },
+};
+
+/** A member applies a forced recovery under 0.5.0, which does not know that some times are lost. Then it is upgraded. */
+export const upgradeAfterForce: Action = {
+  async run({ journal }) {
+    const cluster = await startCluster({ size: 1, kind: "keelson" });
+    try {
+      const [forced, joiner] = [cluster.members[0]!, await cluster.newMember()];
+      await new RestoreClient(forced.clientUrl).ok("PUT", "/kv/key", "old");
+      await forced.stop();
+      // Times are exact to a second.
+      await Bun.sleep(1_000);
+      const lostAt = new Date().toISOString();
+      await forced.start({ begin: ["--force-new-cluster"] }, startTimeoutMs);
+      const begin = ["--name", joiner.name, "--join", forced.clientUrl];
+      await joiner.start({ begin, executable: ensureEarlierRelease() }, startTimeoutMs);
+      await journal.until("the new member votes", async () =>
+        (await listed(joiner)).every(({ learner }) => !learner),
+      );
+      await joiner.stop();
+      await joiner.start({ begin }, startTimeoutMs);
+      const answer = await journal.until("the upgraded member answers", async () => {
+        const response = await new RestoreClient(joiner.clientUrl).send("GET", `/kv/key?time=${lostAt}`);
+        return response.status < 500 && response.text();
+      });
+      const isRefused = answer.includes("recovered after that time");
+      journal.check("state after a recovery", isRefused ? [] : [`a read at ${lostAt} returns ${answer}`]);
+    } finally {
+      await cluster.kill();
+    }
   },
 };
