@@ -32,7 +32,7 @@ export interface ServerPorts {
    */
   readonly adminToken: ReloadedSecret<string> | undefined;
   readonly jwt: ReloadedSecret<JwtOptions> | undefined;
-  readonly startFiles: StartFiles;
+  readonly startFiles: readonly StartFiles[];
   readonly applyFile: ApplyFile | undefined;
   /** Sets who is told about connections to the client ports that are rejected before their first request. */
   onRejected(listener: RejectionListener): void;
@@ -91,16 +91,27 @@ export async function bindServerPorts(
   const jwt = options.jwt && new ReloadedSecret(readJwtOptions(options.jwt));
   // A token that nobody knows. Without any, local callers would be accepted.
   const withdrawn = crypto.randomUUID();
-  const startFiles = new StartFiles(options, (found) => {
-    if (found.adminToken === null) {
-      if (adminToken?.replace(withdrawn))
-        log.warn("disabled the admin token: its file is missing, unreadable or invalid");
-    } else if (adminToken?.replace(found.adminToken)) log.info("reloaded the admin token");
-    if (jwt?.replace(found.jwt)) log.info("reloaded the token signing key");
-  });
+  const atStart = adminToken?.value;
+  const useToken = (token: string | undefined): void => {
+    // Earlier releases accepted a generated token that begins with "#". Such a token has other symbols too.
+    if (token !== undefined && !(token === atStart ? /^#+[\w+/=-]+$/ : /^#/).test(token)) {
+      if (adminToken?.replace(token)) log.info("reloaded the admin token");
+    } else if (adminToken?.replace(withdrawn))
+      log.warn("disabled the admin token: its file is missing, unreadable, invalid or commented out");
+  };
+  useToken(atStart);
+  if (adminToken?.value.startsWith("#")) log.warn('the admin token is in use, including its leading "#"');
+  const startFiles = [
+    new StartFiles(options),
+    // Each secret has its own Worker, so that another file that hangs cannot keep a leaked secret valid.
+    new StartFiles(options, "admin token file", (found) => found.isTemporary || useToken(found.adminToken)),
+    new StartFiles(options, "token signing key", (found) => {
+      if (jwt?.replace(found.jwt)) log.info("reloaded the token signing key");
+    }),
+  ] as const;
   const warning = pasteWarningOf(adminToken?.value ?? "", "token");
   if (warning !== undefined) log.warn(`--admin-token-file ${options.adminTokenFile}: ${warning}`);
-  const applyFile = ApplyFile.read(options, startFiles, log);
+  const applyFile = ApplyFile.read(options, startFiles[0], log);
   try {
     return {
       adminToken,

@@ -63,6 +63,7 @@ test("the old secret stops working, also on open connections and watches", async
 
 test.each<[string, (path: string) => void]>([
   ["a comment", (path) => writeFileSync(path, "# no token")],
+  ["a named pipe", (path) => Bun.spawnSync(["mkfifo", path])],
   ["nothing", () => {}],
   ["a directory", (path) => mkdirSync(path)],
   ["a link to itself", (path) => symlinkSync(path, path)],

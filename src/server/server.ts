@@ -216,7 +216,7 @@ export async function serveMember(
   { member, peers, metrics, beforeServing, onReady }: StartedMember,
 ): Promise<Server> {
   member.calls.isStarting = true;
-  ports.startFiles.follow(member);
+  for (const files of ports.startFiles) files.follow(member);
   const latency = latencyHistogram();
   const committed = member.raft.status().commit;
   try {

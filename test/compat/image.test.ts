@@ -1,7 +1,7 @@
 /** What the Dockerfile sets, and the manual's commands around it, read by the real parser: there may be no engine to run them. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { version } from "../../package.json";
 import { parseCommandLine } from "../../src/config/parse";
 import { etcdLevel } from "../../src/base/version";
@@ -78,7 +78,8 @@ test("the manual's container is reachable only locally, and requires a token", (
   expect(command).toContain("-p 127.0.0.1:2379:2379");
   const [, flags = ""] = command.split(`keelson:${version} `);
   const options = started(flags.trim().split(/\s+/));
-  expect(command).toContain(`/token:${options.adminTokenFile}:ro`);
+  // A file that is mounted by itself would survive its deletion.
+  expect(command).toContain(`/admin:${dirname(options.adminTokenFile!)}:ro`);
   expect(options.listenClientEndpoints.map(({ url }) => url)).toEqual(["http://0.0.0.0:2379"]);
 });
 

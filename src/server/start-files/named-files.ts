@@ -43,6 +43,7 @@ export interface ReadJob {
   readonly pipes: readonly string[];
   /** What was unusable the last time. */
   readonly failing: readonly FileKind[];
+  readonly only: FileKind | undefined;
 }
 
 export interface Findings {
@@ -59,8 +60,9 @@ export interface Findings {
   /** Identifies the cluster secrets within this process. The member uses the first, and accepts all. */
   secretIds?: readonly string[];
   setup?: Setup | undefined;
-  /** From the running member's token file. Null if that file is missing, unreadable or invalid. */
-  adminToken?: string | null;
-  /** From the running member's signing key file, if it is valid. */
+  /** Whether the last problem says nothing about its file. */
+  isTemporary?: boolean;
+  deleted?: FileKind;
+  adminToken?: string;
   jwt?: JwtOptions;
 }

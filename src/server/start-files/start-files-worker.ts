@@ -1,5 +1,5 @@
 /** Reads the files that the settings name, as the next start would. A Worker does this, because they may hang. */
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { readRecipientsFile } from "../../base/crypto/age/keys";
 import { messageOf } from "../../base/errors";
 import { fingerprintOf, isBesideData } from "../../base/files/outside-files";
@@ -23,33 +23,27 @@ const temporaryErrors: ReadonlySet<unknown> = new Set(["EMFILE", "ENFILE", "ENOM
 
 class PipeError extends Error {}
 
-function readAll({ options: running, environment, pipes }: ReadJob): Findings {
+function readAll({ options: running, environment, pipes, only }: ReadJob): Findings {
   const found: Findings = { fingerprints: new Map(), problems: new Map(), masterKeyIds: new Map() };
   let options = running;
   const note = (path: string): void => {
-    if (pipes.includes(path) || isPipe(path)) throw new PipeError();
+    if (pipes.includes(path)) throw new PipeError();
     found.isOutside ||= !isBesideData(path, running.dataDirectory);
     if (!found.fingerprints.has(path)) found.fingerprints.set(path, fingerprintOf([path]));
+    if (isPipe(path)) throw new PipeError();
   };
   const read = (kind: FileKind, use: (path: string) => unknown): void => {
-    const paths = filesOf(options)[kind];
+    const paths = (only ?? kind) === kind ? filesOf(options)[kind] : [];
     try {
       paths.forEach(note);
       if (paths.length > 0) use(paths[0]!);
+      // A file that is mounted into a container by itself stays readable after it was deleted outside.
+      if (/token|TLS/.test(kind) && paths.some((path) => statSync(path).nlink === 0)) found.deleted = kind;
     } catch (error) {
+      found.isTemporary = temporaryErrors.has((error as NodeJS.ErrnoException).code);
       if (!(error instanceof PipeError)) found.problems.set(kind, messageOf(error));
     }
   };
-  read("admin token file", (path) => {
-    try {
-      found.adminToken = tokenOf(readSmallFile(path));
-    } catch (error) {
-      if (!temporaryErrors.has((error as NodeJS.ErrnoException).code)) found.adminToken = null;
-    }
-  });
-  read("token signing key", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
-  // The configuration file may name other paths for the next start.
-  found.problems.clear();
   read("configuration file", (path) => {
     // Parsing reads some of the other files.
     if (pipes.length > 0) return void readFileSync(path);
@@ -72,8 +66,8 @@ function readAll({ options: running, environment, pipes }: ReadJob): Findings {
   });
   read("client TLS files", () => new TlsFiles(options.clientTls!, silentLogger, "client"));
   read("peer TLS files", () => new TlsFiles(options.peerTls!, silentLogger, "peer"));
-  read("admin token file", (path) => tokenOf(readSmallFile(path)));
-  read("token signing key", () => new Jwt(readJwtOptions(options.jwt!)));
+  read("admin token file", (path) => (found.adminToken = tokenOf(readSmallFile(path))));
+  read("token signing key", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
   read("backup recipients file", readRecipientsFile);
   const variables = new Proxy(environment, {
     get: (target, name: string) => target[name] ?? unknownPassword,

@@ -10,7 +10,7 @@ import type { Member } from "../../member/member";
 import type { FileOnDisk } from "../../service/setup/startup";
 import { masterKeyMethod } from "../../service/status/stop-check";
 import { MasterKeyProbe, requireMasterKey } from "./master-key-probe";
-import { filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
+import { type FileKind, filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
 
 /** Longer than the time between two checks, so that a lasting problem does not start a Worker for each. */
 const workerIdleMs = 3_000;
@@ -35,10 +35,11 @@ export class StartFiles {
 
   constructor(
     private readonly options: ServerOptions,
+    private readonly only?: FileKind,
     private readonly onRead?: (found: Findings) => void,
   ) {
     this.#keySources = options.encryption;
-    const paths = Object.values(filesOf(options)).flat();
+    const paths = only ? filesOf(options)[only] : Object.values(filesOf(options)).flat();
     this.#pipes = paths.filter(isPipe);
     this.#hasFiles = paths.length > this.#pipes.length;
   }
@@ -49,8 +50,9 @@ export class StartFiles {
     return { setup: this.#found?.setup, problem: this.#found?.problems.get("setup file") };
   }
 
-  /** Makes the files and the master key part of the member's check of its next start. */
+  /** Makes the files and the master key part of the member's check of its next start, or reloads `only`. */
   follow(member: Member): void {
+    if (this.only) return member.storage.restartFiles.include(() => this.#read());
     const probe = (this.#probe = new MasterKeyProbe(systemClock, () => this.#requireMasterKey(member)));
     member.calls.answer(masterKeyMethod, () => probe.ask());
     member.storage.restartFiles.include(() => this.check(member));
@@ -60,7 +62,7 @@ export class StartFiles {
 
   /** Resolves with undefined if `member` could start again. */
   async check(member: Member): Promise<Condition | undefined> {
-    if (this.#hasFiles && !(await this.#isUnchanged())) await this.#read();
+    await this.#read();
     this.#checkedAtMs = performance.now();
     this.#probe?.retry();
     const masterKeyProblem = member.storage.encryption.masterKeyProblem ?? this.#probe?.problem;
@@ -71,7 +73,7 @@ export class StartFiles {
 
   async #requireMasterKey(member: Member): Promise<void> {
     // The configuration file may have been edited since the last periodic check.
-    if (this.#hasFiles && !(await this.#isUnchanged())) await this.#read();
+    await this.#read();
     const sources = this.#keySources;
     const { masterKeyId } = member.storage.encryption.status();
     if (this.#found?.masterKeyIds.values().some((id) => id === masterKeyId)) return;
@@ -86,11 +88,12 @@ export class StartFiles {
     return areUnchanged([...fingerprints.keys()], [...fingerprints.values()].join(), isOutside === true);
   }
 
-  async #read(): Promise<void> {
+  async #read(): Promise<undefined> {
+    if (!this.#hasFiles || (await this.#isUnchanged())) return;
     const { options } = this;
     const failing = [...(this.#found?.problems.keys() ?? [])];
     const job = { options, environment: { ...process.env }, pipes: this.#pipes, failing };
-    this.#found = await this.#thread.run<Findings>(job);
+    this.#found = await this.#thread.run<Findings>({ ...job, only: this.only });
     this.onRead?.(this.#found);
     this.#runningSecretIds ??= this.#found.secretIds;
     if (Bun.deepEquals(this.#found.keySources, this.#keySources)) return;
@@ -99,7 +102,7 @@ export class StartFiles {
   }
 
   #judge(
-    { problems, masterKeyIds, hasUnreadKey, secretIds }: Findings,
+    { problems, masterKeyIds, hasUnreadKey, secretIds, deleted }: Findings,
     member: Member,
   ): Condition | undefined {
     for (const [kind, problem] of problems)
@@ -124,6 +127,10 @@ export class StartFiles {
         text,
         "Restore the secret. To rotate it, first add the new one as a second line, and restart all members after each step.",
       );
+    }
+    if (deleted !== undefined) {
+      const text = `This member still uses the ${deleted} from before a deletion or replacement outside its container.`;
+      return warning(restartFilesName, text, "Restart it. Mount the directory instead of the file.");
     }
     const problem = problems.get("old master key file");
     if (problem === undefined) return undefined;

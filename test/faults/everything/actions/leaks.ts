@@ -154,6 +154,7 @@ export const replaceAdminToken: Action = {
     const use = (token: string) =>
       operator.call("GET", "/users", { at, headers: { authorization: `Bearer ${token}` } });
     const outcomeOf = (token: string) => use(token).then(() => "accepted", String);
+    const isRejected = async (token: string) => (await outcomeOf(token)).includes(": 401 ");
     await restart(world, at, [`--admin-token-file=${secrets.write("admin-token", leaked)}`]);
     await journal.until("the admin token is accepted", () => use(leaked));
     const file = secrets.write("admin-token", fresh);
@@ -166,11 +167,13 @@ export const replaceAdminToken: Action = {
     // Root can read a file of any mode, but not a directory.
     rmSync(file);
     mkdirSync(file);
-    await journal.until("an unreadable file disables the admin token", async () =>
-      (await outcomeOf(fresh)).includes(": 401 "),
-    );
+    await journal.until("an unreadable file disables the admin token", () => isRejected(fresh));
     rmdirSync(file);
     secrets.write("admin-token", fresh);
+    await journal.until("the restored admin token is accepted", () => use(fresh));
+    secrets.write("admin-token", `#${fresh}`);
+    for (const token of [fresh, `#${fresh}`])
+      await journal.until("a comment disables the admin token", () => isRejected(token));
     await revokeCertificate(world, at);
     await restart(world, at);
   },
