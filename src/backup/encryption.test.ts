@@ -3,7 +3,6 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDir } from "../../test/tools/server";
 import { generateIdentity, parseIdentities } from "../base/crypto/age/keys";
-import { recipientsChecksum } from "../state/backup-records";
 import { withIdentities } from "./encryption";
 import { fetchSnapshot } from "./fetch";
 import { planRestore, type RestorePoint } from "./restore-plan";
@@ -92,20 +91,6 @@ test("backups of an earlier series still count as needing a previous identity", 
   const { series } = cluster.progress!;
   await cluster.elect().backUp();
   expect([cluster.progress!.series === series, cluster.progress!.oldIdentityBackups]).toEqual([false, 1]);
-});
-
-test("a replaced recipient is remembered after its backups are removed, and in the next series", async () => {
-  const { cluster, runner } = await backedUp([first.recipient], "1");
-  cluster.recipients = [second.recipient];
-  cluster.put("a");
-  await runner.backUp();
-  cluster.origin = { ...cluster.origin, directory: "copy" };
-  await cluster.elect().backUp();
-  expect(cluster.progress).toMatchObject({
-    ancestors: [{}],
-    oldIdentityBackups: 0,
-    replacedRecipients: [recipientsChecksum(first.recipient)],
-  });
 });
 
 test("unencrypted backups of an earlier series are counted", async () => {

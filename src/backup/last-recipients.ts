@@ -1,8 +1,12 @@
 /** A state from the past has the recipients of its time. The last backup of its cluster shows how they changed later. */
-import { changedSchedule, type StoredSchedule } from "../state/backup-records";
+import { changedSchedule, checksumsOf, replacedOf, type StoredSchedule } from "../state/backup-records";
 import type { Ancestor, LastRecipients } from "../state/lineage";
 import type { Catalog } from "./catalog";
 import type { Backup } from "./manifest";
+
+/** The checksums of all recipients that these manifests know. */
+export const recipientsIn = (backups: readonly Backup[]): number[] =>
+  backups.flatMap((one) => checksumsOf(one.encryption?.recipients).concat(one.replacedRecipients ?? []));
 
 /** Undefined if the nearest ancestor's last backup is not encrypted, so that no file can turn encryption off. */
 export function lastRecipientsIn(
@@ -10,10 +14,11 @@ export function lastRecipientsIn(
   ancestors: readonly Ancestor[],
 ): LastRecipients | undefined {
   const ordered = backups.toSorted((a, b) => b.appliedIndex - a.appliedIndex);
-  const [last] = ancestors.flatMap(({ series }) => ordered.find((one) => one.series === series) ?? []);
+  const [last, ...older] = ancestors.flatMap(({ series }) => ordered.filter((one) => one.series === series));
   if (last?.encryption?.recipients[0] === undefined) return undefined;
   const { encryption, recipientChanges = 1, takenAtMs } = last;
-  return { recipients: encryption.recipients, recipientChanges, takenAtMs };
+  const replacedRecipients = replacedOf(encryption, recipientsIn([last, ...older]));
+  return { recipients: encryption.recipients, recipientChanges, takenAtMs, replacedRecipients };
 }
 
 export async function lastRecipientsAt(catalog: Catalog, series: string) {

@@ -9,12 +9,12 @@ import { type Catalog, orphansOf } from "./catalog";
 import { withEnds } from "./chain";
 import { Checker, checkIntervalMs } from "./checker";
 import { clockErrorMs, dueAtMs, hasOtherRecipients, lossOf, verificationOf } from "./health";
-import { lastRecipientsIn } from "./last-recipients";
+import { lastRecipientsIn, recipientsIn } from "./last-recipients";
 import type { Leader } from "./leader";
 import type { Backup } from "./manifest";
 import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
 import { Queue } from "./queue";
-import { type Progress, replacedWith } from "../state/backup-records";
+import type { Progress } from "../state/backup-records";
 import { mergeAncestors } from "../state/lineage";
 import { planRestore } from "./restore-plan";
 import type { Segment } from "./segment";
@@ -140,6 +140,7 @@ export class Runner {
     return this.#attempt("check", async () => {
       const { series: archivedSeries, index: archivedIndex = 0 } = this.archiver ?? {};
       const { series, backups, problems, leftovers } = await this.#series.survey();
+      await leader.rememberReplaced(recipientsIn(backups));
       const segments = await this.#series.segments(series);
       const progress = leader.progress()!;
       if (segments === undefined || progress.series !== series) return;
@@ -208,6 +209,7 @@ export class Runner {
     const { series, mountPoint } = survey;
     const inNextSeries = async () => this.#take(await this.#series.survey(), this.#due(leader.progress()!));
     if ((await this.#series.segments(series)) === undefined) return inNextSeries();
+    await leader.rememberReplaced(recipientsIn(survey.backups));
     // The newest snapshot can be restored without its manifest, so it stays until it is replaced.
     const newestSnapshot = `${leader.progress()?.newest?.name}.db`;
     const leftovers = survey.leftovers.filter(
@@ -240,10 +242,6 @@ export class Runner {
     const after = await this.#series.survey(name);
     const segments = after.series === series ? await this.#series.segments(series) : undefined;
     if (segments === undefined) return inNextSeries();
-    const replacedRecipients = replacedWith(
-      { recipients, replacedRecipients: leader.progress()?.replacedRecipients },
-      after.backups.flatMap(({ encryption }) => encryption?.recipients ?? []),
-    );
     // Recorded before retention runs. Otherwise the record could name a backup that was removed.
     await this.#series.update(series, {
       newest: {
@@ -259,7 +257,6 @@ export class Runner {
       },
       ...(dueMs !== undefined && { doneUntilMs: Math.max(dueMs, takenAtMs) }),
       mountPoint,
-      ...(replacedRecipients.length > 0 && { replacedRecipients }),
       oldIdentityBackups: undefined,
       lost: undefined,
       backupProblem: undefined,

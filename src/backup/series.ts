@@ -137,7 +137,6 @@ export class Series {
         ...(ancestors !== undefined && { ancestors }),
         directories: withOrigin(undefined, leader.origin),
         mountPoint: mountPoint ?? before?.mountPoint,
-        replacedRecipients: before?.replacedRecipients,
         notice:
           reason &&
           `Series ${series} replaced series ${previous}: ${reason}. The files of the previous series are retained.`,

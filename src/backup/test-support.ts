@@ -171,6 +171,7 @@ export class TestCluster {
       },
       recipients: () => this.recipients,
       recipientChanges: () => this.#stored.recipientChanges ?? 0,
+      rememberReplaced: async () => {},
       inheritRecipients: async () => {},
       uploadProblem: () => this.uploadProblem,
       progress: () => this.progress,

@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { encrypt, encryptBytes } from "../base/crypto/age/stream";
 import { refuse } from "../base/errors";
 import { hex16 } from "../base/ids";
+import { storedSchedule } from "../state/backup-records";
 import type { Leader, SnapshotSource } from "./leader";
 import { type Backup, encodeManifest, newBackupName } from "./manifest";
 import { databaseBytesOf } from "./restore-space";
@@ -31,6 +32,7 @@ export async function uploadBackup(
   // the snapshot is.
   const recipients = leader.recipients();
   const recipientChanges = leader.recipientChanges();
+  const { replacedRecipients = [] } = storedSchedule(leader.state.namedRecords) ?? {};
   const databaseBytes = databaseBytesOf(leader.state);
   const snapshot = await leader.pin();
   // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
@@ -90,6 +92,7 @@ export async function uploadBackup(
     databaseBytes,
     sha256,
     recipientChanges,
+    ...(replacedRecipients.length > 0 && { replacedRecipients: [...replacedRecipients] }),
     ...(recipients.length === 0 ? hashes : { encryption: await encryptionOf(recipients, hashes) }),
   };
   await writeChecked(store, `${name}.json`, encodeManifest(backup));

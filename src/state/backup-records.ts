@@ -54,6 +54,7 @@ const StoredScheduleShape = Type.Object({
   trackedChanges: optional(Type.Number()),
 });
 export type StoredSchedule = JsonOf<typeof StoredScheduleShape>;
+export type Checksums = StoredSchedule["replacedRecipients"];
 
 /** The name of the only record of `backupScheduleKind`. */
 export const scheduleName = "schedule";
@@ -112,8 +113,6 @@ const ProgressShape = Type.Object({
   unencryptedBackups: optional(Type.Number()),
   /** How many older backups of the series have a recipient that the newest one lacks. */
   oldIdentityBackups: optional(Type.Number()),
-  /** Checksums of former recipients, collected from this destination's manifests because 0.5.0 did not record them. */
-  replacedRecipients: optional(Type.Array(Type.Number())),
   /** Why the last backup, or the last attempt to archive the log, has failed. */
   backupProblem: optional(Type.String()),
   archiveProblem: optional(Type.String()),
@@ -210,7 +209,7 @@ export function changedSchedule(
   if ((after.recipients ?? []).join() === (before?.recipients ?? []).join()) return after;
   return {
     ...after,
-    replacedRecipients: replacedWith(after, before?.recipients ?? []),
+    replacedRecipients: replacedOf(after, checksumsOf(before?.recipients), after.replacedRecipients),
     recipientChanges: (before?.recipientChanges ?? 0) + 1,
     trackedChanges: (before?.trackedChanges ?? 0) + 1,
   };
@@ -219,10 +218,13 @@ export function changedSchedule(
 export const recipientsChecksum = (...recipients: readonly string[]): number =>
   Bun.hash.crc32(recipients.join());
 
-/** Returns `replacedRecipients`, extended by those of `former` that are no longer in use. */
-export function replacedWith(stored: Partial<StoredSchedule>, former: readonly string[]): number[] {
-  const added = former.flatMap((one) => (stored.recipients?.includes(one) ? [] : recipientsChecksum(one)));
-  return [...new Set([...added, ...(stored.replacedRecipients ?? [])])].slice(0, replacedRecipientsMax);
+export const checksumsOf = (recipients: readonly string[] = []): number[] =>
+  recipients.map((one) => recipientsChecksum(one));
+
+/** Joins lists of checksums, without those of the recipients in use. At the limit, earlier lists take precedence. */
+export function replacedOf(now: Partial<StoredSchedule>, ...lists: Checksums[]): number[] {
+  const all = new Set(lists.flatMap((list) => list ?? []));
+  return [...all.difference(new Set(checksumsOf(now.recipients)))].slice(0, replacedRecipientsMax);
 }
 
 export function storedProgress(records: Records, destination: string): Progress | undefined {

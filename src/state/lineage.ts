@@ -34,6 +34,7 @@ export const LastRecipientsShape = Type.Object({
   recipients: Type.Array(Type.String()),
   recipientChanges: Type.Integer(),
   takenAtMs: Type.Integer(),
+  replacedRecipients: optional(Type.Array(Type.Number())),
 });
 export type LastRecipients = JsonOf<typeof LastRecipientsShape>;
 

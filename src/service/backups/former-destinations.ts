@@ -1,6 +1,7 @@
 /** Marks destinations that have left the schedule as stale for `--restore-from`, and counts their unencrypted backups. */
 import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
+import { recipientsIn } from "../../backup/last-recipients";
 import type { Origin } from "../../backup/leader";
 import { movedMarkOf } from "../../backup/manifest";
 import { whyNotOwn } from "../../backup/ownership";
@@ -16,6 +17,7 @@ import {
 } from "../../state/backup-records";
 import type { NamedRecord } from "../../state/database/named-records";
 import { RecordService } from "../records";
+import { rememberReplaced } from "./replaced-recipients";
 
 type Parts = { member: MemberWith<"requests" | "state" | "time">; origin: Origin; log: Pick<Logger, "warn"> };
 
@@ -41,6 +43,7 @@ export function formerDestinationCheck(
       ).length;
       // A copy must not mark production's series. If the destination was added again, `value` lacks the new claim.
       const mark = own[0] && !whyNotOwn(value, own, origin, state.appliedIndex) && movedMarkOf(own[0]);
+      if (mark) await rememberReplaced(member, recipientsIn(own));
       if (mark && !(await catalog.store.list("")).includes(mark))
         await catalog.store.write(mark, [Buffer.from(markText)]);
     } catch (error) {

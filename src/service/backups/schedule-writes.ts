@@ -30,9 +30,8 @@ export function scheduleWrites(
   const restarts = added.flatMap((to) => {
     const record = records.get(backupProgressKind, to);
     if (record?.value.claims === undefined) return [];
-    const { series, beganAtIndex, ancestors, claims, directories, replacedRecipients } = record.value;
-    const kept = { beganAtIndex, ancestors, claims, directories, replacedRecipients };
-    return [{ ...record, value: { series, beganAtMs: nowMs, ...kept } }];
+    const { series, beganAtIndex, ancestors, claims, directories } = record.value;
+    return [{ ...record, value: { series, beganAtMs: nowMs, beganAtIndex, ancestors, claims, directories } }];
   });
   return { stored, restarts };
 }

@@ -31,6 +31,7 @@ import { recordLimits } from "../../state/database/named-records";
 import type { LastRecipients } from "../../state/lineage";
 import { storedRestores } from "../../state/restore/restores";
 import { formerDestinationCheck } from "./former-destinations";
+import { rememberReplaced } from "./replaced-recipients";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 
 const outdatedRecipients =
@@ -171,6 +172,7 @@ export class Scheduler {
 
   async #inheritRecipients(last: LastRecipients, isTrusted: boolean): Promise<void> {
     const { member, log } = this.parts;
+    if (isTrusted) await rememberReplaced(member, last.replacedRecipients);
     const { value, version } = member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
     if (!hasMissed(value, last)) return;
     if (!isTrusted) throw new BackupError("invalid", outdatedRecipients);
@@ -225,6 +227,7 @@ export class Scheduler {
       recipients: () => storedRecipients(state.namedRecords),
       recipientChanges: () => storedRecipientChanges(state.namedRecords),
       inheritRecipients: (last, isTrusted) => this.#inheritRecipients(last, isTrusted),
+      rememberReplaced: (checksums) => rememberReplaced(member, checksums),
       uploadProblem: () => this.parts.uploadProblem?.(),
       progress: () => storedProgress(state.namedRecords, destination),
       async save(progress) {

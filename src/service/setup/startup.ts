@@ -129,8 +129,8 @@ export class StartupApply {
     if (listed && listed.join() !== storedRecipients(this.parts.member.state.namedRecords).toSorted().join())
       return warning(
         conditionName,
-        "The backup recipients in the setup file are not in effect, because they were changed in the cluster.",
-        "Update the file. To use its recipients again, run keelson apply with the file.",
+        "The backup recipients in the setup file are not in effect, because they may be outdated.",
+        "Update the file. To use its recipients, run keelson apply with the file.",
       );
     return file === undefined
       ? notChecked(conditionName, "The setup file was applied, but has not been read recently.")

@@ -6,8 +6,9 @@ import { BadSchedule, checkRecipients, checkSchedule } from "../../../config/bac
 import {
   backupProgressKind,
   backupScheduleKind,
+  checksumsOf,
   recipientsChecksum,
-  replacedWith,
+  replacedOf,
   scheduleName,
   storedRecipients,
   type StoredSchedule,
@@ -100,7 +101,7 @@ function planBackup(wanted: Wanted, plan: Plan, noted?: Partial<StoredSchedule>)
 
 /**
  * Plans the section for `--apply-file`, which never brings back a removed recipient, because its identity may have leaked.
- * A list that the file has had before is not applied again. `mayRollBack` permits that, unless it would disable encryption.
+ * Nor does it disable encryption. A list that the file has had before is applied again only with `mayRollBack`.
  * Returns true if other recipients than the file's are kept.
  */
 export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayRollBack: boolean): boolean {
@@ -109,17 +110,15 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayR
     return false;
   }
   const stored = historyFor(recipients, plan);
-  const { recipients: current = [], fileRecipients: lists = [], replacedRecipients = [] } = stored;
+  const { recipients: current = [], fileRecipients: lists = [] } = stored;
+  const inherited = plan.member.state.lineage?.lastRecipients?.replacedRecipients;
+  const replacedRecipients = replacedOf(stored, stored.replacedRecipients, inherited);
   const checksum = recipientsChecksum(...recipients);
-  const isKnown = mayRollBack && recipients.length > 0 ? lists[0] === checksum : lists.includes(checksum);
-  const added = recipients.filter((one) => !current.includes(one));
-  const progress = plan.member.state.namedRecords.list(backupProgressKind);
-  const inBackups = progress.flatMap(({ value }) => value.replacedRecipients ?? []);
-  const replaced = new Set([...replacedRecipients, ...inBackups]);
-  const hasReplaced = added.some((one) => replaced.has(recipientsChecksum(one)));
+  const isKnown = mayRollBack ? lists[0] === checksum : lists.includes(checksum);
+  const hasReplaced = checksumsOf(recipients).some((one) => replacedRecipients.includes(one));
   const differs = recipients.join() !== current.join();
   // Enabling encryption again discloses nothing.
-  const isKept = differs && current.length > 0 && (isKnown || hasReplaced);
+  const isKept = differs && current.length > 0 && (isKnown || hasReplaced || recipients.length === 0);
   const fileRecipients = isKnown ? lists : [checksum, ...lists].slice(0, fileRecipientsMax);
   const isNoted = isKnown && storedSchedule(plan.member.state.namedRecords)?.fileRecipients !== undefined;
   const wanted = differs && !isKept ? { ...rest, recipients } : rest;
@@ -131,16 +130,15 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayR
 function historyFor(listed: readonly string[], { member: { state } }: Plan): StoredSchedule {
   const [own, last] = [storedSchedule(state.namedRecords) ?? { setAtMs: 0 }, state.lineage?.lastRecipients];
   const stored = last && hasMissed(own, last) ? inheriting(own, last, own.setAtMs) : own;
-  // Release 0.5.0 did not record what a change replaced, so assume that the file lists it. The first change only enabled
-  // encryption, so it matters only if the file's list is empty.
+  // Release 0.5.0 did not record what a change replaced, so assume that the file lists it. The first replaced nothing.
   const untracked = (stored.recipientChanges ?? 0) - (own.trackedChanges ?? 0);
-  return untracked > Math.min(1, listed.length) ? withEarlierFile(stored, listed) : stored;
+  return untracked > 1 ? withEarlierFile(stored, listed) : stored;
 }
 
 function withEarlierFile(stored: StoredSchedule, listed: readonly string[]): StoredSchedule {
   if (stored.fileRecipients !== undefined) return stored;
-  const fileRecipients = [recipientsChecksum(...listed)];
-  return { ...stored, fileRecipients, replacedRecipients: replacedWith(stored, listed) };
+  const replacedRecipients = replacedOf(stored, checksumsOf(listed), stored.replacedRecipients);
+  return { ...stored, fileRecipients: [recipientsChecksum(...listed)], replacedRecipients };
 }
 
 /** Records the recipients of a file that release 0.5.0 or earlier has applied. */

@@ -76,24 +76,43 @@ export const upgradeWithOutdatedFile: Action = {
   },
 };
 
-/** The file itself replaces the recipients under 0.5.0, so only the backups name the old ones when it is rolled back. */
+/** The file replaces the recipients before and after an upgrade. It is rolled back in place, and at a recovery to the first backup. */
 export const rollBackFileAfterUpgrade: Action = {
   async run(world) {
     const { secrets, journal } = world;
     const dataDir = join(world.directory, newName("single"));
-    const [leaked, current] = [secrets.newAgeKey(), secrets.newAgeKey()];
-    const fileWith = ({ recipient }: AgeKey) => ({
-      backup: { schedule: "@yearly", to: [`${dataDir}-backups`], recipients: [recipient] },
-    });
-    const backUp = async (api: RestoreClient) => void (await api.run("/backups"));
-    for (const key of [leaked, current])
-      await withSetupFile(world, fileWith(key), { dataDir, executable: ensureEarlierRelease() }, backUp);
-    await withSetupFile(world, fileWith(current), { dataDir }, backUp);
-    await withSetupFile(world, fileWith(leaked), { dataDir }, async (api) => {
-      const found = (await statusOf(api)).recipients?.join();
-      const problem = `after a rollback of the file, backups are encrypted to ${found}`;
-      journal.check("removed access stays removed", found === current.recipient ? [] : [problem]);
-    });
+    const to = `${dataDir}-backups`;
+    const [first, second, current] = [secrets.newAgeKey(), secrets.newAgeKey(), secrets.newAgeKey()];
+    const backUpWith = async (keys: AgeKey[], options = {}) => {
+      const backup = {
+        schedule: "@yearly",
+        to: [to],
+        keep: "100",
+        recipients: keys.map((one) => one.recipient),
+      };
+      let status!: BackupStatusJson;
+      await withSetupFile(world, { backup }, { dataDir, ...options }, async (api) => {
+        await journal.until("a backup is taken", () => api.run("/backups"));
+        status = await statusOf(api);
+      });
+      return status.destinations[0]!.newest!;
+    };
+    const released = { executable: ensureEarlierRelease() };
+    const { name } = await backUpWith([first], released);
+    await backUpWith([second], released);
+    for (const key of [second, current]) await backUpWith([key]);
+    const flags = [
+      `--restore-from=${to}`,
+      `--restore-backup=${name}`,
+      `--restore-identity-file=${first.file}`,
+    ];
+    const starts = { "an upgrade": {}, "a recovery": { dataDir: `${dataDir}-recovered`, flags } };
+    for (const [event, options] of Object.entries(starts))
+      for (const keys of [[first], [second], []]) {
+        const found = (await backUpWith(keys, options)).recipients?.join();
+        const problem = `after ${event} and a rollback of the file, backups are encrypted to ${found}`;
+        journal.check("removed access stays removed", found === current.recipient ? [] : [problem]);
+      }
   },
 };
 
