@@ -17,7 +17,8 @@ export function lastRecipientsIn(
   const [last, ...older] = ancestors.flatMap(({ series }) => ordered.filter((one) => one.series === series));
   if (last?.encryption?.recipients[0] === undefined) return undefined;
   const { encryption, recipientChanges = 1, takenAtMs } = last;
-  const replacedRecipients = replacedOf(encryption, recipientsIn([last, ...older]));
+  // Including the last ones, because the new cluster may replace them before it has inherited them.
+  const replacedRecipients = replacedOf({}, recipientsIn([last, ...older]));
   return { recipients: encryption.recipients, recipientChanges, takenAtMs, replacedRecipients };
 }
 

@@ -121,3 +121,12 @@ test("a recovery to an earlier point knows the recipients that were replaced lat
   expect(await restartWith("BC")).toEqual(recipientsOf("C"));
   expect(await restartWith("D")).toEqual(recipientsOf("D"));
 });
+
+test("recipients that a recovery replaces at once count as replaced", async () => {
+  const { api, restartWith, recoverWith } = await startWithFile({}, "10");
+  const [early] = (await api.ok<BackupStatusJson>("GET", "/backups/status")).destinations;
+  await restartWith("B");
+  await api.run("/backups");
+  expect(await recoverWith("C", `--restore-backup=${early!.newest!.name}`)).toEqual(recipientsOf("C"));
+  expect(await restartWith("B")).toEqual(recipientsOf("C"));
+});

@@ -62,6 +62,7 @@ export interface Findings {
   setup?: Setup | undefined;
   /** Whether the last problem says nothing about its file. */
   isTemporary?: boolean;
+  /** A reloaded file that can still be read, but no longer has a name. */
   deleted?: FileKind;
   adminToken?: string;
   jwt?: JwtOptions;
