@@ -17,7 +17,6 @@ import {
 } from "../../state/backup-records";
 import type { NamedRecord } from "../../state/database/named-records";
 import { RecordService } from "../records";
-import { rememberReplaced } from "./replaced-recipients";
 
 type Parts = { member: MemberWith<"requests" | "state" | "time">; origin: Origin; log: Pick<Logger, "warn"> };
 
@@ -28,6 +27,7 @@ const markText = "After this backup, the cluster continued its backups at anothe
 export function formerDestinationCheck(
   { member, origin, log }: Parts,
   destinations: Pick<Destinations, "catalog">,
+  rememberReplaced: (checksums: number[]) => Promise<void>,
 ) {
   const { state } = member;
   const [checked, running, warned] = [new Map<string, string>(), new Set<string>(), new Set<string>()];
@@ -43,7 +43,7 @@ export function formerDestinationCheck(
       ).length;
       // A copy must not mark production's series. If the destination was added again, `value` lacks the new claim.
       const mark = own[0] && !whyNotOwn(value, own, origin, state.appliedIndex) && movedMarkOf(own[0]);
-      if (mark) await rememberReplaced(member, recipientsIn(own));
+      if (mark) await rememberReplaced(recipientsIn(own));
       if (mark && !(await catalog.store.list("")).includes(mark))
         await catalog.store.write(mark, [Buffer.from(markText)]);
     } catch (error) {

@@ -12,6 +12,8 @@ import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
 import {
   backupProgressKind,
   backupScheduleKind,
+  type Checksums,
+  replacedOf,
   scheduleName,
   storedProgress,
   storedRecipientChanges,
@@ -31,7 +33,6 @@ import { recordLimits } from "../../state/database/named-records";
 import type { LastRecipients } from "../../state/lineage";
 import { storedRestores } from "../../state/restore/restores";
 import { formerDestinationCheck } from "./former-destinations";
-import { rememberReplaced } from "./replaced-recipients";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 
 const outdatedRecipients =
@@ -67,7 +68,7 @@ export class Scheduler {
     private readonly destinations: Pick<Destinations, "catalog">,
     private readonly points = new RecoveryPoints(parts.member),
   ) {
-    this.#checkFormer = formerDestinationCheck(parts, destinations);
+    this.#checkFormer = formerDestinationCheck(parts, destinations, (found) => this.#rememberReplaced(found));
     parts.member.onStop(() => this.#cancelTimer?.());
   }
 
@@ -170,9 +171,18 @@ export class Scheduler {
     }
   }
 
+  /** A failure must not stop a backup, and the next check tries again. */
+  async #rememberReplaced(found: Checksums): Promise<void> {
+    const { value, version } = this.parts.member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
+    const replacedRecipients = replacedOf(value, value.replacedRecipients, found);
+    if (replacedRecipients.every((one) => value.replacedRecipients?.includes(one))) return;
+    const record = { kind: backupScheduleKind, name: scheduleName, value: { ...value, replacedRecipients } };
+    await changeRecord(this.parts.member, record, thisMember, version).catch(() => {});
+  }
+
   async #inheritRecipients(last: LastRecipients, isTrusted: boolean): Promise<void> {
     const { member, log } = this.parts;
-    if (isTrusted) await rememberReplaced(member, last.replacedRecipients);
+    if (isTrusted) await this.#rememberReplaced(last.replacedRecipients);
     const { value, version } = member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
     if (!hasMissed(value, last)) return;
     if (!isTrusted) throw new BackupError("invalid", outdatedRecipients);
@@ -227,7 +237,7 @@ export class Scheduler {
       recipients: () => storedRecipients(state.namedRecords),
       recipientChanges: () => storedRecipientChanges(state.namedRecords),
       inheritRecipients: (last, isTrusted) => this.#inheritRecipients(last, isTrusted),
-      rememberReplaced: (checksums) => rememberReplaced(member, checksums),
+      rememberReplaced: (checksums) => this.#rememberReplaced(checksums),
       uploadProblem: () => this.parts.uploadProblem?.(),
       progress: () => storedProgress(state.namedRecords, destination),
       async save(progress) {
