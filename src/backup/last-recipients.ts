@@ -4,7 +4,7 @@ import type { Ancestor, LastRecipients } from "../state/lineage";
 import type { Catalog } from "./catalog";
 import type { Backup } from "./manifest";
 
-/** The checksums of all recipients that these manifests know. */
+/** Returns the checksums of the current and replaced recipients listed in the manifests. */
 export const recipientsIn = (backups: readonly Backup[]): number[] =>
   backups.flatMap((one) => checksumsOf(one.encryption?.recipients).concat(one.replacedRecipients ?? []));
 
@@ -17,7 +17,7 @@ export function lastRecipientsIn(
   const [last, ...older] = ancestors.flatMap(({ series }) => ordered.filter((one) => one.series === series));
   if (last?.encryption?.recipients[0] === undefined) return undefined;
   const { encryption, recipientChanges = 1, takenAtMs } = last;
-  // Including the last ones, because the new cluster may replace them before it has inherited them.
+  // Include the last backup's recipients: a flag or setup file may override them before they are stored.
   const replacedRecipients = replacedOf({}, recipientsIn([last, ...older]));
   return { recipients: encryption.recipients, recipientChanges, takenAtMs, replacedRecipients };
 }

@@ -61,7 +61,7 @@ export interface Leader {
   recipientChanges(): number;
   /** Stores these recipients, unless the cluster's own are newer. Rejects instead of storing untrusted ones. */
   inheritRecipients(last: LastRecipients, isTrusted: boolean): Promise<void>;
-  /** Records those of these checksums that belong to replaced recipients. Release 0.5.0 did not. */
+  /** Records the given recipients as replaced, except those in use. Release 0.5.0 kept no such record. */
   rememberReplaced(checksums: number[]): Promise<void>;
   /** Returns the reason why this member must not upload anything now, or undefined if it may upload. */
   uploadProblem(): string | undefined;

@@ -61,7 +61,7 @@ const ManifestShape = Type.Object({
   ),
   /** How often the cluster's recipients had changed when the backup started. Absent before release 0.4.0. */
   recipientChanges: Type.Optional(Count),
-  /** From the schedule's record, so that a recovery to an earlier point knows them. Absent before release 0.6.0. */
+  /** Checksums of replaced recipients, needed after a recovery to an earlier point. Absent before release 0.6.0. */
   replacedRecipients: Type.Optional(Type.Array(Count)),
   /** The series that this one was restored from or has replaced, nearest first. Absent before release 0.3.0. */
   ancestors: Type.Optional(Type.Array(AncestorShape)),

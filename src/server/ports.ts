@@ -93,7 +93,7 @@ export async function bindServerPorts(
   const withdrawn = crypto.randomUUID();
   const atStart = adminToken?.value;
   const useToken = (token: string | undefined): void => {
-    // Earlier releases accepted a generated token that begins with "#". Such a token has other symbols too.
+    // A leading "#" disables the token. For compatibility, the initial token is exempt if it has other special characters.
     if (token !== undefined && !(token === atStart ? /^#+[\w+/=-]+$/ : /^#/).test(token)) {
       if (adminToken?.replace(token)) log.info("reloaded the admin token");
     } else if (adminToken?.replace(withdrawn))

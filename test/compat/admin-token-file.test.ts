@@ -1,4 +1,4 @@
-/** Ways of revoking the admin token that need a process of their own. */
+/** Tests admin token revocation against a real server process. */
 import { afterEach, expect, test } from "bun:test";
 import { renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -64,7 +64,7 @@ test("another file that hangs does not keep the token valid", async () => {
 });
 
 test("the status warns of a deleted file that the member can still read", async () => {
-  // Like a bind mount, an inherited descriptor outlives the file's name.
+  // Simulate a bind mount: an open descriptor keeps the deleted file readable.
   const path = fileWith(token);
   symlinkSync("/dev/fd/9", `${path}.mounted`);
   const wrapper = ["sh", "-c", 'exec "$@" 9<"$0"', path];

@@ -56,7 +56,7 @@ test.each([
   }
 });
 
-/** No API shows the list, so this searches the Raft log and the database. */
+/** No API exposes the replaced recipients, so this searches the Raft log and the database. */
 const hasReplaced = (dataDir: string): boolean =>
   Bun.spawnSync(["grep", "-rq", '"replacedRecipients":.[0-9]', dataDir]).success;
 

@@ -78,7 +78,7 @@ test("the manual's container is reachable only locally, and requires a token", (
   expect(command).toContain("-p 127.0.0.1:2379:2379");
   const [, flags = ""] = command.split(`keelson:${version} `);
   const options = started(flags.trim().split(/\s+/));
-  // A file that is mounted by itself would survive its deletion.
+  // The directory must be mounted, or deleting the token on the host would not revoke it.
   expect(command).toContain(`/admin:${dirname(options.adminTokenFile!)}:ro`);
   expect(options.listenClientEndpoints.map(({ url }) => url)).toEqual(["http://0.0.0.0:2379"]);
 });

@@ -60,9 +60,9 @@ export interface Findings {
   /** Identifies the cluster secrets within this process. The member uses the first, and accepts all. */
   secretIds?: readonly string[];
   setup?: Setup | undefined;
-  /** Whether the last problem says nothing about its file. */
+  /** Whether the last read error was temporary, such as EMFILE. */
   isTemporary?: boolean;
-  /** A reloaded file that can still be read, but no longer has a name. */
+  /** Set if a token or TLS file was deleted but is still readable, as through a bind mount. */
   deleted?: FileKind;
   adminToken?: string;
   jwt?: JwtOptions;

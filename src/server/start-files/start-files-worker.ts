@@ -37,7 +37,7 @@ function readAll({ options: running, environment, pipes, only }: ReadJob): Findi
     try {
       paths.forEach(note);
       if (paths.length > 0) use(paths[0]!);
-      // A file that is mounted into a container by itself stays readable after it was deleted outside.
+      // A bind-mounted file stays readable after it is deleted on the host.
       if (/token|TLS/.test(kind) && paths.some((path) => statSync(path).nlink === 0)) found.deleted = kind;
     } catch (error) {
       found.isTemporary = temporaryErrors.has((error as NodeJS.ErrnoException).code);

@@ -50,7 +50,7 @@ export class StartFiles {
     return { setup: this.#found?.setup, problem: this.#found?.problems.get("setup file") };
   }
 
-  /** Makes the files and the master key part of the member's check of its next start, or reloads `only`. */
+  /** Adds the files and the master key to the member's restart check. With `only`, just reloads that file. */
   follow(member: Member): void {
     if (this.only) return member.storage.restartFiles.include(() => this.#read());
     const probe = (this.#probe = new MasterKeyProbe(systemClock, () => this.#requireMasterKey(member)));
@@ -129,8 +129,8 @@ export class StartFiles {
       );
     }
     if (deleted !== undefined) {
-      const text = `This member still uses the ${deleted} from before a deletion or replacement outside its container.`;
-      return warning(restartFilesName, text, "Restart it. Mount the directory instead of the file.");
+      const text = `This member still uses the ${deleted} that the host has deleted or replaced.`;
+      return warning(restartFilesName, text, "Mount the parent directory instead, and restart the member.");
     }
     const problem = problems.get("old master key file");
     if (problem === undefined) return undefined;

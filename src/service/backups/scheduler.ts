@@ -171,7 +171,7 @@ export class Scheduler {
     }
   }
 
-  /** A failure must not stop a backup, and the next check tries again. */
+  /** Adds to the replaced recipients. A failed write must not stop a backup, and is retried at the next check. */
   async #rememberReplaced(found: Checksums): Promise<void> {
     const { value, version } = this.parts.member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
     const replacedRecipients = replacedOf(value, value.replacedRecipients, found);

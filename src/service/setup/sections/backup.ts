@@ -130,7 +130,8 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayR
 function historyFor(listed: readonly string[], { member: { state } }: Plan): StoredSchedule {
   const [own, last] = [storedSchedule(state.namedRecords) ?? { setAtMs: 0 }, state.lineage?.lastRecipients];
   const stored = last && hasMissed(own, last) ? inheriting(own, last, own.setAtMs) : own;
-  // Release 0.5.0 did not record what a change replaced, so assume that the file lists it. The first replaced nothing.
+  // Release 0.5.0 did not record replaced recipients, so assume that the file lists them. The first change is ignored,
+  // because it only enabled encryption.
   const untracked = (stored.recipientChanges ?? 0) - (own.trackedChanges ?? 0);
   return untracked > 1 ? withEarlierFile(stored, listed) : stored;
 }

@@ -164,7 +164,7 @@ export const replaceAdminToken: Action = {
       "removed access stays removed",
       outcome.includes(": 401 ") ? [] : [`the replaced admin token: ${outcome}`],
     );
-    // Root can read a file of any mode, but not a directory.
+    // Use a directory to make the read fail, because root ignores file permissions.
     rmSync(file);
     mkdirSync(file);
     await journal.until("an unreadable file disables the admin token", () => isRejected(fresh));

@@ -76,7 +76,7 @@ export const upgradeWithOutdatedFile: Action = {
   },
 };
 
-/** The file replaces the recipients before and after an upgrade. It is rolled back in place, and at a recovery to the first backup. */
+/** Rolling back the setup file must not restore old recipients, either after an upgrade or after a recovery. */
 export const rollBackFileAfterUpgrade: Action = {
   async run(world) {
     const { secrets, journal } = world;
