@@ -21,13 +21,9 @@ export function followTokenFile(path: string, shownAs: string): () => string {
   let token = readTokenFile(path, shownAs, (warning) => complain(`Warning: ${warning}`));
   return () => {
     const current = versionOf(path);
-    if (current === undefined || current === version) return token;
-    try {
-      token = readTokenFile(path, shownAs);
-      version = current;
-    } catch {
-      // The file is being replaced.
-    }
+    // Reading fails while the file is being replaced.
+    const next = current && current !== version && attempt(() => readTokenFile(path, shownAs));
+    if (next) [token, version] = [next, current];
     return token;
   };
 }

@@ -7,7 +7,8 @@ import { firstLabel, urlOf } from "../base/net/host-url";
 import { isLoopbackHost } from "../base/net/loopback";
 import { type FlagName, flagOf, type FlagValues } from "./flags";
 import { defaultPeerPort, type PeerItem } from "./peer-sources";
-import { type Endpoint, isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";
+import type { Endpoint, ManagedOptions, PeerSource } from "./server-options";
+import { isLoopback, isUnspecified } from "./server-options";
 import { BadUsage, parseSetting, type Settings } from "./settings";
 import { nameOfHost, type StoredMember } from "./stored-member";
 
@@ -101,8 +102,7 @@ export function withManagedDefaults(
   const findsPeerUrls = !given.has("initial-advertise-peer-urls");
   const needsClientUrls = !given.has("advertise-client-urls") && listenClient.some(isUnspecified);
   const [givenPeer] = findsPeerUrls ? [] : given.value("initial-advertise-peer-urls");
-  const host =
-    own?.host ?? givenPeer?.host ?? (peers.every(isLoopbackSource) ? listenPeer[0]!.host : hostName);
+  const host = own?.host ?? givenPeer?.host ?? (peers.every(isLoopback) ? listenPeer[0]!.host : hostName);
   const from = own === undefined ? "host name" : "--peers";
   const peerUrls =
     own?.kind === "host" ? [urlOf(own.scheme, own.host, own.port)] : advertisedAt(host, listenPeer);
@@ -135,11 +135,7 @@ export function advertisedAt(host: string, listeners: readonly Endpoint[]): stri
 }
 
 export function isLocalCluster(settings: Settings): boolean {
-  return new Given(settings).value("peers").every(isLoopbackSource);
-}
-
-export function isLoopbackSource({ host }: Pick<PeerSource, "host">): boolean {
-  return isLoopbackHost(host);
+  return new Given(settings).value("peers").every(isLoopback);
 }
 
 function refuseConflicts(given: Given): void {
@@ -211,5 +207,5 @@ function defaultListenUrl(peers: readonly PeerSource[], own: PeerSource | undefi
   const ports = new Set(candidates.map((source) => ("port" in source ? source.port : defaultPeerPort)));
   const port = ports.size === 1 ? [...ports][0]! : defaultPeerPort;
   const { scheme, host } = candidates[0]!;
-  return urlOf(scheme, peers.every(isLoopbackSource) ? host : "0.0.0.0", port);
+  return urlOf(scheme, peers.every(isLoopback) ? host : "0.0.0.0", port);
 }

@@ -37,7 +37,7 @@ export function hasTls({ scheme }: Endpoint): boolean {
 }
 
 /** True when only clients on this machine can connect. */
-export function isLoopback({ host }: Endpoint): boolean {
+export function isLoopback({ host }: Pick<Endpoint, "host">): boolean {
   return isLoopbackHost(host);
 }
 

@@ -7,8 +7,8 @@ export class Query {
   readonly #parameters: ReadonlyMap<string, readonly Uint8Array[]>;
 
   /** Throws a Problem when a percent escape is invalid. */
-  constructor(raw: string) {
-    this.#parameters = queryParameters(raw);
+  constructor(given: string | ReadonlyMap<string, readonly Uint8Array[]>) {
+    this.#parameters = typeof given === "string" ? queryParameters(given) : given;
   }
 
   bytes(name: string): Uint8Array | undefined {
@@ -18,6 +18,11 @@ export class Query {
   text(name: string): string | undefined {
     const bytes = this.bytes(name);
     return bytes === undefined ? undefined : utf8.decode(bytes);
+  }
+
+  /** All values with this name, for example the ticked check boxes. */
+  all(name: string): readonly string[] {
+    return this.allBytes(name).map((bytes) => utf8.decode(bytes));
   }
 
   allBytes(name: string): readonly Uint8Array[] {

@@ -1,5 +1,6 @@
 /** Finds the page or action for a path below /ui. */
 import { rawTarget } from "../api/http/raw-target";
+import { attempt } from "../base/attempt";
 import type { Action, Page } from "./page";
 import { actions, pages } from "./pages";
 import { consolePath } from "./visit";
@@ -16,17 +17,10 @@ function parametersOf(
 ): Record<string, string> | undefined {
   if (pattern.length !== given.length) return undefined;
   const parameters: Record<string, string> = {};
-  for (let at = 0; at < pattern.length; at++) {
-    const wanted = pattern[at]!;
-    if (!wanted.startsWith(":")) {
-      if (wanted !== given[at]) return undefined;
-      continue;
-    }
-    try {
-      parameters[wanted.slice(1)] = decodeURIComponent(given[at]!);
-    } catch {
-      return undefined;
-    }
+  for (const [at, wanted] of pattern.entries()) {
+    const value = wanted.startsWith(":") ? attempt(() => decodeURIComponent(given[at]!)) : undefined;
+    if (value !== undefined) parameters[wanted.slice(1)] = value;
+    else if (wanted !== given[at]) return undefined;
   }
   return parameters;
 }

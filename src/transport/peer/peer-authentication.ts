@@ -1,5 +1,4 @@
 /** Checks that a managed member can tell its peers from clients, because a peer can replace members. */
-import { isLoopbackSource } from "../../config/managed-flags";
 import { hasTls, isLoopback, type ServerOptions } from "../../config/server-options";
 
 /** `sharesCa`: a certificate that the client port accepts also passes on the peer port. */
@@ -7,7 +6,7 @@ export function peerAuthenticationProblem(options: ServerOptions, sharesCa: bool
   const { managed, peerTls, listenPeerEndpoints } = options;
   if (managed === undefined || managed.secretFile !== undefined) return undefined;
   const listeners = listenPeerEndpoints.filter((listener) => !isLoopback(listener));
-  const peers = managed.peers.filter((source) => !isLoopbackSource(source));
+  const peers = managed.peers.filter((source) => !isLoopback(source));
   if (listeners.length + peers.length === 0) return undefined;
   const problem = (cause: string) =>
     `managed mode must be able to distinguish peers from clients, but ${cause}. Set ` +

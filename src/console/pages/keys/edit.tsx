@@ -130,7 +130,7 @@ function editContent(
                   id="value"
                   name="value"
                   value={shown.text}
-                  rows={rowsFor(shown.text)}
+                  rows={Math.min(28, Math.max(8, shown.text.split("\n").length + 1))}
                   invalid={broken !== undefined}
                   autofocus
                 />
@@ -175,10 +175,6 @@ function lineEndsHelp(lineEnds: string): string {
   return lineEnds === "crlf"
     ? "Saved exactly as entered, including leading and trailing blank lines. CRLF line endings are preserved."
     : "Saved exactly as entered, including leading and trailing blank lines, with LF line endings.";
-}
-
-function rowsFor(text: string): number {
-  return Math.min(28, Math.max(8, text.split("\n").length + 1));
 }
 
 /** The checkbox for the rollback is on the preview, so the editor only passes that choice on. */
