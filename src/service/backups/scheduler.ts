@@ -177,7 +177,9 @@ export class Scheduler {
     const replacedRecipients = replacedOf(value, value.replacedRecipients, found);
     if (replacedRecipients.every((one) => value.replacedRecipients?.includes(one))) return;
     const record = { kind: backupScheduleKind, name: scheduleName, value: { ...value, replacedRecipients } };
-    await changeRecord(this.parts.member, record, thisMember, version).catch(() => {});
+    await changeRecord(this.parts.member, record, thisMember, version).catch((error: unknown) =>
+      this.parts.log.warn("cannot record the replaced backup recipients", { error: messageOf(error) }),
+    );
   }
 
   async #inheritRecipients(last: LastRecipients, isTrusted: boolean): Promise<void> {
