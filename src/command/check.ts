@@ -1,6 +1,7 @@
 /** `keelson --check`: shows the effective settings and where each comes from. It starts nothing and changes nothing. */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
+import { isDeletedMount } from "../base/files/file-mount";
 import { attempt } from "../base/attempt";
 import { downgradeProblem, refuseSecretAsKey } from "../bootstrap/managed/secure-mode";
 import { hostProblem } from "../client/x509/host-names";
@@ -88,7 +89,9 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
   const warnings: string[] = [];
   const warn = (warning: string): void => void warnings.push(warning);
   try {
-    if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"), warn);
+    const token = adminTokenFile && readTokenFile(adminTokenFile, shownAs("admin-token-file"), warn);
+    if (token && (token.startsWith("#") || isDeletedMount(adminTokenFile)))
+      warn(`the admin token is disabled: ${adminTokenFile} is commented out, or its source was deleted`);
     const downgrade = downgradeProblem(options);
     if (downgrade !== undefined) throw new Error(downgrade);
     const { secretFile, isSecure = false } = options.managed ?? {};

@@ -1,6 +1,7 @@
 /** Finds out which file system a backup folder is on, and whether one is missing there. Runs in the helper process. */
 import { readdir, readFile, realpath, stat } from "node:fs/promises";
 import { dirname, join, relative, resolve } from "node:path";
+import { mountRowsOf } from "../base/files/file-mount";
 
 interface ConfiguredMount {
   readonly path: string;
@@ -65,17 +66,6 @@ async function configuredMounts(etc: string): Promise<ConfiguredMount[]> {
     .map(({ file, path, options }) => ({ file, path: resolve(path), isBind: /\br?bind\b/.test(options) }));
 }
 
-/** Reads a table in the format of fstab. */
-async function rowsOf(file: string): Promise<string[][]> {
-  const lines = (await textOf(file)).split("\n").map((line) => line.trim());
-  return lines.filter((line) => !line.startsWith("#")).map((line) => line.split(/\s+/).map(unescapeOctal));
-}
-
 /** These files do not exist on every system, and a sandbox may hide them. */
-function textOf(file: string): Promise<string> {
-  return readFile(file, "utf8").catch(() => "");
-}
-
-function unescapeOctal(text: string): string {
-  return text.replace(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
-}
+const textOf = (file: string): Promise<string> => readFile(file, "utf8").catch(() => "");
+const rowsOf = async (file: string): Promise<string[][]> => mountRowsOf(await textOf(file));

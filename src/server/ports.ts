@@ -14,8 +14,10 @@ import type { TlsAcceptorOptions } from "../transport/tls/tls-acceptor";
 import { ApplyFile } from "./apply-file";
 import { type JwtOptions, readJwtOptions } from "../service/auth/jwt";
 import { ReloadedSecret } from "../service/auth/reloaded-secret";
+import type { Findings } from "./start-files/named-files";
 import { StartFiles } from "./start-files/start-files";
 import type { ServerTls } from "./tls";
+import { isDeletedMount, mountSourceOf } from "../base/files/file-mount";
 import { pasteWarningOf, readSmallFile } from "../base/files/secret-file";
 
 /** `remote` is the client's address and port. */
@@ -26,10 +28,7 @@ export interface ServerPorts {
   /** Separate ports for HTTP/1.1 (--listen-client-http-urls). */
   readonly http?: BoundPorts;
   readonly metrics?: BoundPorts;
-  /**
-   * Callers on other machines need this token for REST and console. Undefined: only
-   * callers on this machine have access.
-   */
+  /** For REST and the console. If undefined, only callers on this machine have access. */
   readonly adminToken: ReloadedSecret<string> | undefined;
   readonly jwt: ReloadedSecret<JwtOptions> | undefined;
   readonly startFiles: readonly StartFiles[];
@@ -86,31 +85,33 @@ export async function bindServerPorts(
   };
   const { listenClientEndpoints, listenClientHttpEndpoints, listenMetricsEndpoints } = options;
   const hasHttpPorts = listenClientHttpEndpoints.length > 0;
-  const adminToken =
-    options.adminTokenFile === undefined ? undefined : new ReloadedSecret(tokenFrom(options.adminTokenFile));
+  const path = options.adminTokenFile;
+  const readToken = (): string => tokenOf(readSmallFile(path!));
+  const adminToken = path
+    ? new ReloadedSecret(withContext(`--admin-token-file ${path}`, readToken))
+    : undefined;
   const jwt = options.jwt && new ReloadedSecret(readJwtOptions(options.jwt));
   // A token that nobody knows. Without any, local callers would be accepted.
   const withdrawn = crypto.randomUUID();
-  const atStart = adminToken?.value;
-  const useToken = (token: string | undefined): void => {
-    // A leading "#" disables the token. For compatibility, the initial token is exempt if it has other special characters.
-    if (token !== undefined && !(token === atStart ? /^#+[\w+/=-]+$/ : /^#/).test(token)) {
+  // A mounted file outlives its source, so the token is valid only while the source keeps its name.
+  const mountAtStart = path && !isDeletedMount(path) && mountSourceOf(path);
+  const useToken = ({ adminToken: token, tokenMount }: Partial<Findings>): void => {
+    if (token?.startsWith("#") === false && tokenMount === mountAtStart) {
       if (adminToken?.replace(token)) log.info("reloaded the admin token");
     } else if (adminToken?.replace(withdrawn))
-      log.warn("disabled the admin token: its file is missing, unreadable, invalid or commented out");
+      log.warn("disabled the admin token: its file is missing, moved, unreadable, invalid or commented out");
   };
-  useToken(atStart);
-  if (adminToken?.value.startsWith("#")) log.warn('the admin token is in use, including its leading "#"');
+  if (path) useToken({ adminToken: adminToken!.value, tokenMount: mountSourceOf(path) });
   const startFiles = [
     new StartFiles(options),
     // Each secret has its own Worker, so that another file that hangs cannot keep a leaked secret valid.
-    new StartFiles(options, "admin token file", (found) => found.isTemporary || useToken(found.adminToken)),
+    new StartFiles(options, "admin token file", (found) => found.isTemporary || useToken(found)),
     new StartFiles(options, "token signing key", (found) => {
       if (jwt?.replace(found.jwt)) log.info("reloaded the token signing key");
     }),
   ] as const;
   const warning = pasteWarningOf(adminToken?.value ?? "", "token");
-  if (warning !== undefined) log.warn(`--admin-token-file ${options.adminTokenFile}: ${warning}`);
+  if (warning !== undefined) log.warn(`--admin-token-file ${path}: ${warning}`);
   const applyFile = ApplyFile.read(options, startFiles[0], log);
   try {
     return {
@@ -133,9 +134,4 @@ export async function bindServerPorts(
     await close();
     throw error;
   }
-}
-
-/** Reads the admin token. Throws an error with the file's name when the file has no token. */
-function tokenFrom(path: string): string {
-  return withContext(`--admin-token-file ${path}`, () => tokenOf(readSmallFile(path)));
 }

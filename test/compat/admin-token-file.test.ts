@@ -22,29 +22,25 @@ function fileWith(content: string): string {
   return path;
 }
 
-test("a token that is commented out does not become a token with a #, even after a restart", async () => {
-  const path = fileWith(token);
-  const flags = [`--admin-token-file=${path}`];
-  server = await startKeelson({ flags });
-  writeFileSync(path, `#${token}`);
-  await until("the token is rejected", async () => !(await works(token)));
-  expect(await works(`#${token}`)).toBe(false);
-  await server.stop();
-  server = await startKeelson({ flags });
-  expect([await works(token), await works(`#${token}`)]).toEqual([false, false]);
-  expect(server.log()).toContain("disabled the admin token");
-});
-
-test("a generated token that begins with # keeps working until it is commented out", async () => {
-  const generated = `#!${token}`;
-  const path = fileWith(generated);
-  server = await startKeelson({ flags: [`--admin-token-file=${path}`] });
-  expect(await works(generated)).toBe(true);
-  expect(server.log()).toContain("including its leading");
-  writeFileSync(path, `#${generated}`);
-  await until("the token is rejected", async () => !(await works(generated)));
-  expect(await works(`#${generated}`)).toBe(false);
-});
+test.each(["", "!"])(
+  "a token that is commented out does not become a token with a #, even after a restart (prefix %p)",
+  async (prefix) => {
+    const secret = prefix + token;
+    const path = fileWith(secret);
+    const flags = [`--admin-token-file=${path}`];
+    server = await startKeelson({ flags });
+    expect(await works(secret)).toBe(true);
+    writeFileSync(path, `#${secret}`);
+    await until("the token is rejected", async () => !(await works(secret)));
+    expect(await works(`#${secret}`)).toBe(false);
+    await server.stop();
+    server = await startKeelson({ flags });
+    expect([await works(secret), await works(`#${secret}`)]).toEqual([false, false]);
+    expect(server.log()).toContain("disabled the admin token");
+    writeFileSync(path, secret);
+    await until("the token is accepted", () => works(secret));
+  },
+);
 
 function statusSays(text: string): Promise<void> {
   const flags = [`--endpoints=${server.url}`, `--token-file=${fileWith(token)}`, "--write-out=json"];
@@ -64,13 +60,13 @@ test("another file that hangs does not keep the token valid", async () => {
 });
 
 test("the status warns of a deleted file that the member can still read", async () => {
-  // Simulate a bind mount: an open descriptor keeps the deleted file readable.
+  // An open descriptor keeps the deleted file readable, as with a here-document. The systemd tests cover bind mounts.
   const path = fileWith(token);
   symlinkSync("/dev/fd/9", `${path}.mounted`);
   const wrapper = ["sh", "-c", 'exec "$@" 9<"$0"', path];
   server = await startKeelson({ wrapper, flags: [`--admin-token-file=${path}.mounted`] });
   await statusSays("The files that a restart requires are in place");
   rmSync(path);
-  await statusSays("still uses the admin token file");
+  await statusSays("deleted or replaced the admin token file");
   expect(await works(token)).toBe(true);
 });

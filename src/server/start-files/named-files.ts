@@ -65,5 +65,6 @@ export interface Findings {
   /** Set if a token or TLS file was deleted but is still readable, as through a bind mount. */
   deleted?: FileKind;
   adminToken?: string;
+  tokenMount?: string;
   jwt?: JwtOptions;
 }

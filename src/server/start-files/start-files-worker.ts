@@ -2,6 +2,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { readRecipientsFile } from "../../base/crypto/age/keys";
 import { messageOf } from "../../base/errors";
+import { mountSourceOf } from "../../base/files/file-mount";
 import { fingerprintOf, isBesideData } from "../../base/files/outside-files";
 import { readSmallFile } from "../../base/files/secret-file";
 import { silentLogger } from "../../base/log";
@@ -66,7 +67,10 @@ function readAll({ options: running, environment, pipes, only }: ReadJob): Findi
   });
   read("client TLS files", () => new TlsFiles(options.clientTls!, silentLogger, "client"));
   read("peer TLS files", () => new TlsFiles(options.peerTls!, silentLogger, "peer"));
-  read("admin token file", (path) => (found.adminToken = tokenOf(readSmallFile(path))));
+  read("admin token file", (path) => {
+    found.adminToken = tokenOf(readSmallFile(path));
+    found.tokenMount = mountSourceOf(path);
+  });
   read("token signing key", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
   read("backup recipients file", readRecipientsFile);
   const variables = new Proxy(environment, {

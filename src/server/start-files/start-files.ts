@@ -129,7 +129,7 @@ export class StartFiles {
       );
     }
     if (deleted !== undefined) {
-      const text = `This member still uses the ${deleted} that the host has deleted or replaced.`;
+      const text = `The host has deleted or replaced the ${deleted}, but this member sees the old version.`;
       return warning(restartFilesName, text, "Mount the parent directory instead, and restart the member.");
     }
     const problem = problems.get("old master key file");

@@ -510,3 +510,45 @@ variation("a drop-in's password is not copied, and its overrides fail the run", 
     await expectFailure(`${forced} -- --max-txn-ops=${value}`, "another value of KEELSON_MAX_TXN_OPS");
   await expectFailure(`${dropIn("ExecStart=\\nExecStart=/srv/keelson")}; ${forced}`, "not from /usr/local");
 });
+
+/** The file `presented` has the token. A missing key gets 404 once the token is accepted. */
+const tokenGets = (status: number) =>
+  `curl -so /dev/null -w '%{http_code}' -H "Authorization: Bearer $(cat presented)" http://127.0.0.1:2379/api/v1/kv/none | grep ${status}`;
+const [isAccepted, isRejected] = [tokenGets(404), tokenGets(401)];
+const newToken = "head -c 32 /dev/urandom | base64 | tee presented";
+
+variation(
+  "a copied admin token is disabled while its original is missing, empty or commented out",
+  async (machine) => {
+    await machine.run(`${newToken} > token`);
+    await start(machine, "keelson --admin-token-file token");
+    await succeeds(machine, `${forced}; ${isAccepted}`);
+    for (const change of ["rm token", ": > token", "sed -i 's/^/# /' token"]) {
+      await machine.run(`${change}; ${refresh}`);
+      await machine.untilSucceeds(isRejected);
+      // A rollback to 0.5.0 would accept whatever the copy contains.
+      expect((await machine.attempt("grep -rFf presented /etc/keelson")).code).toBe(1);
+      expect(await succeeds(machine, forced)).toContain("the admin token is disabled");
+      await machine.run(`systemctl restart keelson; ${isRejected}; ${newToken} > token; ${refresh}`);
+      await machine.untilSucceeds(isAccepted);
+    }
+  },
+);
+
+variation(
+  "an admin token that is mounted by itself is disabled when its file is moved or deleted",
+  async (machine) => {
+    await machine.run(`${newToken} > /srv/source; touch token; mount --bind /srv/source token`);
+    await start(machine, "keelson --admin-token-file token");
+    await machine.run(`${isAccepted}; mv /srv/source /srv/old`);
+    await machine.untilSucceeds(isRejected);
+    await machine.run("mv /srv/old /srv/source");
+    await machine.untilSucceeds(isAccepted);
+    await machine.run("rm /srv/source; cmp presented token");
+    await machine.untilSucceeds(isRejected);
+    await machine.run("kill $!; wait $! || true");
+    await start(machine, "keelson --admin-token-file token");
+    await machine.run(isRejected);
+    await expectRefusal(machine, forced, "token does not exist");
+  },
+);

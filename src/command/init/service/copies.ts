@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { messageOf } from "../../../base/errors";
+import { isDeletedMount } from "../../../base/files/file-mount";
 import { startProblemsOf } from "../../check";
 import { writeWholeFile } from "../directory";
 import { readVariablesFile, type Variables } from "./environment-file";
@@ -22,6 +23,7 @@ import { filesIn, mapFiles, optionsOf, setupInputsOf } from "./settings";
 import { hasAccess, installFile, lockInstallation, paths, run, textIn, unitVariables } from "./system";
 
 const originalBytesMax = 64 * 1024 ** 2;
+export const tokenVariable = "KEELSON_ADMIN_TOKEN_FILE";
 
 export interface CopiedFile {
   readonly original: string;
@@ -75,11 +77,13 @@ function isControlledByRoot(path: string): boolean {
 }
 
 /**
- * Undefined if the original is unchanged or deleted. Throws if only an operator can decide to take it. Root reads it
- * unattended, so that includes a file of another user, and a user's link to a file that only root can read.
+ * Undefined if the original is unchanged or, except for the admin token, deleted. Throws if only an operator can decide to take it.
+ * Root reads it unattended, so that includes a file of another user, and a user's link to a file that only root can read.
  */
 function newContentOf(file: CopiedFile, { variable, isConverted }: Copy): Buffer | undefined {
   const { original, checksum, uid } = file;
+  if (variable === tokenVariable && (!existsSync(original) || isDeletedMount(original)))
+    throw new Error("the original is missing");
   if (statSync(original, { throwIfNoEntry: false }) === undefined) return undefined;
   const descriptor = openSync(original, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
@@ -91,7 +95,8 @@ function newContentOf(file: CopiedFile, { variable, isConverted }: Copy): Buffer
     if (content.equals(readFileSync(file.path))) return content;
     if (isNeverReplaced(variable) || isConverted) throw new Error("it is never updated automatically");
     if (!isUnedited(file)) throw new Error("both were edited");
-    if (file.wasDeleted) throw new Error("the original was deleted and created again");
+    if (file.wasDeleted && variable !== tokenVariable)
+      throw new Error("the original was deleted and created again");
     const isOwners =
       stats.uid === 0 ? readlinkSync(`/proc/self/fd/${descriptor}`) === original : stats.uid === uid;
     if (isOwners || isControlledByRoot(original)) return content;
@@ -164,11 +169,15 @@ export function updatesOf(copies: readonly Copy[], variables: Variables): Update
 export function refreshCopies(lock = lockInstallation()): void {
   const copies = readCopies();
   const updates = updatesOf(copies, readVariablesFile(textIn(paths.environment) ?? "", paths.environment));
-  const outdated = updates.filter(
-    ({ problem, contents }) => problem !== undefined || (lock === undefined && contents.size > 0),
-  );
+  const outdated = updates
+    .filter(({ problem, contents }) => problem !== undefined || (lock === undefined && contents.size > 0))
+    .flatMap(({ group }) => group);
   if (lock !== undefined) {
     const contents = new Map(updates.flatMap((update) => [...update.contents]));
+    // An outdated admin token is revoked. The comment is random, because release 0.5.0 would accept it as a token.
+    const token = outdated.find(({ variable }) => variable === tokenVariable)?.files.find(isUnedited);
+    if (token !== undefined && !textIn(token.path)!.startsWith("#disabled-"))
+      contents.set(token, Buffer.from(`#disabled-${crypto.randomUUID()}\n`));
     for (const [{ path }, content] of contents)
       if (!content.equals(readFileSync(path))) installFile(path, content);
     const refreshed = (file: CopiedFile, copy: Copy): CopiedFile => {
@@ -183,8 +192,5 @@ export function refreshCopies(lock = lockInstallation()): void {
     const next = copies.map((copy) => ({ ...copy, files: copy.files.map((file) => refreshed(file, copy)) }));
     if (!Bun.deepEquals(next, copies)) installFile(paths.copies, JSON.stringify(next), 0o600);
   }
-  installFile(
-    paths.outdatedCopies,
-    outdated.flatMap(({ group }) => group.flatMap(({ original }) => original ?? [])).join(", "),
-  );
+  installFile(paths.outdatedCopies, outdated.flatMap(({ original }) => original ?? []).join(", "));
 }

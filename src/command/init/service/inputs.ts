@@ -1,6 +1,7 @@
 /** Decides for each file that a setting names whether the service reads the original, or a copy in /etc/keelson. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
+import { isDeletedMount } from "../../../base/files/file-mount";
 import type { ServerOptions } from "../../../config/server-options";
 import {
   checksumOf,
@@ -11,6 +12,7 @@ import {
   isNeverReplaced,
   isUnedited,
   readCopies,
+  tokenVariable,
   updatesOf,
 } from "./copies";
 import type { Variables } from "./environment-file";
@@ -87,6 +89,8 @@ export function changedFiles(
         warn(
           `${path} may be an outdated copy, because its original was not recorded; set ${flag} to the original, or to this path if you maintain it there`,
         );
+      else if (problem !== undefined && variable === tokenVariable)
+        warn(`cannot copy the admin token: ${problem}. Correct ${original}, or change ${flag}`);
       else if (problem !== undefined)
         warn(
           `${original} has changed, but its copy in ${path} has not: ${problem}. To apply the change, ${fix}; to keep the copy, move the original away`,
@@ -107,7 +111,8 @@ function membersOf({ variable, path }: NamedFile, options: ServerOptions, setup:
     return [...new Set([...used, ...cas])];
   }
   if (variable === "KEELSON_APPLY_FILE") return [path, ...setup.relativeFiles];
-  if (statSync(path, { throwIfNoEntry: false })?.isFile() === true) return [path];
+  const isRevoked = variable === tokenVariable && isDeletedMount(path);
+  if (!isRevoked && statSync(path, { throwIfNoEntry: false })?.isFile() === true) return [path];
   // These are needed only for a restore, and may be provided then.
   if (variable.startsWith("KEELSON_RESTORE_") && isVisibleToService(path)) return [];
   throw new Error(`${variable}: ${path} does not exist, or is not a regular file`);

@@ -1,6 +1,7 @@
 /** The member that runs on this machine, as the service or from a terminal. */
 import { readFileSync, readlinkSync } from "node:fs";
 import { createServer } from "node:net";
+import { attempt } from "../../../base/attempt";
 import { readRandomSecrets } from "../../../base/crypto/random-secrets";
 import { connectionProblem } from "../../../client/connection-problem";
 import { fetchMember } from "../../../client/direct-fetch";
@@ -75,11 +76,11 @@ function remoteOf(options: ServerOptions, credentials: Credentials): Remote {
   const { managed, adminTokenFile } = options;
   const secrets =
     managed?.isSecure === true ? { secrets: readRandomSecrets(managed.secretFile!) } : undefined;
+  const token = adminTokenFile && attempt(() => readTokenFile(adminTokenFile, "--admin-token-file"));
   const connection = {
     endpoints: [endpointOf({ ...options, listenMetricsEndpoints: [] })],
     tls: { ...tlsToItself(options), ...secrets },
-    token:
-      adminTokenFile === undefined ? undefined : () => readTokenFile(adminTokenFile, "--admin-token-file"),
+    token: token && !token.startsWith("#") ? () => token : undefined,
   };
   return new Remote(
     { ...connection, ...((credentials.login ?? credentials.token) && credentials) },
@@ -93,10 +94,10 @@ export async function stopProblemOf(
   { options }: RunningMember,
   credentials: Credentials,
 ): Promise<string | undefined> {
-  for (let attempt = 1; ; attempt++) {
+  for (let attempts = 1; ; attempts++) {
     const { safe, message } = await askSafeToStop(remoteOf(options, credentials), options.name);
     if (safe) return undefined;
-    if (attempt === stopCheckAttempts) return message;
+    if (attempts === stopCheckAttempts) return message;
     await Bun.sleep(1_000);
   }
 }

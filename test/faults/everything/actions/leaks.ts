@@ -174,6 +174,9 @@ export const replaceAdminToken: Action = {
     secrets.write("admin-token", `#${fresh}`);
     for (const token of [fresh, `#${fresh}`])
       await journal.until("a comment disables the admin token", () => isRejected(token));
+    const commented = `#!${fresh}`;
+    await restart(world, at, [`--admin-token-file=${secrets.write("admin-token", commented)}`]);
+    await journal.until("a comment disables the admin token at a start", () => isRejected(commented));
     await revokeCertificate(world, at);
     await restart(world, at);
   },
