@@ -93,6 +93,7 @@ function newContentOf(file: CopiedFile, { variable, isConverted }: Copy): Buffer
     const content = readFileSync(descriptor);
     if (checksumOf(content) === checksum) return undefined;
     if (content.equals(readFileSync(file.path))) return content;
+    if (variable === tokenVariable && String(content).trim() === textIn(file.path)?.trim()) return content;
     if (isNeverReplaced(variable) || isConverted) throw new Error("it is never updated automatically");
     if (!isUnedited(file)) throw new Error("both were edited");
     if (file.wasDeleted && variable !== tokenVariable)
