@@ -8,7 +8,7 @@ interface UploadedFile {
   readonly bytes: Uint8Array;
 }
 
-/** Browsers send the line ends of text areas as CR LF. */
+/** The fields and files of a posted form. Values from text areas have CRLF line endings. */
 export class Form extends Query {
   readonly #files = new Map<string, UploadedFile>();
 

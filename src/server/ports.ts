@@ -28,7 +28,7 @@ export interface ServerPorts {
   /** Separate ports for HTTP/1.1 (--listen-client-http-urls). */
   readonly http?: BoundPorts;
   readonly metrics?: BoundPorts;
-  /** For REST and the console. If undefined, only callers on this machine have access. */
+  /** Grants access to REST and the console. If undefined, only callers on this machine have access. */
   readonly adminToken: ReloadedSecret<string> | undefined;
   readonly jwt: ReloadedSecret<JwtOptions> | undefined;
   readonly startFiles: readonly StartFiles[];
@@ -93,7 +93,7 @@ export async function bindServerPorts(
   const jwt = options.jwt && new ReloadedSecret(readJwtOptions(options.jwt));
   // A token that nobody knows. Without any, local callers would be accepted.
   const withdrawn = crypto.randomUUID();
-  // A mounted file outlives its source, so the token is valid only while the source keeps its name.
+  // A bind-mounted file stays readable after the host moves or deletes it, so check the mount source too.
   const mountAtStart = path && !isDeletedMount(path) && mountSourceOf(path);
   const useToken = ({ adminToken: token, tokenMount }: Partial<Findings>): void => {
     if (token?.startsWith("#") === false && tokenMount === mountAtStart) {

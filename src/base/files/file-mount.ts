@@ -11,7 +11,7 @@ export function mountRowsOf(text: string): string[][] {
   return lines.filter((line) => !line.startsWith("#")).map((line) => line.split(/\s+/).map(unescapeOctal));
 }
 
-/** The current name of the mounted file on its file system, or "" if `path` is not a mount point. */
+/** Returns the source path of the bind mount at `path`, or "" if `path` is not a mount point. */
 export function mountSourceOf(path: string): string {
   const table = attempt(() => readFileSync("/proc/self/mountinfo", "utf8")) ?? "";
   const realOf = (one: string): string | undefined => attempt(() => realpathSync(one));

@@ -511,7 +511,7 @@ variation("a drop-in's password is not copied, and its overrides fail the run", 
   await expectFailure(`${dropIn("ExecStart=\\nExecStart=/srv/keelson")}; ${forced}`, "not from /usr/local");
 });
 
-/** The file `presented` has the token. A missing key gets 404 once the token is accepted. */
+/** Requests a missing key with the token in the file `presented`. The status is 404 if the token is valid. */
 const tokenGets = (status: number) =>
   `curl -so /dev/null -w '%{http_code}' -H "Authorization: Bearer $(cat presented)" http://127.0.0.1:2379/api/v1/kv/none | grep ${status}`;
 const [isAccepted, isRejected] = [tokenGets(404), tokenGets(401)];

@@ -175,7 +175,7 @@ export function refreshCopies(lock = lockInstallation()): void {
     .flatMap(({ group }) => group);
   if (lock !== undefined) {
     const contents = new Map(updates.flatMap((update) => [...update.contents]));
-    // An outdated admin token is revoked. The comment is random, because release 0.5.0 would accept it as a token.
+    // Overwrite an outdated admin token. The placeholder is random, because release 0.5.0 would accept it as a token.
     const token = outdated.find(({ variable }) => variable === tokenVariable)?.files.find(isUnedited);
     if (token !== undefined && !textIn(token.path)!.startsWith("#disabled-"))
       contents.set(token, Buffer.from(`#disabled-${crypto.randomUUID()}\n`));
