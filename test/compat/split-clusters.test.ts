@@ -65,8 +65,14 @@ test.each(["this release", "0.5.0"])(
     cpSync(original.dataDir, copy.dataDir, { recursive: true });
     await original.start(name === "0.5.0" ? { executable: ensureReleased(name) } : {});
     expect((await copy.refused({ begin: [] })).log).toContain(`is already running at ${original.peerUrl}`);
+    await (await cluster.etcdctl([original])).ok(["put", "key", "after the first copy"]);
     await original.stop();
+    // The first copy lacks entries that the original has acknowledged since, so the leader's heartbeat would stop it.
+    rmSync(copy.dataDir, { recursive: true });
+    cpSync(original.dataDir, copy.dataDir, { recursive: true });
     await copy.start({ begin: [] });
+    const read = await (await cluster.etcdctl([copy])).ok(["get", "key", "--consistency=s"]);
+    expect(read).toContain("after the first copy");
   },
 );
 
