@@ -41,6 +41,8 @@ export interface ReadJob {
   readonly environment: Environment;
   /** The paths that were pipes at the start. They may be gone by now. */
   readonly pipes: readonly string[];
+  /** All other paths, each with the source of its bind mount at the start, or "" if it has none. */
+  readonly mounts: ReadonlyMap<string, string>;
   /** What was unusable the last time. */
   readonly failing: readonly FileKind[];
   readonly only: FileKind | undefined;
@@ -62,7 +64,7 @@ export interface Findings {
   setup?: Setup | undefined;
   /** Whether the last read error was temporary, such as EMFILE. */
   isTemporary?: boolean;
-  /** Set if a token or TLS file was deleted but is still readable, as through a bind mount. */
+  /** Set if a token or TLS file was deleted or moved but is still readable, as through a bind mount. */
   deleted?: FileKind;
   adminToken?: string;
   tokenMount?: string;

@@ -24,7 +24,7 @@ const temporaryErrors: ReadonlySet<unknown> = new Set(["EMFILE", "ENFILE", "ENOM
 
 class PipeError extends Error {}
 
-function readAll({ options: running, environment, pipes, only }: ReadJob): Findings {
+function readAll({ options: running, environment, pipes, mounts, only }: ReadJob): Findings {
   const found: Findings = { fingerprints: new Map(), problems: new Map(), masterKeyIds: new Map() };
   let options = running;
   const note = (path: string): void => {
@@ -33,13 +33,15 @@ function readAll({ options: running, environment, pipes, only }: ReadJob): Findi
     if (!found.fingerprints.has(path)) found.fingerprints.set(path, fingerprintOf([path]));
     if (isPipe(path)) throw new PipeError();
   };
+  // A bind-mounted file stays readable after it is deleted or moved on the host.
+  const isStale = (path: string): boolean =>
+    statSync(path).nlink === 0 || (Boolean(mounts.get(path)) && mounts.get(path) !== mountSourceOf(path));
   const read = (kind: FileKind, use: (path: string) => unknown): void => {
     const paths = (only ?? kind) === kind ? filesOf(options)[kind] : [];
     try {
       paths.forEach(note);
       if (paths.length > 0) use(paths[0]!);
-      // A bind-mounted file stays readable after it is deleted on the host.
-      if (/token|TLS/.test(kind) && paths.some((path) => statSync(path).nlink === 0)) found.deleted = kind;
+      if (/token|TLS/.test(kind) && paths.some(isStale)) found.deleted = kind;
     } catch (error) {
       found.isTemporary = temporaryErrors.has((error as NodeJS.ErrnoException).code);
       if (!(error instanceof PipeError)) found.problems.set(kind, messageOf(error));

@@ -1,6 +1,7 @@
 /** Follows the files that the settings name, and judges whether the next start could use them. */
 import { readFile, stat } from "node:fs/promises";
 import { type Condition, failed, warning } from "../../base/domain/condition";
+import { mountSourceOf } from "../../base/files/file-mount";
 import { areUnchanged } from "../../base/files/outside-files";
 import { systemClock } from "../../base/system";
 import { OnDemandThread } from "../../base/worker-thread";
@@ -25,7 +26,7 @@ export class StartFiles {
     workerIdleMs,
   );
   readonly #pipes: readonly string[];
-  readonly #hasFiles: boolean;
+  readonly #mounts: ReadJob["mounts"];
   #found: Findings | undefined;
   #checkedAtMs = -Infinity;
   #runningSecretIds: readonly string[] | undefined;
@@ -41,7 +42,7 @@ export class StartFiles {
     this.#keySources = options.encryption;
     const paths = only ? filesOf(options)[only] : Object.values(filesOf(options)).flat();
     this.#pipes = paths.filter(isPipe);
-    this.#hasFiles = paths.length > this.#pipes.length;
+    this.#mounts = new Map(paths.filter((path) => !isPipe(path)).map((path) => [path, mountSourceOf(path)]));
   }
 
   /** Undefined if the file has not been read recently. */
@@ -89,11 +90,10 @@ export class StartFiles {
   }
 
   async #read(): Promise<undefined> {
-    if (!this.#hasFiles || (await this.#isUnchanged())) return;
-    const { options } = this;
+    if (this.#mounts.size === 0 || (await this.#isUnchanged())) return;
     const failing = [...(this.#found?.problems.keys() ?? [])];
-    const job = { options, environment: { ...process.env }, pipes: this.#pipes, failing };
-    this.#found = await this.#thread.run<Findings>({ ...job, only: this.only });
+    const job = { options: this.options, environment: { ...process.env }, pipes: this.#pipes, failing };
+    this.#found = await this.#thread.run<Findings>({ ...job, only: this.only, mounts: this.#mounts });
     this.onRead?.(this.#found);
     this.#runningSecretIds ??= this.#found.secretIds;
     if (Bun.deepEquals(this.#found.keySources, this.#keySources)) return;

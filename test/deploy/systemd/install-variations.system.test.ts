@@ -552,3 +552,26 @@ variation(
     await expectRefusal(machine, forced, "token does not exist");
   },
 );
+
+variation("an edited copy of the admin token is disabled with its original", async (machine) => {
+  await machine.run(`${newToken} > token`);
+  await start(machine, "keelson --admin-token-file token");
+  await succeeds(machine, `${forced}; ${newToken} > /etc/keelson/secrets/token; ${refresh}`);
+  await machine.untilSucceeds(isAccepted);
+  await machine.run(`mv token away; systemctl restart keelson; ${isRejected}`);
+  // The edit revoked the original's token.
+  await machine.run(`mv away token; cp token presented; systemctl restart keelson; ${isRejected}`);
+  await succeeds(machine, `${newToken} > token; ${forced} -- --admin-token-file token; ${isAccepted}`);
+});
+
+variation("the status warns when the host moves a key that is mounted by itself", async (machine) => {
+  await machine.run("keelson keygen /srv/source; touch signing; mount --bind /srv/source signing");
+  await start(machine, "keelson --auth-token jwt,sign-method=HS256,priv-key=signing");
+  const statusSays = (text: string) =>
+    machine.untilSucceeds(`curl -s http://127.0.0.1:2379/api/v1/overview | grep '${text}'`);
+  await statusSays("a restart requires are in place");
+  await machine.run("mv /srv/source /srv/old; keelson keygen /srv/source");
+  await statusSays("deleted or replaced the token signing key");
+  await machine.run("mv /srv/old /srv/source");
+  await statusSays("a restart requires are in place");
+});

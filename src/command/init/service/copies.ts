@@ -176,9 +176,13 @@ export function refreshCopies(lock = lockInstallation()): void {
   if (lock !== undefined) {
     const contents = new Map(updates.flatMap((update) => [...update.contents]));
     // Overwrite an outdated admin token. The placeholder is random, because release 0.5.0 would accept it as a token.
-    const token = outdated.find(({ variable }) => variable === tokenVariable)?.files.find(isUnedited);
-    if (token !== undefined && !textIn(token.path)!.startsWith("#disabled-"))
-      contents.set(token, Buffer.from(`#disabled-${crypto.randomUUID()}\n`));
+    const token = outdated.find(({ variable }) => variable === tokenVariable)?.files[0];
+    if (token !== undefined && textIn(token.path)?.startsWith("#disabled-") === false) {
+      const placeholder = Buffer.from(`#disabled-${crypto.randomUUID()}\n`);
+      // An edited copy keeps its old checksum, so that the token that the edit replaced does not return.
+      if (isUnedited(token)) contents.set(token, placeholder);
+      else installFile(token.path, placeholder);
+    }
     for (const [{ path }, content] of contents)
       if (!content.equals(readFileSync(path))) installFile(path, content);
     const refreshed = (file: CopiedFile, copy: Copy): CopiedFile => {
