@@ -1,5 +1,5 @@
 /** Writes a log in a Worker, so that a file system that hangs loses log lines and does not block the member. */
-import { Losses, type LogOutput } from "../../base/log";
+import { Losses, type LogOutput, type LostLines } from "../../base/log";
 import type { LogRotation } from "../../config/server-options";
 import { finishTimeoutMs, waitingBytesMax } from "./line-writer";
 
@@ -14,12 +14,6 @@ export interface LogSetup {
   readonly target: LogTarget;
   readonly waiting: Int32Array;
   readonly failing: Int32Array;
-}
-
-/** The Worker reports each line that it has lost, and the first one that it writes after a loss (`lines` is 0). */
-export interface LogReport {
-  readonly lines: number;
-  readonly error: string;
 }
 
 const stalledMs = 10_000;
@@ -37,7 +31,7 @@ export class BackgroundLog implements LogOutput {
   #isDropping = false;
 
   constructor(target: LogTarget) {
-    this.#worker.addEventListener("message", ({ data: { lines, error } }: MessageEvent<LogReport>) => {
+    this.#worker.addEventListener("message", ({ data: { lines, error } }: MessageEvent<LostLines>) => {
       if (lines > 0) this.losses.add(error, lines);
       else this.losses.over();
     });

@@ -1,7 +1,7 @@
 /** The Worker of `background-log.ts`. */
 import { messageOf } from "../../base/errors";
-import { Losses } from "../../base/log";
-import type { LogReport, LogSetup, LogTarget } from "./background-log";
+import { Losses, type LostLines } from "../../base/log";
+import type { LogSetup, LogTarget } from "./background-log";
 import { LineWriter } from "./line-writer";
 import { LogFile } from "./log-file";
 
@@ -19,7 +19,8 @@ class ReportedLosses extends Losses {
   }
 }
 
-function report(message: LogReport): void {
+/** Reports each lost line, and the first one that is written after a loss (`lines` is 0). */
+function report(message: LostLines): void {
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
   self.postMessage(message);
 }
