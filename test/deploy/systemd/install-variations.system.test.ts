@@ -523,13 +523,21 @@ variation(
     await machine.run(`${newToken} > token`);
     await start(machine, "keelson --admin-token-file token");
     await succeeds(machine, `${forced}; ${isAccepted}`);
-    for (const change of ["rm token", ": > token", "sed -i 's/^/# /' token"]) {
+    for (const change of [
+      "rm token",
+      ": > token",
+      "sed -i 's/^/# /' token",
+      "sed -i 's/^/#/' token",
+      "chmod 0 token",
+    ]) {
       await machine.run(`${change}; ${refresh}`);
       await machine.untilSucceeds(isRejected);
       // A rollback to 0.5.0 would accept whatever the copy contains.
       expect((await machine.attempt("grep -rFf presented /etc/keelson")).code).toBe(1);
       expect(await succeeds(machine, forced)).toContain("the admin token is disabled");
-      await machine.run(`systemctl restart keelson; ${isRejected}; ${newToken} > token; ${refresh}`);
+      await machine.run(
+        `systemctl restart keelson; ${isRejected}; rm -f token; ${newToken} > token; ${refresh}`,
+      );
       await machine.untilSucceeds(isAccepted);
     }
   },
@@ -574,4 +582,43 @@ variation("the status warns when the host moves a key that is mounted by itself"
   await statusSays("deleted or replaced the token signing key");
   await machine.run("mv /srv/old /srv/source");
   await statusSays("a restart requires are in place");
+});
+
+async function installWithToken(machine: SystemdMachine): Promise<void> {
+  await machine.run(`${newToken} > token`);
+  await start(machine, "keelson --admin-token-file token");
+  await succeeds(machine, forced);
+}
+
+variation("access can be restored after any change to the admin token's copy", async (machine) => {
+  const copy = '"$(. /etc/keelson/keelson.env; echo $KEELSON_ADMIN_TOKEN_FILE)"';
+  const renew = `${newToken} > token; ${refresh}; ${forced} -- --admin-token-file token`;
+  await installWithToken(machine);
+  for (const change of [
+    `rm ${copy}`,
+    `: > ${copy}; : > token`,
+    `rm token; ${refresh}; ${newToken} >> ${copy}`,
+    `${newToken} > ${copy}; rm token; keelson keygen token; ${refresh}; ${forced} -- --admin-token-file token`,
+  ]) {
+    await succeeds(machine, `${change}; systemctl reset-failed; systemctl restart keelson; ${isRejected}`);
+    await succeeds(machine, renew);
+    await machine.untilSucceeds(isAccepted);
+  }
+});
+
+variation("neither an installation nor a broken link delays a change of the admin token", async (machine) => {
+  await installWithToken(machine);
+  await machine.run(`ln -s /none /etc/keelson/old.crt; mkfifo keys
+    (script -qfec 'keelson init systemd --install --force -- --max-txn-ops 300' /dev/null <>keys >prompt 2>&1 &)`);
+  await machine.untilSucceeds("grep Continue prompt");
+  await machine.run(`${newToken} > token; ${refresh}; cmp token /etc/keelson/secrets/token
+    test ! -s /run/keelson-install/outdated-copies`);
+  await machine.run("echo y > keys");
+  await machine.untilSucceeds("grep 'is in sync' prompt");
+  // The installer holds this lock while it waits for the member.
+  const refreshLocked = `flock /run/keelson-install/LOCK ${refresh}`;
+  await machine.run(`${newToken} > token; ${refreshLocked}`);
+  await machine.untilSucceeds(isAccepted);
+  await machine.run(`rm token; ${refreshLocked}`);
+  await machine.untilSucceeds(isRejected);
 });

@@ -12,10 +12,13 @@ import {
   readlinkSync,
   realpathSync,
   statSync,
+  utimesSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { attempt } from "../../../base/attempt";
 import { messageOf } from "../../../base/errors";
 import { isDeletedMount } from "../../../base/files/file-mount";
+import { tokenOf } from "../../../transport/http/access/admin-access";
 import { startProblemsOf } from "../../check";
 import { writeWholeFile } from "../directory";
 import { readVariablesFile, type Variables } from "./environment-file";
@@ -91,6 +94,8 @@ function newContentOf(file: CopiedFile, { variable, isConverted }: Copy): Buffer
     if (!stats.isFile() || stats.size > originalBytesMax)
       throw new Error("the original is not a regular file, or too large");
     const content = readFileSync(descriptor);
+    if (variable === tokenVariable && ((stats.mode & 0o444) === 0 || tokenOf(content).startsWith("#")))
+      throw new Error("the original is unreadable or commented out");
     if (checksumOf(content) === checksum) return undefined;
     if (content.equals(readFileSync(file.path))) return content;
     if (variable === tokenVariable && String(content).trim() === textIn(file.path)?.trim()) return content;
@@ -119,8 +124,8 @@ export interface Update {
 function requireValid({ group, contents }: Update, variables: Variables): void {
   using staging = mkdtempDisposableSync(join(dirname(paths.outdatedCopies), "check-"));
   const stagedAt = (path: string): string => staging.path + path.slice(paths.configuration.length);
-  // Links to all files, because those that the operator has added may be needed too.
-  run("cp", "-rsL", `${paths.configuration}/.`, staging.path);
+  // Links to all files, because those that the operator has added may be needed too. cp skips broken links, but fails.
+  attempt(() => run("cp", "-rsL", `${paths.configuration}/.`, staging.path));
   const staged = mapFiles(variables, (path) =>
     group.some((copy) => copy.path === path) ? stagedAt(path) : path,
   );
@@ -163,9 +168,22 @@ export function updatesOf(copies: readonly Copy[], variables: Variables): Update
   });
 }
 
+/** Leaves the copy with a current admin token or a placeholder. That is random, because 0.5.0 accepts it as a token. */
+function refreshToken(file: CopiedFile, isCurrent: boolean, contents: Map<CopiedFile, Buffer>): void {
+  if (contents.has(file)) return installFile(file.path, contents.get(file)!);
+  if (/^#disabled-\S+\n$/.test(textIn(file.path) ?? "")) return;
+  if (isCurrent && attempt(() => !tokenOf(readFileSync(file.path)).startsWith("#"))) return;
+  const placeholder = Buffer.from(`#disabled-${crypto.randomUUID()}\n`);
+  // An edited copy keeps its checksum and time, so that only a newer original can replace it.
+  if (isUnedited(file)) contents.set(file, placeholder);
+  const editedAt = statSync(file.path, { throwIfNoEntry: false })?.mtime ?? 0;
+  installFile(file.path, placeholder);
+  utimesSync(file.path, editedAt, editedAt);
+}
+
 /**
  * `keelson-copies.service` runs this as root, before each start of the member and once a minute. The member's status
- * shows the originals that it lists as outdated. During an installation, it only reports.
+ * shows the originals that it lists as outdated. During an installation, it updates only the admin token.
  */
 export function refreshCopies(lock = lockInstallation()): void {
   const copies = readCopies();
@@ -173,16 +191,10 @@ export function refreshCopies(lock = lockInstallation()): void {
   const outdated = updates
     .filter(({ problem, contents }) => problem !== undefined || (lock === undefined && contents.size > 0))
     .flatMap(({ group }) => group);
+  const contents = new Map(updates.flatMap((update) => [...update.contents]));
+  const token = updates.find(({ group }) => group[0]!.variable === tokenVariable);
+  for (const file of token?.group[0]!.files ?? []) refreshToken(file, token!.problem === undefined, contents);
   if (lock !== undefined) {
-    const contents = new Map(updates.flatMap((update) => [...update.contents]));
-    // Overwrite an outdated admin token. The placeholder is random, because release 0.5.0 would accept it as a token.
-    const token = outdated.find(({ variable }) => variable === tokenVariable)?.files[0];
-    if (token !== undefined && textIn(token.path)?.startsWith("#disabled-") === false) {
-      const placeholder = Buffer.from(`#disabled-${crypto.randomUUID()}\n`);
-      // An edited copy keeps its old checksum, so that the token that the edit replaced does not return.
-      if (isUnedited(token)) contents.set(token, placeholder);
-      else installFile(token.path, placeholder);
-    }
     for (const [{ path }, content] of contents)
       if (!content.equals(readFileSync(path))) installFile(path, content);
     const refreshed = (file: CopiedFile, copy: Copy): CopiedFile => {

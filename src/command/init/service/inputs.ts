@@ -90,7 +90,7 @@ export function changedFiles(
           `${path} may be an outdated copy, because its original was not recorded; set ${flag} to the original, or to this path if you maintain it there`,
         );
       else if (problem !== undefined && variable === tokenVariable)
-        warn(`cannot copy the admin token: ${problem}. Correct ${original}, and ${fix}`);
+        warn(`cannot copy the admin token: ${problem}. Correct ${original}; if needed, ${fix}`);
       else if (problem !== undefined)
         warn(
           `${original} has changed, but its copy in ${path} has not: ${problem}. To apply the change, ${fix}; to keep the copy, move the original away`,

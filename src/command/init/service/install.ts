@@ -37,7 +37,6 @@ export async function installService(
   const version = Number(/\d+/.exec(run("systemctl", "--version")));
   if (version < oldestSystemd)
     throw new Error(`--install requires systemd ${oldestSystemd} or later, but this machine has ${version}`);
-  const lock = await takeLock();
   const warnings: string[] = [];
   // They are printed at once, because they may explain a refusal.
   const warn = (warning: string): void => {
@@ -48,8 +47,8 @@ export async function installService(
   const isJson = flags.writeOut === "json";
   const show = (line: string): void => (isJson ? complain(line) : printLines([line]));
   const { login, token } = await readConnection(flags, {}, complain);
-  const credentials = { login, token };
-  const { survey, plan, wasServing } = await prepare(serverFlags, flags, credentials, warn);
+  let lock = await takeLock();
+  let { survey, plan, wasServing } = await prepare(serverFlags, flags, { login, token }, warn);
   const { name } = survey.options;
   const steps = textsOf(plan);
   show(steps.length === 0 ? "keelson.service is up to date." : `Plan for ${name}:`);
@@ -62,9 +61,12 @@ export async function installService(
   if (report.dryRun) return printLines([isJson ? JSON.stringify(report) : "Dry run: nothing was changed."]);
 
   if (steps.length > 0 && flags.yes !== true) {
+    // The prompt may stay open for hours, or on several machines at once. Copies must be updated meanwhile.
+    lock.release();
     await confirm(flags, "Continue?");
-    // The prompt may have been open for hours, or on several machines at once.
-    if (!Bun.deepEquals(textsOf((await prepare(serverFlags, flags, credentials, warn)).plan), steps))
+    lock = await takeLock();
+    ({ survey, plan, wasServing } = await prepare(serverFlags, flags, { login, token }, warn));
+    if (!Bun.deepEquals(textsOf(plan), steps))
       throw new Error("the plan is out of date, and nothing was changed; run the command again");
   }
   const { state, reason } = await executePlan(survey, plan, wasServing);
