@@ -129,7 +129,6 @@ export const slowPaths: readonly string[] = [
   "test/sim/",
   "test/deploy/chart/scenario",
   "test/deploy/journey/",
-  "test/deploy/compose/",
   "test/deploy/machines/",
   "test/differential/",
   "test/terminal/etcdctl",
@@ -140,6 +139,8 @@ export const slowPaths: readonly string[] = [
   "test/compat/migration/",
   "test/rest/",
   "test/faults/",
+  // Beside the other deployments, its members stall for seconds on two cores.
+  "test/deploy/compose/",
   "test/compat/upgrade",
   "test/compat/users",
   "test/conformance/",
