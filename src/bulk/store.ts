@@ -16,6 +16,7 @@ import {
   TxnResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../api/call";
+import type { Keys } from "../service/auth/permission-scope";
 import type { ApiServices } from "../service/services";
 
 /** The services, and the call that identifies the user on whose behalf they are used. */
@@ -24,11 +25,7 @@ export interface ServiceAccess {
   readonly call: Call;
 }
 
-/** A range of keys, as in etcd's requests. */
-export interface Range {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-}
+export type Range = Keys;
 
 /** The range of all keys with a prefix. An empty prefix means all keys. */
 export function prefixRange(prefix: Uint8Array): Range {

@@ -139,7 +139,7 @@ export const slowPaths: readonly string[] = [
   "test/compat/migration/",
   "test/rest/",
   "test/faults/",
-  // Beside the other deployments, its members stall for seconds on two cores.
+  // Start Compose late: on two cores, the other deployment tests would starve its members of CPU time.
   "test/deploy/compose/",
   "test/compat/upgrade",
   "test/compat/users",

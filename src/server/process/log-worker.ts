@@ -19,7 +19,7 @@ class ReportedLosses extends Losses {
   }
 }
 
-/** Reports each lost line, and the first one that is written after a loss (`lines` is 0). */
+/** Tells the main thread that log lines were lost or, if `lines` is 0, that writing has resumed. */
 function report(message: LostLines): void {
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
   self.postMessage(message);

@@ -41,7 +41,7 @@ export interface ReadJob {
   readonly environment: Environment;
   /** The paths that were pipes at the start. They may be gone by now. */
   readonly pipes: readonly string[];
-  /** All other paths, each with the source of its bind mount at the start, or "" if it has none. */
+  /** Maps each path that is not a pipe to its bind mount source at startup ("" if it was not a mount point). */
   readonly mounts: ReadonlyMap<string, string>;
   /** What was unusable the last time. */
   readonly failing: readonly FileKind[];

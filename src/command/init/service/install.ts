@@ -61,7 +61,7 @@ export async function installService(
   if (report.dryRun) return printLines([isJson ? JSON.stringify(report) : "Dry run: nothing was changed."]);
 
   if (steps.length > 0 && flags.yes !== true) {
-    // The prompt may stay open for hours, or on several machines at once. Copies must be updated meanwhile.
+    // The prompt may stay open for hours, so let the timer update the copies meanwhile, and plan again afterwards.
     lock.release();
     await confirm(flags, "Continue?");
     lock = await takeLock();
