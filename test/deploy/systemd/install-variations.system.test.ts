@@ -567,7 +567,7 @@ variation("an edited copy of the admin token is disabled with its original", asy
   await succeeds(machine, `${forced}; ${newToken} > /etc/keelson/secrets/token; ${refresh}`);
   await machine.untilSucceeds(isAccepted);
   await machine.run(`mv token away; systemctl restart keelson; ${isRejected}`);
-  // The edit revoked the original's token.
+  // Editing the copy revoked the first token, so restoring the original file must not enable it again.
   await machine.run(`mv away token; cp token presented; systemctl restart keelson; ${isRejected}`);
   await succeeds(machine, `${newToken} > token; ${forced} -- --admin-token-file token; ${isAccepted}`);
 });
@@ -620,5 +620,22 @@ variation("neither an installation nor a broken link delays a change of the admi
   await machine.run(`${newToken} > token; ${refreshLocked}`);
   await machine.untilSucceeds(isAccepted);
   await machine.run(`rm token; ${refreshLocked}`);
+  await machine.untilSucceeds(isRejected);
+});
+
+variation(
+  "an admin token that is replaced by its predecessor during an installation is revoked",
+  async (machine) => {
+    await installWithToken(machine);
+    await machine.run(`cp token first; ${newToken} > token; flock /run/keelson-install/LOCK ${refresh}`);
+    await machine.untilSucceeds(isAccepted);
+    await machine.run(`cp first token; systemctl restart keelson; ${isRejected}`);
+  },
+);
+
+variation("the admin token is revoked even if the environment file is invalid", async (machine) => {
+  await installWithToken(machine);
+  await machine.run(`cp /etc/keelson/keelson.env valid; echo 'BROKEN="' >> /etc/keelson/keelson.env
+    rm token; ${refresh}; grep '^#disabled-' /etc/keelson/secrets/token; cp valid /etc/keelson/keelson.env`);
   await machine.untilSucceeds(isRejected);
 });

@@ -85,7 +85,8 @@ function isControlledByRoot(path: string): boolean {
  */
 function newContentOf(file: CopiedFile, { variable, isConverted }: Copy): Buffer | undefined {
   const { original, checksum, uid } = file;
-  if (variable === tokenVariable && (!existsSync(original) || isDeletedMount(original)))
+  const isToken = variable === tokenVariable;
+  if (isToken && (!existsSync(original) || isDeletedMount(original)))
     throw new Error("the original is missing");
   if (statSync(original, { throwIfNoEntry: false }) === undefined) return undefined;
   const descriptor = openSync(original, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -94,15 +95,15 @@ function newContentOf(file: CopiedFile, { variable, isConverted }: Copy): Buffer
     if (!stats.isFile() || stats.size > originalBytesMax)
       throw new Error("the original is not a regular file, or too large");
     const content = readFileSync(descriptor);
-    if (variable === tokenVariable && ((stats.mode & 0o444) === 0 || tokenOf(content).startsWith("#")))
-      throw new Error("the original is unreadable or commented out");
-    if (checksumOf(content) === checksum) return undefined;
+    if (isToken && ((stats.mode & 0o444) === 0 || tokenOf(content).startsWith("#")))
+      throw new Error("the original file has no read permission, or its token is commented out");
+    const isReverted = isToken && !isUnedited(file) && stats.ctimeMs > statSync(file.path).mtimeMs;
+    if (checksumOf(content) === checksum && !isReverted) return undefined;
     if (content.equals(readFileSync(file.path))) return content;
-    if (variable === tokenVariable && String(content).trim() === textIn(file.path)?.trim()) return content;
+    if (isToken && String(content).trim() === textIn(file.path)?.trim()) return content;
     if (isNeverReplaced(variable) || isConverted) throw new Error("it is never updated automatically");
     if (!isUnedited(file)) throw new Error("both were edited");
-    if (file.wasDeleted && variable !== tokenVariable)
-      throw new Error("the original was deleted and created again");
+    if (file.wasDeleted && !isToken) throw new Error("the original was deleted and created again");
     const isOwners =
       stats.uid === 0 ? readlinkSync(`/proc/self/fd/${descriptor}`) === original : stats.uid === uid;
     if (isOwners || isControlledByRoot(original)) return content;
@@ -124,7 +125,7 @@ export interface Update {
 function requireValid({ group, contents }: Update, variables: Variables): void {
   using staging = mkdtempDisposableSync(join(dirname(paths.outdatedCopies), "check-"));
   const stagedAt = (path: string): string => staging.path + path.slice(paths.configuration.length);
-  // Links to all files, because those that the operator has added may be needed too. cp skips broken links, but fails.
+  // Link to all files, including those that the operator added. Ignore the error that cp reports for a broken link.
   attempt(() => run("cp", "-rsL", `${paths.configuration}/.`, staging.path));
   const staged = mapFiles(variables, (path) =>
     group.some((copy) => copy.path === path) ? stagedAt(path) : path,
@@ -168,13 +169,14 @@ export function updatesOf(copies: readonly Copy[], variables: Variables): Update
   });
 }
 
-/** Leaves the copy with a current admin token or a placeholder. That is random, because 0.5.0 accepts it as a token. */
-function refreshToken(file: CopiedFile, isCurrent: boolean, contents: Map<CopiedFile, Buffer>): void {
-  if (contents.has(file)) return installFile(file.path, contents.get(file)!);
+/** Updates or disables the admin token's copy. The placeholder is random, because 0.5.0 would accept it as a token. */
+function refreshToken(file: CopiedFile, copy: Copy, contents: Map<CopiedFile, Buffer>): void {
+  const original = attempt(() => newContentOf(file, copy) ?? ("unchanged" as const));
+  if (original instanceof Buffer) return installFile(file.path, original);
   if (/^#disabled-\S+\n$/.test(textIn(file.path) ?? "")) return;
-  if (isCurrent && attempt(() => !tokenOf(readFileSync(file.path)).startsWith("#"))) return;
+  if (original === "unchanged" && attempt(() => !tokenOf(readFileSync(file.path)).startsWith("#"))) return;
   const placeholder = Buffer.from(`#disabled-${crypto.randomUUID()}\n`);
-  // An edited copy keeps its checksum and time, so that only a newer original can replace it.
+  // If the copy was edited, keep its recorded checksum and mtime, so that the original's older token is not restored.
   if (isUnedited(file)) contents.set(file, placeholder);
   const editedAt = statSync(file.path, { throwIfNoEntry: false })?.mtime ?? 0;
   installFile(file.path, placeholder);
@@ -187,13 +189,17 @@ function refreshToken(file: CopiedFile, isCurrent: boolean, contents: Map<Copied
  */
 export function refreshCopies(lock = lockInstallation()): void {
   const copies = readCopies();
-  const updates = updatesOf(copies, readVariablesFile(textIn(paths.environment) ?? "", paths.environment));
+  const variables = (): Variables => readVariablesFile(textIn(paths.environment) ?? "", paths.environment);
+  const contents = new Map<CopiedFile, Buffer>();
+  // Handle the token first, so that another file that hangs or is invalid cannot delay its revocation.
+  for (const copy of copies)
+    if (copy.variable === tokenVariable && attempt(() => isInUse(copy, variables())) !== false)
+      for (const file of copy.files) refreshToken(file, copy, contents);
+  const updates = updatesOf(copies, variables());
+  for (const update of updates) for (const [file, content] of update.contents) contents.set(file, content);
   const outdated = updates
     .filter(({ problem, contents }) => problem !== undefined || (lock === undefined && contents.size > 0))
     .flatMap(({ group }) => group);
-  const contents = new Map(updates.flatMap((update) => [...update.contents]));
-  const token = updates.find(({ group }) => group[0]!.variable === tokenVariable);
-  for (const file of token?.group[0]!.files ?? []) refreshToken(file, token!.problem === undefined, contents);
   if (lock !== undefined) {
     for (const [{ path }, content] of contents)
       if (!content.equals(readFileSync(path))) installFile(path, content);
