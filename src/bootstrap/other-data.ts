@@ -3,8 +3,8 @@
  * refuse to start. It must not start empty.
  */
 import { join } from "node:path";
-import { shellQuoted } from "../base/text/shell-words";
 import { readJoinPlan } from "../member/membership/join-plan";
+import { newPlaces, restoreCommand, type RestoredMember, withoutLog } from "./restore-advice";
 import { hasDatabase, hasOwnData, unfinishedReplacement } from "./previous-data";
 import { unfinishedName } from "../member/snapshots/generations";
 import type { Disk } from "../base/ports";
@@ -74,25 +74,10 @@ export function refuseEtcdData(places: DataPlaces, disk: Disk): void {
   }
 }
 
-interface LostLog extends Omit<DataPlaces, "etcdDefaultDirectory"> {
-  readonly name: string;
-  readonly initialAdvertisePeerUrls: readonly string[];
-}
-
-/** The empty `log` directory tells the restore that the log is lost, and not in a `--wal-dir`. */
-export function lostLogAdvice({
-  dataDirectory,
-  walDirectory,
-  name,
-  initialAdvertisePeerUrls,
-}: LostLog): string {
-  const places = `--data-dir NEW${walDirectory === undefined ? "" : " --wal-dir NEW-WAL"}`;
-  const command =
-    `mkdir -p ${shellQuoted(join(dataDirectory, "log"))} && keelson snapshot restore ${shellQuoted(dataDirectory)} ` +
-    `${places} --name ${shellQuoted(name)} --initial-advertise-peer-urls ${shellQuoted(initialAdvertisePeerUrls.join())}`;
+export function lostLogAdvice(member: RestoredMember): string {
   return (
     "If the log is lost and this is the only member, recover its database, possibly without the latest writes: " +
-    `stop the member, run \`${command}\`, and start it with ${places}`
+    `stop the member, run \`${withoutLog(member)} && ${restoreCommand(member)}\`, and start it with ${newPlaces(member)}`
   );
 }
 
@@ -100,7 +85,7 @@ export function lostLogAdvice({
  * Throws if a member without a Raft log finds existing data: either etcd's files, or its own database, as after a start
  * with the wrong --wal-dir. Otherwise the member would start empty and look healthy.
  */
-export function refuseOtherData(places: DataPlaces & LostLog, disk: Disk): void {
+export function refuseOtherData(places: DataPlaces & RestoredMember, disk: Disk): void {
   const { dataDirectory, walDirectory } = places;
   refuseEtcdData(places, disk);
   if (disk.list(dataDirectory).includes(unfinishedName)) {

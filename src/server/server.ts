@@ -35,6 +35,8 @@ import { bindServerPorts, type ServerPorts } from "./ports";
 import { latencyHistogram } from "./request-meter";
 import { openRestoreIo } from "./restore-from/open";
 import { restoreSingleMember } from "./restore-from/single-member";
+import { withCopyAdvice } from "../bootstrap/restore-advice";
+import { LogDamagedError } from "../storage/wal/errors";
 import { type ServerEnds, startMember } from "./start-member";
 import { announceLargeDatabase, watchReplay } from "./start-progress";
 import { openTls, type ServerTls } from "./tls";
@@ -166,7 +168,7 @@ async function startLocked(options: ServerOptions, host: ServerHost, ends: Serve
     });
   } catch (error) {
     await peers.close();
-    throw error;
+    throw error instanceof LogDamagedError ? withCopyAdvice(error, options) : error;
   }
   const member = opened.member;
   const guard = (opened.guard = new LostHistoryGuard(member, io, fatal));

@@ -36,7 +36,7 @@ import { newMemberOf, restoreFlags, skipHashCheckFlag } from "./member-flags";
 import { requireEmpty, restore, type Restored, warnIfUnencrypted, warnOfLostRevocations } from "./restore";
 import { etcdQuotaWarning } from "./etcd-quota";
 import { save } from "./save";
-import { isSetAside, restoreSetAside } from "./set-aside";
+import { holdsMemberData, restoreMemberData } from "./member-data";
 import { deleteCommand, downloadCommand, takeCommand, verifyStored } from "./stored";
 import { verify } from "./verify";
 import { clusterFlags } from "../inspect/remote";
@@ -184,14 +184,17 @@ const restoreCommand = command({
       printFacts(flags, restored);
       warnOfLostRevocations(restored, call.say);
     };
-    if (isSetAside(file, flags))
+    const { skipHashCheck, ignoreCorruptAlarm } = flags;
+    if (holdsMemberData(file, flags))
       return print(
-        await withProgress((report) => restoreSetAside(file, member, report, call.say), progressOf(flags)),
+        await withProgress(
+          (report) => restoreMemberData(file, { ...member, ignoreCorruptAlarm }, report, call.say),
+          progressOf(flags),
+        ),
       );
     if (isDestination(file, flags)) return restoreBackup(file, member, call);
     // Checked first, because decrypting takes time.
     requireEmpty(member);
-    const { skipHashCheck, ignoreCorruptAlarm } = flags;
     const run = (path: string, keys: DataKeys, progress: Progress) => {
       if (keys.active !== undefined) warnIfUnencrypted(file, member, call.say);
       return restore({ ...member, skipHashCheck, ignoreCorruptAlarm, keys, file: path }, progress, file);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, truncateSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { keelsonCommand, scratchDir } from "../../../test/tools/server";
@@ -16,7 +16,7 @@ import { systemDisk } from "../../storage/disk";
 import { lockDirectory } from "../../storage/lock";
 import { openStateDatabase } from "../../storage/sqlite";
 import { createLog } from "../../storage/wal/open-log";
-import { restoreSetAside } from "./set-aside";
+import { restoreMemberData } from "./member-data";
 
 test("the replay of a kept log stops with a warning where the whole store was replaced", async () => {
   const folder = scratchDir("set-aside");
@@ -62,7 +62,7 @@ test("the replay of a kept log stops with a warning where the whole store was re
   };
   const said: string[] = [];
   expect(
-    await restoreSetAside(
+    await restoreMemberData(
       kept,
       member,
       () => {},
@@ -97,4 +97,83 @@ test("the advice for a lost log restores the data directory, but only once its m
     0,
     expect.stringContaining("the latest writes may be missing"),
   ]);
+});
+
+/** A directory whose database has applied `applied`, and whose log has `logged`. Each item is a term and a key. */
+async function directoryWith(applied: readonly [number, string][], logged: readonly [number, string][]) {
+  const folder = scratchDir("copy");
+  const copy = join(folder, "copy");
+  const putOf = (key: string) =>
+    create(CommandSchema, {
+      version: newestLevel,
+      operation: { case: "put", value: { key: Buffer.from(key) } },
+    });
+  mkdirSync(dirname(databasePathOf(copy, 1)), { recursive: true });
+  {
+    using database = openStateDatabase(databasePathOf(copy, 1));
+    const state = StateMachine.open(database);
+    for (const [at, [term, key]] of applied.entries()) state.apply(at + 1, term, putOf(key));
+    state.close();
+  }
+  const entries = logged.map(
+    ([term, key], at) => ({ kind: "command", index: at + 1, term, data: encodeCommand(putOf(key)) }) as const,
+  );
+  const log = await createLog({
+    directory: join(copy, "log"),
+    disk: systemDisk(),
+    identity: { clusterId: 1n, memberId: 1n },
+    first: { entries, hardState: { term: 2, vote: 0n, commit: 0 } },
+  });
+  const segment = log.files[0]!.path;
+  await log.close();
+  const said: string[] = [];
+  const member = {
+    dataDirectory: join(folder, "restored"),
+    name: "a",
+    initialCluster: [{ name: "a", peerUrls: ["http://127.0.0.1:1"] }],
+    clusterToken: undefined,
+    bumpRevision: 0,
+    markCompacted: false,
+  };
+  const restore = () =>
+    restoreMemberData(
+      copy,
+      member,
+      () => {},
+      (text) => said.push(text),
+    );
+  return { segment, said, restore };
+}
+
+test("entries that a later leader has replaced are not replayed on its database", async () => {
+  const { said, restore } = await directoryWith(
+    [
+      [1, "a"],
+      [2, "b"],
+    ],
+    [
+      [1, "a"],
+      [1, "replaced"],
+      [1, "replaced too"],
+    ],
+  );
+  expect(await restore()).toMatchObject({ revision: 3, keys: 2 });
+  expect(said).toEqual([expect.stringContaining("the Raft log is older than the database")]);
+});
+
+test("a damaged log is skipped with a warning, unless it is the only data", async () => {
+  const withDatabase = await directoryWith(
+    [[1, "a"]],
+    [
+      [1, "a"],
+      [1, "b"],
+    ],
+  );
+  truncateSync(withDatabase.segment, 10);
+  expect(await withDatabase.restore()).toMatchObject({ revision: 2, keys: 1 });
+  expect(withDatabase.said).toEqual([expect.stringMatching(/log is damaged.*may be missing.*revision 2$/)]);
+
+  const without = await directoryWith([], [[1, "a"]]);
+  truncateSync(without.segment, 10);
+  await expect(without.restore()).rejects.toThrow("the log is damaged");
 });
