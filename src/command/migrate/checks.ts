@@ -3,13 +3,13 @@ import { randomBytes } from "node:crypto";
 import { countOf, shortened } from "../../base/text/format";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { type AuthContents, rootName } from "../../state/auth/auth-table";
-import { droppedRevocationsWarning } from "../../state/auth/restored-access";
 import type { EtcdDatabase } from "../../storage/etcd-files/database";
 import type { TargetChoice } from "./choose-target";
 import { nameOf, noPasswordImport } from "./etcd-users";
 import { accessChanges, frozenAccessLoss, withAuthOf } from "./kept-auth";
 import { keyText, type Loss, lossOf, refusalOf } from "./losses";
 import { missingLogin, type Report, reportOn } from "./report";
+import { type Generations, revocationsReport } from "./revocations";
 import { hasSameAuth } from "./source";
 import { memberComparisonOf } from "./source-members";
 import { isTooLarge, isTransient, type Store } from "./store";
@@ -53,8 +53,12 @@ export async function checkMigration(
   );
   const locked = existing?.users.find((user) => user.options?.noPassword && withPassword.has(nameOf(user)));
   const generations = snapshot?.generations();
-  const dropsRevocations =
-    generations?.size && !(choice.takesRecords && (await store.call("moveIn", {})).keepsGenerations);
+  const revocations = generations?.size
+    ? revocationsReport(
+        generations,
+        hasAccounts && choice.takesRecords ? await generationsOfTarget(store, options) : undefined,
+      )
+    : undefined;
   const refusals = [
     (await store.call("alarm", {})).alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE) &&
       "--to: the target has a NOSPACE alarm; free space or raise --quota-backend-bytes, then disarm the alarm",
@@ -80,11 +84,21 @@ export async function checkMigration(
       }),
       requestLimit,
       ...sizes.report,
-      revocations: dropsRevocations ? droppedRevocationsWarning(generations, "are") : undefined,
+      revocations,
       discards: losses.map(({ text, code }) => `${text} (--discard ${code})`).join("; ") || undefined,
     },
     refusal: refusals.find((refusal) => typeof refusal === "string"),
   };
+}
+
+/** Undefined if the target's feature level is too low to store credential generations. */
+async function generationsOfTarget(
+  store: Store,
+  { snapshotOf }: CheckOptions,
+): Promise<Generations | undefined> {
+  if (!(await store.call("moveIn", {})).keepsGenerations) return undefined;
+  using own = await snapshotOf(store);
+  return own.generations();
 }
 
 async function lossOnTarget(
