@@ -21,6 +21,7 @@ export function startCampaign(core: Core): void {
 export function campaign(core: Core, kind: CampaignKind): void {
   if (kind === "pre-vote") becomePreCandidate(core);
   else becomeCandidate(core);
+  core.isHandingOver = kind === "transfer";
   const message = {
     kind: kind === "pre-vote" ? kind : ("vote" as const),
     from: core.id,

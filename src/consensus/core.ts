@@ -22,6 +22,9 @@ export class Core {
   leader: MemberId = noMember;
   /** The index of the last entry that this follower acknowledged to its current leader. */
   acknowledged: LogIndex = 0;
+  /** See `Status`. These two are only reported, and no decision of Raft depends on them. */
+  backlogEnd: LogIndex;
+  isHandingOver = false;
   /** Present only while this member leads. */
   leadership: Leadership | undefined;
   /**
@@ -80,6 +83,7 @@ export class Core {
     const behind = this.log.lastTerm > hardState.term;
     this.term = behind ? this.log.lastTerm : hardState.term;
     this.vote = behind ? noMember : hardState.vote;
+    this.backlogEnd = this.log.lastIndex;
     this.configuration = configuration;
     this.handedHardState = hardState;
     this.#drawElectionTimeout();
@@ -133,6 +137,7 @@ export class Core {
     }
     this.role = "follower";
     this.leader = leader;
+    this.isHandingOver = false;
     this.acknowledged = 0;
     this.votes.clear();
     if (this.leadership !== undefined) {
@@ -140,6 +145,11 @@ export class Core {
       this.leadership = undefined;
     }
     this.restartElectionTimer();
+  }
+
+  /** The entries up to `index` belong to the past. If the log lacks any of them, this member has to catch up. */
+  notePast(index: LogIndex): void {
+    if (index > this.log.lastIndex) this.backlogEnd = Math.max(this.backlogEnd, index);
   }
 
   /** Accepts the sender of a message as the leader of the current term. */

@@ -1,8 +1,8 @@
 /** The follower: replicates the leader's log, and notices when the leader is gone. */
-import { assert } from "../base/assert";
-import { hexId, noMember, type LogIndex } from "../base/ids";
+import { noMember, type LogIndex } from "../base/ids";
 import { campaign, startCampaign } from "./candidate";
 import type { Core } from "./core";
+import { LostEntriesError } from "./lost-entries";
 import type { MessageOf } from "./messages";
 import type { SnapshotPosition } from "./types";
 
@@ -43,6 +43,7 @@ export function answerStaleLeader(core: Core, message: MessageOf<"append" | "hea
 
 export function onAppend(core: Core, message: MessageOf<"append">): void {
   core.follow(message.from);
+  core.notePast(pastEnd(message));
   if (core.installing !== undefined) return; // The log is about to be replaced; the leader will send the entries again.
   const { log } = core;
   const { previousIndex, previousTerm, entries } = message;
@@ -69,6 +70,16 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
   if (isCommitNotice) return;
   core.acknowledged = lastIndex;
   answerAppend(core, message.from, true, lastIndex, 0, 0);
+}
+
+/** The last entry that is committed or from an earlier term. A new leader may not know yet that the latter is committed. */
+function pastEnd({ commit, entries, term }: MessageOf<"append">): LogIndex {
+  let end = commit;
+  for (const entry of entries) {
+    if (entry.term === term) break;
+    end = Math.max(end, entry.index);
+  }
+  return end;
 }
 
 /**
@@ -111,12 +122,7 @@ export function onHeartbeat(core: Core, message: MessageOf<"heartbeat">): void {
     const { lastIndex } = core.log;
     // A heartbeat's commit index never exceeds what this member has acknowledged. Acknowledged entries were on
     // disk, so the log must still have them.
-    assert(
-      message.commit <= lastIndex,
-      `this member acknowledged log entry ${message.commit}, but its log ends at ${lastIndex}, so its ` +
-        `disk has lost data; remove member ${hexId(core.id)} from the cluster and add it again with an ` +
-        "empty data directory. If this is a copy of a running member's data directory, empty only the copy",
-    );
+    if (message.commit > lastIndex) throw new LostEntriesError(core.id, message.commit, lastIndex);
     core.log.commitTo(message.commit);
   }
   // The answer carries the term, so the term must be on disk first (R7). But the answer acknowledges no entries, so
@@ -137,6 +143,7 @@ export function onSnapshot(core: Core, message: MessageOf<"snapshot">): void {
   core.follow(message.from);
   const { log } = core;
   const { position } = message;
+  core.notePast(position.index);
   if (core.installing !== undefined) return; // Only one snapshot at a time (etcd #18055).
   if (position.index > log.commit && log.term(position.index) !== position.term) {
     core.installing = position;

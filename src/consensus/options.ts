@@ -79,6 +79,10 @@ export interface BriefStatus extends HardState {
   readonly configuration: Configuration;
   /** The member that leadership is being handed to, or `noMember`. */
   readonly transferee: MemberId;
+  /** True while there is no leader only because of the election that a leadership transfer has started. */
+  readonly isHandingOver: boolean;
+  /** The last entry that this member has to catch up on, or had to. See `member/backlog.ts`. */
+  readonly backlogEnd: LogIndex;
 }
 
 export interface Status extends BriefStatus {

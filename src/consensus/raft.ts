@@ -314,6 +314,8 @@ export class Raft {
       startIndex: log.startIndex,
       configuration: core.configuration,
       transferee: leadership?.transferee ?? noMember,
+      isHandingOver: core.isHandingOver && core.leader === noMember,
+      backlogEnd: core.backlogEnd,
     };
   }
 
@@ -378,6 +380,7 @@ function enterTerm(core: Core, message: Message): boolean {
       // R11: a member that has recently heard from the leader ignores vote requests, except for a leader transfer.
       if (core.hearsLeader && !message.transfer) return false;
       core.becomeFollower(message.term, noMember);
+      core.isHandingOver = message.transfer;
       return true;
     case "pre-vote-answer":
       // A granted pre-vote carries the term of an election that has not started yet, so do not adopt that term.
@@ -389,8 +392,12 @@ function enterTerm(core: Core, message: Message): boolean {
     case "snapshot":
       core.becomeFollower(message.term, message.from);
       return true;
-    default:
+    default: {
+      // A voter's answer from the new term can reach the old leader before the transferee's vote request does.
+      const isHandingOver = (core.leadership?.transferee ?? noMember) !== noMember;
       core.becomeFollower(message.term, noMember);
+      core.isHandingOver = isHandingOver;
       return true;
+    }
   }
 }

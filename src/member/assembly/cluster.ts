@@ -1,5 +1,6 @@
 /** Assembles membership, leadership and the feature level. */
 import { newestLevel } from "../../base/feature-level";
+import { isCurrent } from "../backlog";
 import { ClusterChanges } from "../membership/cluster-changes";
 import { FeatureLevel } from "../membership/feature-level";
 import { LeaderTransfer } from "../membership/leader-transfer";
@@ -52,8 +53,8 @@ export function assembleCluster(
   });
 
   function leaderChanged(): void {
-    const { term, leader } = raft.briefStatus();
-    changes.leader(leader, term);
+    const { term, leader, isHandingOver } = raft.briefStatus();
+    changes.leader(leader, term, isHandingOver);
     if (!view.setLeader(leader, term, core.clock.monotonicMs())) return;
     if (view.isLeader) core.logClock.lead(state.timeMs);
     if (directory.leaderChanged(leader)) peers.setMembers(directory.addresses());
@@ -62,7 +63,7 @@ export function assembleCluster(
   function configurationChanged(): void {
     view.setConfiguration(raft.briefStatus().configuration);
     peers.setMembers(directory.addresses());
-    changes.members(state.cluster.members());
+    changes.members(state.cluster.members(), isCurrent(state.appliedIndex, raft.briefStatus()));
     membership.applied();
     if (state.cluster.isRemoved(self)) removed();
   }

@@ -22,7 +22,7 @@ test("each leader or membership change is logged once, and nothing is logged oth
   expect(told()).toEqual([
     "info this member leads the cluster 2",
     "warn lost contact with the leader 1 3",
-    "info another member was elected leader a 3",
+    "info another member leads the cluster a 3",
   ]);
   changes.members([member(1), member(2, "http://m2:2380", true)]);
   changes.members([member(1), member(2)]);
@@ -35,4 +35,18 @@ test("each leader or membership change is logged once, and nothing is logged oth
     "info a member's peer URLs were updated 2 http://m2:3380 false",
     "info a member was removed 1",
   ]);
+});
+
+test("a transfer warns only if its election fails", () => {
+  const warnings: string[] = [];
+  const changes = new ClusterChanges(1n, [], (level, message) => {
+    if (level === "warn") warnings.push(message);
+  });
+  changes.leader(2n, 2);
+  changes.leader(0n, 3, true);
+  changes.leader(3n, 3);
+  changes.leader(0n, 4, true);
+  expect(warnings).toEqual([]);
+  changes.leader(0n, 4);
+  expect(warnings).toEqual(["lost contact with the leader"]);
 });

@@ -19,22 +19,27 @@ export class ClusterChanges {
     this.#members = byId(members);
   }
 
-  /** Called with the current leader, or with `noMember` if this member knows none. */
-  leader(leader: MemberId, term: Term): void {
+  /**
+   * Called with the current leader, or with `noMember` if this member knows none. The gap of a planned transfer is not
+   * logged. If its election fails, the next call is without `isHandingOver`, and warns.
+   */
+  leader(leader: MemberId, term: Term, isHandingOver = false): void {
     const former = this.#leader;
-    if (leader === former) return;
+    if (leader === former || isHandingOver) return;
     this.#leader = leader;
     if (leader === this.#self) this.#log("info", becameLeaderMessage, { term });
+    // The election may have been long ago.
     else if (leader !== noMember)
-      this.#log("info", "another member was elected leader", { leader: hexId(leader), term });
+      this.#log("info", "another member leads the cluster", { leader: hexId(leader), term });
     else this.#log("warn", "lost contact with the leader", { former: hexId(former), term });
   }
 
-  /** Logs how the member list has changed since the previous call. */
-  members(members: readonly MemberRecord[]): void {
+  /** Logs how the member list has changed since the previous call, unless this member is only catching up on that. */
+  members(members: readonly MemberRecord[], isCurrent = true): void {
     const before = this.#members;
     const now = byId(members);
     this.#members = now;
+    if (!isCurrent) return;
     for (const [id, { peerURLs, isLearner }] of now) {
       const known = before.get(id);
       const fields = { member: hexId(id), peerUrls: peerURLs, learner: isLearner };

@@ -7,6 +7,7 @@ import {
   targetText,
 } from "../../base/domain/quota";
 import type { CancelTimer } from "../../base/ports";
+import { isCurrent } from "../backlog";
 import type { Uses } from "../parts";
 import type { Meter } from "./meter";
 import type { Meters } from "./meters";
@@ -42,7 +43,7 @@ interface Reading {
   readonly ratio: number;
 }
 
-interface MonitorParts extends Uses<"clock" | "report"> {
+interface MonitorParts extends Uses<"clock" | "raft" | "report"> {
   readonly meters: Meters;
 }
 
@@ -61,11 +62,15 @@ export class QuotaMonitor {
   readonly #reported = new WeakMap<Meter, { readonly state: QuotaState; seenAtMs: number }>();
   #cancel: CancelTimer | undefined;
   #sampledAtMs = 0;
+  /** The first entry whose effects the next sample can see for the first time. */
+  #unsampledIndex = 0;
   #isStopped = false;
 
   constructor(private readonly parts: MonitorParts) {
     parts.meters.onChange(() => this.#schedule());
     this.#schedule();
+    // The first sample after a start sees the effects of all earlier entries.
+    this.#unsampledIndex = 0;
   }
 
   stop(): void {
@@ -86,9 +91,10 @@ export class QuotaMonitor {
   }
 
   #schedule(): void {
-    const { meters, clock } = this.parts;
+    const { meters, clock, raft } = this.parts;
     if (this.#isStopped || this.#cancel !== undefined || meters.size === 0) return;
     this.#sampledAtMs = clock.monotonicMs();
+    this.#unsampledIndex = raft.briefStatus().applied + 1;
     this.#cancel = clock.after(sampleMs, () => {
       this.#cancel = undefined;
       this.#sample();
@@ -149,7 +155,7 @@ export class QuotaMonitor {
   }
 
   #report(meter: Meter, reading: Reading | undefined, nowMs: number): void {
-    const { clock, report } = this.parts;
+    const { clock, raft, report } = this.parts;
     const { target, limits } = meter.quota;
     const state = reading?.state ?? "ok";
     const quota = targetText(target);
@@ -164,6 +170,8 @@ export class QuotaMonitor {
       const extent = state === "exceeded" ? "reached" : "nearly reached";
       text = `Quota on ${quota} has ${extent} its limit on ${limitText(limit)}${limits.warnOnly === true ? " (warn-only)" : ""}`;
     }
+    // The log line states a present condition, but an event claims that it has just begun.
+    if (!isCurrent(this.#unsampledIndex, raft.briefStatus())) return;
     this.events = [{ atMs: clock.wallMs(), state, text }, ...this.events.slice(0, eventsMax - 1)];
   }
 }

@@ -6,6 +6,7 @@ import { attempt } from "../../base/attempt";
 import { EncryptionKeyError } from "../../base/crypto/data-keys";
 import { UnknownLevelError } from "../../base/feature-level";
 import type { ServerOptions } from "../../config/server-options";
+import { LostEntriesError } from "../../consensus/lost-entries";
 import { keyRingFileName, UnreadableRingError } from "../../storage/encryption/ring-file";
 import { DatabaseJobError } from "../../storage/jobs/job-thread";
 import { LogDamagedError, LogFailedError } from "../../storage/wal/errors";
@@ -65,6 +66,8 @@ export function exitReasonOf(
   const replace = options.managed ? repairMember : replaceMember;
   if (!(error instanceof Error)) return undefined;
   if (error instanceof LogDamagedError) return { file: error.file, remedy: error.advice };
+  if (error instanceof LostEntriesError)
+    return { file: dataDirectory, remedy: options.managed ? repairMember : error.remedy };
   if (error instanceof LogFailedError)
     return { file: walDirectory ?? join(dataDirectory, "log"), remedy: failedDisk(replace) };
   if (isDamagedState(error)) return { file: databaseIn(dataDirectory), remedy: damagedFile(replace) };

@@ -1,5 +1,6 @@
 /** Warns when a deleted user's name is reused, because external certificates and issuer rules then match the new user. */
 import type { Logger } from "../../base/log";
+import { isCurrent } from "../../member/backlog";
 import type { MemberWith } from "../../member/member";
 import type { Issuer } from "../../proto/gen/keelson/command_pb";
 
@@ -18,7 +19,10 @@ export function inheritedRulesWarning(rules: readonly string[] = []): string | u
   return `Existing single sign-on rules grant access as this user: ${rules.join("; ")}. If they were meant for a deleted user, remove them with "keelson apply".`;
 }
 
-export function warnOfReusedNames(member: MemberWith<"onAuthChange" | "state">, log: Logger): void {
+export function warnOfReusedNames(
+  member: MemberWith<"cluster" | "onAuthChange" | "state">,
+  log: Logger,
+): void {
   const exists = (name: string): boolean => member.state.auth.user(name) !== undefined;
   const findDeleted = () => [...member.state.auth.generations.all.keys()].filter((name) => !exists(name));
   let deleted = findDeleted();
@@ -26,7 +30,7 @@ export function warnOfReusedNames(member: MemberWith<"onAuthChange" | "state">, 
     if (result?.kind === "login") return;
     const users = deleted.filter(exists);
     deleted = findDeleted();
-    if (users.length > 0)
+    if (users.length > 0 && isCurrent(member.state.appliedIndex, member.raft.briefStatus()))
       log.warn(
         "the name of a deleted user is in use again; issuer rules and certificates from other CAs that name it are valid again",
         { users },

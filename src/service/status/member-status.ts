@@ -272,7 +272,8 @@ export class OwnStatus {
     const { leader, term } = this.member.view;
     const nowMs = this.member.monotonicMs();
     const wallMs = this.measures.wallMs();
-    this.commits.note(this.member.raft.status().commit, nowMs);
+    const { commit, isHandingOver, backlogEnd } = this.member.raft.briefStatus();
+    this.commits.note(commit, nowMs);
     if (leader !== this.#leader || (term !== this.#term && leader !== 0n)) {
       this.#leader = leader;
       this.#term = term;
@@ -285,6 +286,10 @@ export class OwnStatus {
       {
         leader: leader === 0n ? undefined : hex16(leader),
         term,
+        isHandingOver,
+        appliedIndex: state.appliedIndex,
+        appliedTerm: state.appliedTerm,
+        backlogEnd,
         members: state.cluster
           .members()
           .map(({ ID, name, isLearner }) => ({ id: hex16(ID), name, learner: isLearner })),

@@ -8,6 +8,10 @@ const unnamed = { ...m5, name: "" };
 const base = {
   leader: m1.id,
   term: 2,
+  isHandingOver: false,
+  appliedIndex: 10,
+  appliedTerm: 2,
+  backlogEnd: 0,
   members: [m1],
   alarms: [],
   isAuthEnabled: false,
@@ -35,7 +39,8 @@ test("the event for an added member shows its name once it is known", () => {
 });
 
 test("a member that joins does not report the others as new", () => {
-  expect(seen(m5.id, { members: [] }, { members: [m1, unnamed] }, { members: [m1, m5] })).toEqual([
+  const joined = { members: [m1, unnamed], backlogEnd: 10 };
+  expect(seen(m5.id, { members: [], appliedIndex: 0 }, joined, { ...joined, members: [m1, m5] })).toEqual([
     0,
     "m5 started",
   ]);
@@ -80,4 +85,24 @@ test("repeated stalls are reported once, and elections and snapshots leave marke
     "m1 elected leader (term 3)",
     "m1 took a snapshot",
   ]);
+});
+
+test("a member that catches up reports only what happens afterwards", () => {
+  const past = { term: 3, appliedTerm: 3, backlogEnd: 20, compactedRevision: 5, isAuthEnabled: true };
+  const alarms = [{ type: "nospace", member: m1.id }];
+  expect(
+    seen(
+      m5.id,
+      { leader: undefined },
+      { ...past, appliedIndex: 15, alarms },
+      { ...past, appliedIndex: 20, restoredRevision: 9 },
+      { ...past, appliedIndex: 21, restoredRevision: 9, compactedRevision: 10 },
+    ).slice(2),
+  ).toEqual(["Leader found: m1 (term 3)", "Compacted to revision 10"]);
+});
+
+test("a leader is not lost during a transfer, unless its election fails", () => {
+  const handingOver = { leader: undefined, term: 3, isHandingOver: true };
+  expect(seen(m1.id, {}, handingOver, { term: 3 }).slice(2)).toEqual(["m1 elected leader (term 3)"]);
+  expect(seen(m1.id, {}, handingOver, { leader: undefined }).slice(2)).toEqual(["Leader lost"]);
 });

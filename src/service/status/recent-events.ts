@@ -4,6 +4,7 @@
  */
 
 import { type Static, Type } from "@sinclair/typebox";
+import { isCurrent } from "../../member/backlog";
 import { oneOf } from "../../member/requests/peer-json";
 import { millisecondsOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
@@ -25,6 +26,12 @@ type EventTone = ClusterEvent["tone"];
 export interface Observed {
   readonly leader: string | undefined;
   readonly term: number;
+  /** Whether `leader` is undefined only because leadership is being transferred. */
+  readonly isHandingOver: boolean;
+  readonly appliedIndex: number;
+  readonly appliedTerm: number;
+  /** See `member/backlog.ts`. */
+  readonly backlogEnd: number;
   readonly members: readonly { readonly id: string; readonly name: string; readonly learner: boolean }[];
   readonly alarms: readonly { readonly type: string; readonly member: string }[];
   readonly isAuthEnabled: boolean;
@@ -93,9 +100,9 @@ export class RecentEvents {
     if (now.members.some(({ id, name }) => name !== "" && !earlierOf(id)?.name)) {
       this.#events = this.#events.map((event) => withNames(event, nameOf));
     }
-    // Do not report changes of membership or authentication if this member is joining or has just installed a snapshot.
-    // It is then only catching up on old changes.
-    if (earlierOf(this.self)?.name && now.snapshotsInstalled === before.snapshotsInstalled) {
+    // Changes of the replicated state are events only if this member has not caught up on any of them.
+    const isPresent = isCurrent(before.appliedIndex + 1, now);
+    if (isPresent) {
       for (const { id, learner } of now.members) {
         const earlier = earlierOf(id);
         if (earlier === undefined)
@@ -118,9 +125,13 @@ export class RecentEvents {
         );
     }
     if (now.leader === undefined) {
-      if (before.leader !== undefined) tell("bad", "Leader lost");
+      const hadLeader = before.leader !== undefined || before.isHandingOver;
+      if (hadLeader && !now.isHandingOver) tell("bad", "Leader lost");
     } else if (now.leader !== before.leader || now.term !== before.term) {
-      tell("muted", `${nameOf(now.leader)} elected leader (term ${now.term})`, marks.election);
+      // A leader's first entry marks its election.
+      if (now.leader === this.self || (isPresent && before.appliedTerm < now.term))
+        tell("muted", `${nameOf(now.leader)} elected leader (term ${now.term})`, marks.election);
+      else tell("muted", `Leader found: ${nameOf(now.leader)} (term ${now.term})`);
     }
     const transfer = now.priorityTransfer;
     if (transfer !== undefined && transfer !== before.priorityTransfer)
@@ -134,21 +145,22 @@ export class RecentEvents {
     const isIn = (alarms: Observed["alarms"], type: string, member: string): boolean =>
       alarms.some((alarm) => alarm.type === type && alarm.member === member);
     for (const { type, member } of now.alarms) {
-      if (isIn(before.alarms, type, member)) continue;
+      if (!isPresent || isIn(before.alarms, type, member)) continue;
       if (isFreezeAlarm({ type, member })) tell("warn", "Frozen by a migration");
       else tell("bad", `${type.toUpperCase()} alarm raised for ${nameOf(member)}`);
     }
     for (const { type, member } of before.alarms) {
-      if (isIn(now.alarms, type, member)) continue;
+      if (!isPresent || isIn(now.alarms, type, member)) continue;
       if (isFreezeAlarm({ type, member })) tell("ok", "No longer frozen by a migration");
       else tell("ok", `${type.toUpperCase()} alarm disarmed for ${nameOf(member)}`);
     }
     if (now.quotaCompactions > before.quotaCompactions)
       tell("warn", `${nameOf(this.self)} compacted old history to stay within its quota`);
     const isReplaced = now.restoredRevision > before.restoredRevision;
-    if (isReplaced) tell("warn", `Store replaced by a restore at revision ${now.restoredRevision}`);
+    if (isPresent && isReplaced)
+      tell("warn", `Store replaced by a restore at revision ${now.restoredRevision}`);
     // A restore compacts the history too.
-    if (!isReplaced && now.compactedRevision > before.compactedRevision) {
+    if (isPresent && !isReplaced && now.compactedRevision > before.compactedRevision) {
       tell("muted", `Compacted to revision ${now.compactedRevision}`);
     }
     if (now.snapshotsInstalled > before.snapshotsInstalled) {

@@ -56,6 +56,10 @@ test("changes become events, and each is reported once per cluster", () => {
   const base: Observed = {
     leader: "1",
     term: 2,
+    isHandingOver: false,
+    appliedIndex: 10,
+    appliedTerm: 2,
+    backlogEnd: 0,
     members: [
       { id: "1", name: "n1", learner: false },
       { id: "2", name: "n2", learner: true },
